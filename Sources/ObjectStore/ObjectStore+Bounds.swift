@@ -72,12 +72,6 @@ extension ObjectStore {
         var bytes = record.attributes.reduce(0) { $0 + $1.name.utf8.count + $1.value.count }
         // The unit's record, and its count of references.
         bytes += object.units.count * StoreLimits.unitRecord
-        guard record.mayHaveOmap else { return bytes }
-        let prefix = StoreKeys.omap(record.number, .empty)
-        try scan(from: prefix, to: StoreKeys.end(ofPrefix: prefix)) { key, value in
-            bytes += key.count + value.count + StoreLimits.keyOverhead
-            return bytes <= limit
-        }
-        return bytes
+        return bytes + (try omapSize(id, limit: limit - bytes))
     }
 }

@@ -53,7 +53,7 @@ public protocol GroupStore: AnyObject {
     /// Entries with keys after `after` that begin with `prefix`, in order: at most `limit`, and fewer if they are
     /// large.
     func omap(of object: ObjectID, after: Bytes, prefix: Bytes, limit: Int) -> OmapPage
-    /// Total size of the keys and values of an object's omap, in bytes; counting stops once it passes `limit`.
+    /// Bytes that the store logs for an object's omap when it clones the object; counting stops once it passes `limit`.
     func omapSize(of object: ObjectID, limit: Int) -> Int
     /// Objects of the range after `after`, in storage order, at most `limit`.
     func objects(in range: ObjectRange, after: ObjectID?, limit: Int) -> [ObjectID]

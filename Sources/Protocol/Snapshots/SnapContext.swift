@@ -144,7 +144,7 @@ public enum SnapLimits {
     /// Clones of one object, including those that are to be trimmed. A write that would make more waits for the
     /// trimming.
     public static let clones = 4096
-    /// Bytes of omap keys and values of an object that can be cloned: they go into one journal record. A write that
+    /// Bytes that the omap of an object may take in the journal record that clones it. A write that
     /// would have to preserve more is refused with EFBIG.
     public static let clonedOmap = 8 << 20
     /// Bytes of one step in which versions of an object are compared.
