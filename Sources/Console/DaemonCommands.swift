@@ -155,6 +155,7 @@ struct UpCommand: AsyncParsableCommand {
             valueName: "token"))
     var join: String?
     @OptionGroup var capacity: CapacityOptions
+    @OptionGroup var journal: JournalOptions
     @Option(
         help: ArgumentHelp(
             """
@@ -215,6 +216,7 @@ struct UpCommand: AsyncParsableCommand {
                 try Endpoint(reading: text, defaultPort: MonitorAddresses.port)
             },
             nbd: try nbd.configuration(tcp: nbdListen, socket: nbdSocket, waiting), polling: waiting.polling)
+        up.journalSize = try journal.bytes
         up.key = identity.key(of: nil)
         up.token = join
         if let mon { up.others = try MonitorAddresses.chosen(ClusterWords(monitors: mon)) }
@@ -349,6 +351,7 @@ struct OSDRunCommand: AsyncParsableCommand {
             """)
     var encryption = Encryption.betweenHosts
     @OptionGroup var capacity: CapacityOptions
+    @OptionGroup var journal: JournalOptions
     @Option(help: "The name of its host in the CRUSH map. Default: this host's.")
     var host: String?
     @Option(
@@ -377,6 +380,7 @@ struct OSDRunCommand: AsyncParsableCommand {
         configuration.host = host
         configuration.disk = disk
         configuration.capacity = try capacity.bytes
+        configuration.journalSize = try journal.bytes
         configuration.key = identity.key(of: cluster.cluster).entry
         let polling = waiting.polling
         try await ProcessRunner.run(announce: announce) { [configuration] serving in

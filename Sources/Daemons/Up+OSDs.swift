@@ -70,6 +70,7 @@ extension Up {
             directory: place, monitors: home.monitors, listen: Endpoint(host: home.host, port: 0),
             machine: HostName.current)
         configuration.capacity = capacity
+        configuration.journalSize = journalSize
         configuration.key = home.key.entry
         do throws(CommandError) {
             try await plan.disks.bring(name)

@@ -31,6 +31,8 @@ public struct Up: Sendable {
     public var osdsPerDisk: Int?
     /// How many bytes each new OSD may store; nil for the space of the file system.
     public var capacity: ByteCount?
+    /// The size of the journal of each new OSD; nil for the default.
+    public var journalSize: ByteCount?
     /// The address of the monitor. With nil, it is the same as before. At first, it is a loopback address, or, for a
     /// host that joins others, the address where they can reach it.
     public var monitorListen: Endpoint?

@@ -25,6 +25,9 @@ public enum StoreLimits {
     /// write fits into a quarter of it.
     static let ampleJournal: UInt64 = 64 << 20
 
+    /// The sizes that an administrator may choose for the whole ring of the journal. The largest is the default.
+    public static let ringSizes = ampleJournal...(8 * defaultJournal)
+
     /// The size of the journal if `wanted` bytes are requested and `available` bytes are there. With the ballast and
     /// the part where blocks stay, it takes a third of them.
     static func journal(of wanted: UInt64, within available: UInt64) -> UInt64 {

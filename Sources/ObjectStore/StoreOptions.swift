@@ -62,6 +62,14 @@ public struct StoreOptions: Sendable {
 
     /// The defaults.
     public init() {}
+
+    /// Divides a ring of this size, one of `StoreLimits.ringSizes`, into the journal's two parts. The part that a start
+    /// replays always holds the largest transaction of an OSD, so OSDs with different rings can serve one group.
+    public mutating func setRingSize(_ size: ByteCount) {
+        precondition(StoreLimits.ringSizes.contains(size.rawValue), "a ring of \(size) bytes")
+        journalSize = max(StoreLimits.ampleJournal, size.rawValue / 8)
+        keptSize = size.rawValue - journalSize
+    }
 }
 
 /// The store's reports to its owner, in the order of submission.
