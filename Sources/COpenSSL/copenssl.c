@@ -1,4 +1,5 @@
 #include "copenssl.h"
+#include "installed.h"
 
 #include <openssl/rand.h>
 

@@ -1,5 +1,7 @@
 // The functions of OpenSSL that are used. The system's library is loaded when it is first needed: linking it to the
 // program would add 3 ms to every start, and many commands do not need it.
+#include "installed.h"
+
 #include <dlfcn.h>
 #include <errno.h>
 #include <stdio.h>

@@ -1,4 +1,5 @@
 #include "sealing.h"
+#include "installed.h"
 
 #include <limits.h>
 #include <openssl/evp.h>

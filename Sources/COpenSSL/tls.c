@@ -1,4 +1,5 @@
 #include "copenssl_tls.h"
+#include "installed.h"
 
 #include <openssl/bio.h>
 #include <openssl/err.h>

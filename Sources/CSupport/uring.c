@@ -1,6 +1,10 @@
 #define _GNU_SOURCE
 #include "uring.h"
 
+#if !__has_include(<liburing.h>)
+#error "liburing is missing: apt-get install liburing-dev"
+#endif
+
 #include <errno.h>
 #include <fcntl.h>
 #include <liburing.h>

@@ -14,9 +14,9 @@ import Wire
 
     /// Once the result has room, a mapping allocates nothing: for all kinds of buckets, steps, tunables and choose arguments.
     @Test(.whenOptimised) func mappingsAllocateNothing() throws {
-        var random = Seeded(testSeed("mappingsAllocateNothing"))
+        var random = Seeded("mappingsAllocateNothing")
         for _ in 0..<60 {
-            var maker = MapMaker(Seeded(random.next()))
+            var maker = MapMaker(Seeded(seed: random.next()))
             let map = try maker.make()
             let weights = [CRUSHWeight](repeating: .one, count: 300)
             var result: [ItemID] = []

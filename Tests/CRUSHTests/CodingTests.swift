@@ -1,4 +1,5 @@
 import CRUSH
+import Conditions
 import Testing
 import Wire
 
@@ -13,9 +14,9 @@ import Wire
     private func encode(_ map: CRUSHMap) -> Bytes { Bytes.encoding { map.encode(into: &$0) } }
 
     @Test func mapsComeBackTheSame() throws {
-        var random = Seeded(testSeed("mapsComeBackTheSame"))
+        var random = Seeded("mapsComeBackTheSame")
         for _ in 0..<50 {
-            var maker = MapMaker(Seeded(random.next()))
+            var maker = MapMaker(Seeded(seed: random.next()))
             let map = try maker.make()
             let bytes = encode(map)
             let back = try decode(bytes)
@@ -25,7 +26,7 @@ import Wire
 
     /// Cut ends and other versions are refused.
     @Test func damageIsNoticed() throws {
-        var maker = MapMaker(Seeded(testSeed("damageIsNoticed")))
+        var maker = MapMaker(Seeded("damageIsNoticed"))
         let bytes = encode(try maker.make())
         for cut in 0..<bytes.count { #expect(throws: WireError.self) { try decode(bytes[0..<cut]) } }
         #expect(throws: WireError.self) { try decode(Bytes([1, 1] + bytes.array[2...])) }

@@ -1,3 +1,4 @@
+import Conditions
 import Dispatch
 import Glibc
 import Testing
@@ -12,11 +13,8 @@ final class Crushtool {
 
     private let directory: String
 
-    /// Makes the directory. Throws when `crushtool` is not installed: without the oracle these tests prove nothing.
+    /// Makes the directory. The test must have the trait `needs(.crushtool)`.
     init() throws {
-        guard access("/usr/bin/crushtool", X_OK) == 0 else {
-            throw Failure(description: "/usr/bin/crushtool is missing: apt-get install ceph-base")
-        }
         var template = Array("/tmp/nacre-crush-XXXXXX".utf8CString)
         guard mkdtemp(&template) != nil else { throw Failure(description: "mkdtemp: \(errno)") }
         directory = String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
@@ -64,7 +62,7 @@ final class Crushtool {
         vector.append(nil)
         defer { for pointer in vector { free(pointer) } }
         var pid: pid_t = 0
-        let code = posix_spawn(&pid, "/usr/bin/crushtool", &actions, nil, vector, environ)
+        let code = posix_spawn(&pid, ExternalProgram.crushtool.path, &actions, nil, vector, environ)
         guard code == 0 else { throw Failure(description: "posix_spawn: \(code)") }
         let status = try wait(pid)
         guard status == 0 else {

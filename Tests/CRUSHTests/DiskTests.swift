@@ -1,4 +1,5 @@
 import CRUSH
+import Conditions
 import Testing
 import Wire
 
@@ -27,7 +28,7 @@ import Wire
     }
 
     @Test func noTwoCopiesAreOnOneDisk() throws {
-        var random = Seeded(testSeed("noTwoCopiesAreOnOneDisk"))
+        var random = Seeded("noTwoCopiesAreOnOneDisk")
         var complete = 0, all = 0
         for round in 0..<60 {
             let disks = (0..<Int.random(in: 3...8, using: &random)).map { _ in Int.random(in: 1...5, using: &random) }
@@ -149,7 +150,7 @@ import Wire
     }
 
     /// Programs for Ceph compute the same places from the map.
-    @Test func crushtoolMapsOverDisksAsWell() throws {
+    @Test(.needs(.crushtool)) func crushtoolMapsOverDisksAsWell() throws {
         let tool = try Crushtool()
         var map = try host([2, 3, 1, 4])
         try map.completeDisks()

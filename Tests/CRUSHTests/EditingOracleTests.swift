@@ -5,7 +5,7 @@ import Wire
 
 /// Changes by crushtool and by us, with device classes and choose arguments; the maps have to stay the same, and the same
 /// data has to move.
-@Suite(.whenOptimised) struct EditingOracleTests {
+@Suite(.whenOptimised, .needs(.crushtool)) struct EditingOracleTests {
     private struct Cluster {
         var map: CRUSHMap
         var hosts: [String]
@@ -56,7 +56,7 @@ import Wire
     }
 
     @Test func changesAreThoseOfCrushtool() throws {
-        var random = Seeded(testSeed("EditingOracleTests.changesAreThoseOfCrushtool"))
+        var random = Seeded("EditingOracleTests.changesAreThoseOfCrushtool")
         let tool = try Crushtool()
         for round in 0..<6 {
             let cluster = try cluster(&random, arguments: round % 2 == 1)
@@ -149,7 +149,7 @@ import Wire
 
     /// Adding an OSD or a host moves exactly the replicas that it moves for crushtool, which makes the change itself.
     @Test func addingMovesWhatCrushtoolMoves() throws {
-        var random = Seeded(testSeed("addingMovesWhatCrushtoolMoves"))
+        var random = Seeded("addingMovesWhatCrushtoolMoves")
         let tool = try Crushtool()
         var trial = MappingTrial()
         trial.rules = 0...0

@@ -1,4 +1,5 @@
 import CRUSH
+import Conditions
 import Testing
 import Wire
 
@@ -53,7 +54,7 @@ import Wire
     private static let sizes = "type replicated\nmin_size 1\nmax_size 100"
 
     /// Ceph 17 and later leave out the sizes of rules, and say 1 to 100 in the compiled form.
-    @Test func rulesWithoutSizesAreForAll() throws {
+    @Test(.needs(.crushtool)) func rulesWithoutSizesAreForAll() throws {
         let tool = try Crushtool()
         try tool.compile(text(rule: Self.sizes), to: "map")
         let map = try CRUSHMap(text: text(rule: "type replicated"))
@@ -61,7 +62,7 @@ import Wire
         #expect(try CRUSHMap(text: text(rule: "type replicated\nmax_size 100")) == map)
     }
 
-    @Test func heavyDevicesMapAsInCrushtool() throws {
+    @Test(.needs(.crushtool)) func heavyDevicesMapAsInCrushtool() throws {
         let tool = try Crushtool()
         let map = try CRUSHMap(text: text(rule: Self.sizes, weight: "120.5"))
         #expect(map.bucket(named: "default")?.weight == CRUSHWeight(241 << 16))

@@ -1,4 +1,5 @@
 import CRUSH
+import Conditions
 import Testing
 import Wire
 
@@ -14,12 +15,12 @@ import Wire
         #expect(!map.text.isEmpty && !map.tree.isEmpty)
     }
 
-    @Test func damagedCompiledMapsNeverCrash() throws {
-        var random = Seeded(testSeed("damagedCompiledMapsNeverCrash"))
+    @Test(.whenOptimised) func damagedCompiledMapsNeverCrash() throws {
+        var random = Seeded("damagedCompiledMapsNeverCrash")
         var accepted = 0
         var placed = 0
         for _ in 0..<20 {
-            var maker = MapMaker(Seeded(random.next()))
+            var maker = MapMaker(Seeded(seed: random.next()))
             let bytes = try maker.make().compiled
             for _ in 0..<20 {
                 let cut = Int.random(in: 0..<bytes.count, using: &random)
@@ -53,12 +54,12 @@ import Wire
         }
     }
 
-    @Test func damagedTextsNeverCrash() throws {
-        var random = Seeded(testSeed("damagedTextsNeverCrash"))
+    @Test(.whenOptimised) func damagedTextsNeverCrash() throws {
+        var random = Seeded("damagedTextsNeverCrash")
         var accepted = 0
         var placed = 0
         for _ in 0..<20 {
-            var maker = MapMaker(Seeded(random.next()), isCompilable: true)
+            var maker = MapMaker(Seeded(seed: random.next()), isCompilable: true)
             let text = try maker.make().text
             let lines = text.split(separator: "\n", omittingEmptySubsequences: false).map { Array($0.utf8) }
             for _ in 0..<300 {

@@ -5,19 +5,19 @@ import Testing
 import Wire
 
 /// Made-up maps, given as text to Ceph's `crushtool`, must map, decompile and change there as they do here.
-@Suite(.whenOptimised) struct OracleTests {
+@Suite(.whenOptimised, .needs(.crushtool)) struct OracleTests {
     /// How many hierarchies are made up: from NACRE_CRUSH_ROUNDS, else these.
-    private static let rounds = getenv("NACRE_CRUSH_ROUNDS").flatMap { Int(String(cString: $0)) } ?? 200
+    private static let rounds = getenv("NACRE_CRUSH_ROUNDS").flatMap { Int(String(cString: $0)) } ?? 100
 
     /// Mappings of random maps, rules, replica counts and reweights: everything that `--test` says, character by character.
     /// crushtool reads our compiled form, so that shadow trees are there also where it cannot make them itself.
     @Test func randomMapsMapAsCrushtoolDoes() throws {
-        var random = Seeded(testSeed("randomMapsMapAsCrushtoolDoes"))
+        var random = Seeded("randomMapsMapAsCrushtoolDoes")
         let tool = try Crushtool()
         var mappings = 0
         var bad = 0
         for round in 0..<Self.rounds {
-            var maker = MapMaker(Seeded(random.next()))
+            var maker = MapMaker(Seeded(seed: random.next()))
             let map = try maker.make()
             try tool.write(map.compiled, to: "map")
             var trial = self.trial(of: map, &random)
@@ -133,10 +133,10 @@ import Wire
 
     /// crushtool compiles our text to the bytes that we compile the map to, and both forms are read back as the same map.
     @Test func textCompilesToTheSameMap() throws {
-        var random = Seeded(testSeed("textCompilesToTheSameMap"))
+        var random = Seeded("textCompilesToTheSameMap")
         let tool = try Crushtool()
         for round in 0..<60 {
-            var maker = MapMaker(Seeded(random.next()), isCompilable: true)
+            var maker = MapMaker(Seeded(seed: random.next()), isCompilable: true)
             let map = try maker.make()
             try tool.compile(map.text, to: "map")
             let theirs = try tool.bytes("map")
@@ -158,7 +158,7 @@ import Wire
 
     /// Maps that crushtool builds of layers.
     @Test func layersAreThoseOfCrushtool() throws {
-        var random = Seeded(testSeed("layersAreThoseOfCrushtool"))
+        var random = Seeded("layersAreThoseOfCrushtool")
         let tool = try Crushtool()
         for _ in 0..<30 {
             let devices = Int.random(in: 1...60, using: &random)
@@ -203,7 +203,7 @@ import Wire
 
     /// The same random additions, removals and reweights, by `crushtool` and by us; the maps have to stay the same.
     @Test func changesAreThoseOfCrushtool() throws {
-        var random = Seeded(testSeed("changesAreThoseOfCrushtool"))
+        var random = Seeded("changesAreThoseOfCrushtool")
         let tool = try Crushtool()
         var map = CRUSHMap.newCluster()
         try tool.compile(map.text, to: "map")

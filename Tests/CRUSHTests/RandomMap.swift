@@ -1,32 +1,6 @@
 import CRUSH
-import Glibc
+import Conditions
 import Wire
-
-/// A generator whose numbers follow from its seed (SplitMix64).
-struct Seeded: RandomNumberGenerator {
-    private var state: UInt64
-
-    init(_ seed: UInt64) { state = seed }
-
-    mutating func next() -> UInt64 {
-        state &+= 0x9e37_79b9_7f4a_7c15
-        var z = state
-        z = (z ^ (z >> 30)) &* 0xbf58_476d_1ce4_e5b9
-        z = (z ^ (z >> 27)) &* 0x94d0_49bb_1331_11eb
-        return z ^ (z >> 31)
-    }
-
-    /// True once in `n` times.
-    mutating func oneIn(_ n: Int) -> Bool { Int.random(in: 0..<n, using: &self) == 0 }
-}
-
-/// The seed of a test run: from NACRE_SEED, else a new one; printed, so that a failure can be repeated.
-func testSeed(_ name: String) -> UInt64 {
-    let given = getenv("NACRE_SEED").flatMap { UInt64(String(cString: $0)) }
-    let seed = given ?? UInt64.random(in: 0...UInt64.max)
-    print("\(name): NACRE_SEED=\(seed)")
-    return seed
-}
 
 /// Makes up a hierarchy of one to five levels of buckets of all kinds, with classes of devices, choose arguments, and rules
 /// of many shapes.

@@ -1,4 +1,5 @@
 import CRUSH
+import Conditions
 import Testing
 import Wire
 
@@ -180,7 +181,7 @@ import Wire
     }
 
     /// Buckets that stand in two others on every level: 2^40 ways down, which nobody can wait for.
-    @Test func waysThatMultiplyAreCutOff() throws {
+    @Test(.whenOptimised) func waysThatMultiplyAreCutOff() throws {
         var text = "type 0 osd\ntype 1 host\ndevice 0 osd.0\nhost a0 { alg straw2 item osd.0 weight 0 }\n"
         text += "host b0 { alg straw2 item osd.0 weight 0 }\n"
         for level in 1...40 {
@@ -196,7 +197,7 @@ import Wire
     }
 
     @Test func noiseIsRefused() {
-        var random = Seeded(testSeed("noiseIsRefused"))
+        var random = Seeded("noiseIsRefused")
         for count in [0, 1, 3, 4, 5, 100, 10_000] {
             let noise = (0..<count).map { _ in UInt8.random(in: 0...255, using: &random) }
             #expect(throws: CRUSHError.self) { try CRUSHMap(compiled: Bytes(noise)) }
@@ -208,7 +209,7 @@ import Wire
     }
 
     /// What a text may leave out means what crushtool takes it for.
-    @Test func whatIsLeftOutIsAsInTheField() throws {
+    @Test(.needs(.crushtool)) func whatIsLeftOutIsAsInTheField() throws {
         let text = """
             device 0 osd.0
             device 1 osd.1 class ssd

@@ -7,26 +7,7 @@ import Wire
 
 /// Plans that level groups, on random maps and on ones where something binds.
 @Suite(.whenOptimised) struct BalancerTests {
-    /// A generator whose whole output follows from its seed (splitmix64).
-    struct Seeded: RandomNumberGenerator {
-        var state: UInt64
-
-        mutating func next() -> UInt64 {
-            state &+= 0x9e37_79b9_7f4a_7c15
-            var z = state
-            z = (z ^ (z >> 30)) &* 0xbf58_476d_1ce4_e5b9
-            z = (z ^ (z >> 27)) &* 0x94d0_49bb_1331_11eb
-            return z ^ (z >> 31)
-        }
-    }
-
-    /// `NACRE_SEED` if set, else a new one; printed, so that a failure can be repeated.
-    static let seed: UInt64 = {
-        let given = ProcessInfo.processInfo.environment["NACRE_SEED"].flatMap { UInt64($0) }
-        let seed = given ?? UInt64.random(in: .min ... .max)
-        print("BalancerTests: NACRE_SEED=\(seed)")
-        return seed
-    }()
+    static let seed = Seeded.ofThisRun("BalancerTests")
 
     /// Racks of hosts of OSDs.
     struct Shape {
@@ -153,7 +134,7 @@ import Wire
     // MARK: Properties
 
     @Test(arguments: 0..<40) func randomMapsBecomeLevel(_ round: Int) throws {
-        var generator = Seeded(state: Self.seed &+ UInt64(round))
+        var generator = Seeded(seed: Self.seed &+ UInt64(round))
         let seed = Self.seed
         var shape = Shape()
         shape.failureDomain = ["osd", "host", "host", "rack"].randomElement(using: &generator)!
@@ -196,7 +177,7 @@ import Wire
     }
 
     @Test(arguments: 0..<20) func whatChangesIsLevelledWithFewMoves(_ round: Int) throws {
-        var generator = Seeded(state: Self.seed &+ 1000 &+ UInt64(round))
+        var generator = Seeded(seed: Self.seed &+ 1000 &+ UInt64(round))
         var shape = Shape(racks: 2, hosts: 6, osds: 4, groups: [512])
         shape.kind = round % 2 == 0 ? .replicated : .erasure
         let map = try map(shape, using: &generator)
@@ -216,7 +197,7 @@ import Wire
 
     /// Weights of any size, OSDs that are out, half in or down: what cannot be level is named, and the rest is level.
     @Test(arguments: 0..<60) func whateverTheWeightsWhatIsNotLevelIsNamed(_ round: Int) throws {
-        var generator = Seeded(state: Self.seed &+ 5000 &+ UInt64(round))
+        var generator = Seeded(seed: Self.seed &+ 5000 &+ UInt64(round))
         var shape = Shape()
         shape.failureDomain = ["osd", "host", "rack"].randomElement(using: &generator)!
         shape.racks = Int.random(in: 3...5, using: &generator)
@@ -260,7 +241,7 @@ import Wire
 
     /// Eight disks of one host, with three OSDs each.
     @Test(arguments: 0..<10) func copiesStayOnDifferentDisks(_ round: Int) throws {
-        var generator = Seeded(state: Self.seed &+ 8000 &+ UInt64(round))
+        var generator = Seeded(seed: Self.seed &+ 8000 &+ UInt64(round))
         var map = try map(Shape(hosts: 1, osds: 24, failureDomain: "osd", groups: [256]), using: &generator)
         var crush = CRUSHMap.newCluster()
         for osd in map.osds.keys { try crush.add(osd, weight: .one, host: "h", disk: "\(osd.rawValue / 3)") }
@@ -274,7 +255,7 @@ import Wire
     }
 
     @Test func aDomainThatBindsIsNamed() throws {
-        var generator = Seeded(state: 1)
+        var generator = Seeded(seed: 1)
         var map = try map(Shape(hosts: 3, osds: 2, size: 2, groups: [64]), using: &generator)
         // One host has far more than half of the weight, and can hold only one of the two copies.
         for osd in [OSDID(0), OSDID(1)] { try map.crush.reweight(osd, to: CRUSHWeight(8 << 16)) }
@@ -292,7 +273,7 @@ import Wire
     }
 
     @Test func downOSDsNeitherGiveNorGet() throws {
-        var generator = Seeded(state: 2)
+        var generator = Seeded(seed: 2)
         var map = try map(Shape(), using: &generator)
         map.osds[OSDID(4)]?.isUp = false
         let plan = Balancer.plan(for: map)
@@ -301,7 +282,7 @@ import Wire
     }
 
     @Test func theLimitCutsThePlan() throws {
-        var generator = Seeded(state: 3)
+        var generator = Seeded(seed: 3)
         let map = try map(Shape(), using: &generator)
         let whole = Balancer.plan(for: map)
         let part = Balancer.plan(for: map, limit: 3)
@@ -311,7 +292,7 @@ import Wire
     }
 
     @Test func aRuleThatReachesAnOSDInTwoWaysIsLeftAlone() throws {
-        var generator = Seeded(state: 4)
+        var generator = Seeded(seed: 4)
         var map = try map(Shape(), using: &generator)
         let text = Rule(
             id: RuleID(7), name: "twice",
@@ -330,7 +311,7 @@ import Wire
 
     /// Buckets that stand in two others on every level: found out before the ways down multiply.
     @Test(arguments: [CRUSHWeight.one, .zero]) func aHierarchyOfManyWaysIsLeftAlone(_ weight: CRUSHWeight) throws {
-        var generator = Seeded(state: 6)
+        var generator = Seeded(seed: 6)
         var map = try map(Shape(), using: &generator)
         var buckets: [Bucket] = []
         for level in Int32(0)..<40 {
@@ -355,7 +336,7 @@ import Wire
 
     /// Two hosts in each of two racks: what a rule of two steps demands is kept.
     @Test func rulesOfTwoStepsAreKept() throws {
-        var generator = Seeded(state: 5)
+        var generator = Seeded(seed: 5)
         var map = try map(Shape(racks: 3, hosts: 4, osds: 3, size: 4, groups: [256]), using: &generator)
         let rack = try #require(map.crush.type(named: "rack"))
         let rule = Rule(
@@ -381,9 +362,11 @@ import Wire
     }
 
     /// Pools of a real map levelled by `osdmaptool --upmap`: ours are at least as level.
-    @Test(arguments: [("spread", nil), ("legacy", nil), ("odd", nil), ("flash", "ssd")] as [(String, String?)])
+    @Test(
+        .needs(.osdmaptool),
+        arguments: [("spread", nil), ("legacy", nil), ("odd", nil), ("flash", "ssd")] as [(String, String?)])
     func cephsBalancerIsNoBetter(_ name: String, _ deviceClass: String?) throws {
-        let tool = try Tool("osdmaptool")
+        let tool = try Tool(.osdmaptool)
         let file = OracleTests.path("healthy")
         let commands = tool.file("commands")
         let options = ["--upmap", commands, "--upmap-max", "1000", "--upmap-deviation", "1", "--upmap-pool", name]

@@ -1,18 +1,19 @@
 import CRUSH
 import CephWire
 import ClusterMap
+import Conditions
 import Foundation
 import Testing
 import Wire
 
 /// The maps that Ceph's clients are given, read by Ceph's own tools.
-@Suite struct CephClientMapTests {
+@Suite(.needs(.monmaptool, .osdmaptool)) struct CephClientMapTests {
     private func write(_ bytes: Bytes, to path: String) throws {
         try Data(bytes.array).write(to: URL(fileURLWithPath: path))
     }
 
     private func dump(_ map: CephOSDMap) throws -> [String: Any] {
-        let tool = try Tool("osdmaptool")
+        let tool = try Tool(.osdmaptool)
         try write(map.encoded, to: tool.file("map"))
         // Before the JSON it names the file.
         let text = try tool.run([tool.file("map"), "--dump", "json"]).drop { $0 != "{" }
@@ -20,7 +21,7 @@ import Wire
     }
 
     @Test(arguments: OracleTests.fixtures) func clientsPlaceEveryGroupAsWeDo(_ name: String) throws {
-        let tool = try Tool("osdmaptool")
+        let tool = try Tool(.osdmaptool)
         let map = try CephMap.read(OracleTests.path(name), with: tool)
         try write(CephOSDMap(map).encoded, to: tool.file("map"))
         let theirs = try OracleTests().oracleDump(tool, tool.file("map"))
@@ -60,7 +61,7 @@ import Wire
     }
 
     @Test func clientsReadTheMonitors() throws {
-        let tool = try Tool("monmaptool")
+        let tool = try Tool(.monmaptool)
         let cluster = UniqueID(high: 0x0102_0304_0506_0708, low: 0x090a_0b0c_0d0e_0f10)
         let monitors = [("a", "10.0.0.1"), ("b", "fd00::2")].compactMap { name, host in
             CephAddress(Endpoint(host: host, port: 6789)).map { (name: name, address: $0) }

@@ -184,7 +184,7 @@ import Wire
 
     @Test func theTableKeepsWhatPlacementAsks() {
         var table = OSDTable()
-        var generator = BalancerTests.Seeded(state: 7)
+        var generator = Seeded(seed: 7)
         var model: [OSDID: OSDRecord] = [:]
         for round in 0..<2000 as Range<UInt64> {
             let id = OSDID(Int32.random(in: 0..<40, using: &generator))
@@ -211,7 +211,7 @@ import Wire
     }
 
     /// What a peer sends is a map, or an error: never a crash.
-    @Test func noiseIsRefused() throws {
+    @Test(.whenOptimised) func noiseIsRefused() throws {
         var map = try sample()
         map.exceptions.upmapItems[PGID(pool: PoolID(1), seed: 1)] = [UpmapItem(from: OSDID(0), to: OSDID(3))]
         map.exceptions.temporary[PGID(pool: PoolID(1), seed: 3)] = [OSDID(1), OSDID(2)]
@@ -219,7 +219,7 @@ import Wire
         increment.osds[OSDID(1)] = map.osds[OSDID(1)]
         increment.exceptions = map.exceptions
         increment.crush = map.crush
-        var generator = BalancerTests.Seeded(state: BalancerTests.seed)
+        var generator = Seeded(seed: BalancerTests.seed)
         var understood = 0
         for whole in [map.encoded.array, increment.encoded.array] {
             for length in 0..<whole.count {

@@ -1,11 +1,12 @@
 import CRUSH
 import ClusterMap
+import Conditions
 import Foundation
 import Testing
 import Wire
 
 /// Where groups and objects are, compared with what `osdmaptool` of Ceph says of maps that a real Ceph made.
-@Suite struct OracleTests {
+@Suite(.needs(.osdmaptool)) struct OracleTests {
     static let fixtures = ["healthy", "upmaps", "exceptions", "removed", "weightset"]
 
     private func path(_ name: String) -> String { Self.path(name) }
@@ -45,7 +46,7 @@ import Wire
     }
 
     @Test(arguments: fixtures) func everyGroupIsWhereCephHasIt(_ name: String) throws {
-        let tool = try Tool("osdmaptool")
+        let tool = try Tool(.osdmaptool)
         let map = try CephMap.read(path(name), with: tool)
         let (ours, theirs) = (dump(map), try oracleDump(tool, path(name)))
         #expect(theirs.count > 200)
@@ -55,7 +56,7 @@ import Wire
 
     /// Marking OSDs out moves groups, and makes upmaps to them ignored.
     @Test(arguments: 0..<12 as Range<Int32>) func everyGroupIsWhereCephHasItWithoutAnOSD(_ osd: Int32) throws {
-        let tool = try Tool("osdmaptool")
+        let tool = try Tool(.osdmaptool)
         var map = try CephMap.read(path("upmaps"), with: tool)
         map.osds[OSDID(osd)]?.reweight = 0
         let theirs = try oracleDump(tool, path("upmaps"), ["--mark-out", "\(osd)"])
@@ -63,7 +64,7 @@ import Wire
     }
 
     @Test func everyGroupIsWhereCephHasItWithoutTemporarySets() throws {
-        let tool = try Tool("osdmaptool")
+        let tool = try Tool(.osdmaptool)
         var map = try CephMap.read(path("exceptions"), with: tool)
         map.exceptions.temporary = [:]
         map.exceptions.temporaryPrimaries = [:]
@@ -71,7 +72,7 @@ import Wire
     }
 
     @Test(arguments: ["exceptions", "removed"]) func everyObjectIsInCephsGroup(_ name: String) throws {
-        let tool = try Tool("osdmaptool")
+        let tool = try Tool(.osdmaptool)
         let map = try CephMap.read(path(name), with: tool)
         let objects = ["a", "rbd_data.10de6b8b4567.00000000000003ff", "ümlaut ☃", "twelve bytes"]
         for pool in map.poolsInOrder {
@@ -86,7 +87,7 @@ import Wire
 
     /// The fixtures have what they are said to have: a map without it would prove nothing.
     @Test func theFixturesHoldEveryCase() throws {
-        let tool = try Tool("osdmaptool")
+        let tool = try Tool(.osdmaptool)
         let maps = try Self.fixtures.map { try CephMap.read(path($0), with: tool) }
         let all = maps.flatMap(\.poolsInOrder)
         #expect(all.contains { $0.placementGroupCount < $0.groupCount } && all.contains { $0.groupCount == 13 })
@@ -116,7 +117,7 @@ import Wire
     }
 
     @Test(arguments: fixtures) func theMapsGoThroughOurFormat(_ name: String) throws {
-        let map = try CephMap.read(path(name), with: try Tool("osdmaptool"))
+        let map = try CephMap.read(path(name), with: try Tool(.osdmaptool))
         let copy = try OSDMap(decoding: map.encoded)
         #expect(copy.encoded == map.encoded && copy.exceptions == map.exceptions)
         #expect(dump(copy) == dump(map))

@@ -1,4 +1,5 @@
 import Commands
+import Conditions
 import Foundation
 import Protocol
 import Testing
@@ -7,7 +8,7 @@ import Wire
 /// What `nacre rados` shows and leaves behind.
 @Suite struct RadosTextTests {
     /// The form is that of `hexdump -C`, which is the oracle.
-    @Test func dumpsAreThoseOfHexdump() throws {
+    @Test(.needs(.hexdump)) func dumpsAreThoseOfHexdump() throws {
         let cases: [[UInt8]] = [
             [], Array("hello".utf8), Array(0..<16), Array(0..<255) + [255, 0, 65], [UInt8](repeating: 0, count: 100),
             Array("x".utf8) + [UInt8](repeating: 7, count: 63) + Array("end".utf8),
@@ -17,7 +18,7 @@ import Wire
             try Data(bytes).write(to: file)
             defer { try? FileManager.default.removeItem(at: file) }
             let process = Process()
-            process.executableURL = URL(fileURLWithPath: "/usr/bin/hexdump")
+            process.executableURL = URL(fileURLWithPath: ExternalProgram.hexdump.path)
             process.arguments = ["-C", file.path]
             let pipe = Pipe()
             process.standardOutput = pipe

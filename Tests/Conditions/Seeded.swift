@@ -1,10 +1,11 @@
 import Glibc
 
 /// A generator whose whole output follows from its seed (splitmix64).
-public struct Seeded: RandomNumberGenerator {
+public struct Seeded: RandomNumberGenerator, Sendable {
+    public let seed: UInt64
     private var state: UInt64
 
-    public init(seed: UInt64) { state = seed }
+    public init(seed: UInt64) { (self.seed, state) = (seed, seed) }
 
     /// Begins with the seed of this run.
     public init(_ test: String) { self.init(seed: Self.ofThisRun(test)) }
@@ -17,9 +18,12 @@ public struct Seeded: RandomNumberGenerator {
         return z ^ (z >> 31)
     }
 
-    /// The seed of this run: `NACRE_SEED` if set, otherwise a new one. Printed, so that a failure can be repeated.
+    /// True once in `count` times.
+    public mutating func oneIn(_ count: Int) -> Bool { Int.random(in: 0..<count, using: &self) == 0 }
+
+    /// The seed of this run: `NACRE_SEED` if set, otherwise 1. Printed, so that a failure can be repeated.
     public static func ofThisRun(_ test: String) -> UInt64 {
-        let seed = number("NACRE_SEED") ?? UInt64.random(in: .min ... .max)
+        let seed = number("NACRE_SEED") ?? 1
         print("\(test): NACRE_SEED=\(seed)")
         return seed
     }

@@ -1,10 +1,11 @@
 import Testing
 
 extension Trait where Self == ConditionTrait {
-    /// For what only optimised code does, and for what takes minutes in other: `tools/check` skips it, `tools/test` runs it.
+    /// For a test of optimised code, or one that takes minutes in a debug build. `tools/test --all` runs these tests,
+    /// and no others, in the release build.
     public static var whenOptimised: Self {
         #if DEBUG
-            .disabled("means something, or ends soon, only when optimised")
+            .disabled("needs an optimised build: tools/test --all runs it")
         #else
             .enabled(if: true)
         #endif

@@ -1,3 +1,4 @@
+import Conditions
 import Consensus
 import Glibc
 import Testing
@@ -5,15 +6,7 @@ import Wire
 
 @Suite struct ConsensusSimulationTests {
     /// `NACRE_SEEDS` has more of them tried.
-    static let seeds: Int =
-        getenv("NACRE_SEEDS").flatMap { Int(String(cString: $0)) }
-        ?? {
-            #if DEBUG
-                return 20
-            #else
-                return 100
-            #endif
-        }()
+    static let seeds = Seeded.rounds(100)
 
     /// Runs a seed to its end; what was found, and the rare ways that it took.
     static func run(_ seed: UInt64, _ omission: SimulatedQuorum.Omission? = nil) -> (
@@ -29,12 +22,16 @@ import Wire
         }
     }
 
-    @Test func decisionsStandWhateverHappens() async {
+    @Test func decisionsStandWhateverHappens() async { await Self.check(seeds: min(Self.seeds, 6)) }
+
+    @Test(.whenOptimised) func decisionsStandUnderManySeeds() async { await Self.check(seeds: Self.seeds) }
+
+    private static func check(seeds: Int) async {
         await withTaskGroup(of: [SimulatedQuorum.Rare: Int].self) { group in
             for lane in 0..<2 {
                 group.addTask {
                     var rare: [SimulatedQuorum.Rare: Int] = [:]
-                    for seed in stride(from: lane, to: Self.seeds, by: 2) {
+                    for seed in stride(from: lane, to: seeds, by: 2) {
                         let (finding, taken) = Self.run(UInt64(seed))
                         if let finding { Issue.record(Comment(rawValue: finding)) }
                         rare.merge(taken, uniquingKeysWith: +)
@@ -48,14 +45,14 @@ import Wire
                 print(rare.map { "\($0.key) \($0.value)" }.sorted().joined(separator: ", "))
             }
             // A few seeds do not come everywhere.
-            for branch in SimulatedQuorum.Rare.allCases where Self.seeds >= 1000 {
+            for branch in SimulatedQuorum.Rare.allCases where seeds >= 1000 {
                 #expect(rare[branch, default: 0] > 0, "no seed came to '\(branch)'")
             }
         }
     }
 
     /// What a rule of the quorum is for shows when it is left out. Only where seeds are asked for: it takes many.
-    @Test(.enabled(if: getenv("NACRE_SEEDS") != nil), arguments: SimulatedQuorum.Omission.allCases)
+    @Test(.enabled(if: getenv("NACRE_SEEDS") != nil, "needs NACRE_SEEDS"), arguments: SimulatedQuorum.Omission.allCases)
     func omissionsAreNoticed(_ omission: SimulatedQuorum.Omission) {
         let noticed = (0..<UInt64(Self.seeds)).first { Self.run($0, omission).0 != nil }
         if getenv("NACRE_SEEDS") != nil { print("without \(omission): seed \(noticed ?? .max)") }

@@ -1,4 +1,5 @@
 import Commands
+import Conditions
 import Console
 import Testing
 
@@ -110,7 +111,8 @@ import Testing
         #expect(Program.imageCommands.count == Self.subjects.count, "two commands have one name")
     }
 
-    @Test(arguments: subjects.keys.sorted()) func theThingThatIsNamedIsMeant(by command: String) throws {
+    @Test(.whenOptimised, arguments: subjects.keys.sorted()) func theThingThatIsNamedIsMeant(by command: String) throws
+    {
         let subject = try #require(Self.subjects[command])
         let line = command.replacing("purge-schedule", with: "purge schedule")
         switch subject {

@@ -1,3 +1,4 @@
+import Conditions
 import Foundation
 import NBD
 import NIOPosix
@@ -9,7 +10,7 @@ import Wire
 import Gateway
 
 /// Other people's NBD clients on images, over sockets all the way to a daemon with objects in memory.
-@Suite(.timeLimit(.minutes(2))) struct NBDClientTests {
+@Suite(.timeLimit(.minutes(2)), .needs(.nbdcopy, .qemuImg, .qemuIO)) struct NBDClientTests {
     /// On the event loop of the server, or on another one because that has enough images.
     @Test(arguments: [0, 7]) func whatQemuCopiesInComesOutAgain(others: Int) async throws {
         let directory = FileManager.default.temporaryDirectory.appending(path: "nacre-gateway-\(UUID().uuidString)")
@@ -18,7 +19,7 @@ import Gateway
         let socket = directory.appending(path: "nbd.sock").path
         let (source, copy) = (directory.appending(path: "source").path, directory.appending(path: "copy").path)
         // Data, a hole, data, and an end that is no multiple of an object.
-        var generator = SystemRandomNumberGenerator()
+        var generator = Seeded(#function)
         var bytes = (0..<(5 << 20)).map { _ in UInt8.random(in: 0...255, using: &generator) }
         bytes += [UInt8](repeating: 0, count: 9 << 20) + bytes.prefix(70_000) + [UInt8](repeating: 1, count: 4464)
         bytes += [UInt8](repeating: 2, count: 512 - bytes.count % 512)
@@ -42,19 +43,19 @@ import Gateway
         try await server.listen(on: .unix(path: socket))
         let uri = "nbd+unix:///rbd/demo?socket=\(socket)"
 
-        try await succeed("qemu-img", ["convert", "-n", "-f", "raw", "-O", "raw", source, uri])
-        try await succeed("qemu-img", ["convert", "-f", "raw", "-O", "raw", uri, copy])
+        try await succeed(.qemuImg, ["convert", "-n", "-f", "raw", "-O", "raw", source, uri])
+        try await succeed(.qemuImg, ["convert", "-f", "raw", "-O", "raw", uri, copy])
         #expect(try Data(contentsOf: URL(fileURLWithPath: copy)) == Data(bytes), "qemu-img")
         try await succeed(
-            "qemu-io",
+            .qemuIO,
             [
                 "-f", "raw", "-c", "discard 0 4M", "-c", "read -P 0 0 4M", "-c", "write -P 7 6M 1M", "-c",
                 "read -P 7 6M 1M", uri,
             ])
         let before = try await daemon.withOSD { $0.objects.names }
         #expect(!before.contains { $0.hasSuffix(".0000000000000000") }, "a discarded object is gone")
-        try await succeed("nbdcopy", ["--flush", source, uri])
-        try await succeed("nbdcopy", [uri, copy])
+        try await succeed(.nbdcopy, ["--flush", source, uri])
+        try await succeed(.nbdcopy, [uri, copy])
         #expect(try Data(contentsOf: URL(fileURLWithPath: copy)) == Data(bytes), "nbdcopy")
 
         await server.stop(within: .seconds(5))
@@ -68,9 +69,9 @@ import Gateway
         try await daemon.stop()
     }
 
-    private func succeed(_ tool: String, _ arguments: [String]) async throws {
+    private func succeed(_ tool: ExternalProgram, _ arguments: [String]) async throws {
         let process = Process()
-        process.executableURL = URL(fileURLWithPath: "/usr/bin/\(tool)")
+        process.executableURL = URL(fileURLWithPath: tool.path)
         process.arguments = arguments
         process.standardInput = FileHandle.nullDevice
         process.standardOutput = FileHandle.nullDevice
@@ -81,6 +82,6 @@ import Gateway
                 ended.resume(throwing: error)
             }
         }
-        #expect(process.terminationStatus == 0, "\(tool) \(arguments)")
+        #expect(process.terminationStatus == 0, "\(tool.path) \(arguments)")
     }
 }

@@ -2,7 +2,7 @@
 /// uses rooms of lower layers, and those of its own layer that are named here.
 enum Layers {
     static let rooms: [(layer: Int, rooms: [String])] = [
-        (0, ["CSupport", "CRocksDB", "COpenSSL", "CNBD", "CSharedMemory"]),
+        (0, ["CAllocator", "CSupport", "CRocksDB", "COpenSSL", "CNBD", "CSharedMemory"]),
         (1, ["Wire"]),
         (
             2,
@@ -48,6 +48,7 @@ enum Layers {
     /// and no room of the house may use them.
     static let workshops: Set<String> = [
         "AllocationCounter", "Conditions", "Simulation", "simulate", "bench", "torment", "ClientTestSupport",
+        "TestParallelism",
     ]
 
     /// Rooms that know only what they are given: these may use nothing of the house but what is named, whatever the layer.

@@ -1,4 +1,5 @@
 import ClusterMap
+import Conditions
 import Protocol
 import Testing
 import Wire

@@ -1,3 +1,4 @@
+import Conditions
 import Testing
 import Wire
 
@@ -46,7 +47,7 @@ import Messenger
     }
 
     @Test func framesComeOutWholeHoweverTheyAreCut() throws {
-        var random = Seeded.fromEnvironment()
+        var random = Seeded(#function)
         for _ in 0..<300 {
             var stream: [UInt8] = []
             var payloads: [Bytes] = []
@@ -82,7 +83,7 @@ import Messenger
     }
 
     @Test func garbageNeverStopsTheProgram() {
-        var random = Seeded.fromEnvironment()
+        var random = Seeded(#function)
         let seeds = [
             frame(.message, Bytes(repeating: 9, count: 100), sequence: 1),
             frame(.hello, sampleHello().encoded()),
@@ -121,24 +122,5 @@ import Messenger
         for length in 0..<whole.count {
             #expect(throws: WireError.self) { try Hello(decoding: whole[0..<length]) }
         }
-    }
-}
-
-/// SplitMix64 from a seed that is printed, and taken from NACRE_SEED when that is set.
-struct Seeded: RandomNumberGenerator {
-    let seed: UInt64
-    private var state: UInt64
-
-    init(_ seed: UInt64) {
-        self.seed = seed
-        state = seed
-    }
-
-    mutating func next() -> UInt64 {
-        state &+= 0x9e37_79b9_7f4a_7c15
-        var z = state
-        z = (z ^ (z >> 30)) &* 0xbf58_476d_1ce4_e5b9
-        z = (z ^ (z >> 27)) &* 0x94d0_49bb_1331_11eb
-        return z ^ (z >> 31)
     }
 }

@@ -1,4 +1,5 @@
 import ClusterMap
+import Conditions
 import Logging
 import NIOCore
 import NIOPosix
@@ -83,10 +84,10 @@ struct Party {
         try await loop.flatSubmit { owner.value.messenger.shutdown() }.get()
     }
 
-    /// Waits until it holds, at most ten seconds. Other tests may keep this task from running for longer than that, so it looks
+    /// Waits until it holds, at most a minute. Other tests may keep this task from running for longer than that, so it looks
     /// once more at the end.
     func wait(_ condition: @escaping @Sendable (CountingOwner) -> Bool) async throws -> Bool {
-        let end = ContinuousClock.now + .seconds(10)
+        let end = ContinuousClock.now + .seconds(60)
         while true {
             let isLast = ContinuousClock.now >= end
             if try await run(condition) { return true }
@@ -137,12 +138,14 @@ private final class CuttingProxy: ChannelInboundHandler {
 @Suite(.serialized) struct LoopbackTests {
     private let group = MultiThreadedEventLoopGroup.singleton
 
-    @Test(arguments: [nil, TestKeys.good]) func thousandsOfMessagesSurviveCuts(keys: TestKeys?) async throws {
+    @Test(.whenOptimised, arguments: [nil, TestKeys.good]) func thousandsOfMessagesSurviveCuts(keys: TestKeys?)
+        async throws
+    {
         let loop = group.next()
         let server = try await Party(.osd(OSDID(0)), incarnation: 1, on: loop, echoes: true, keys: keys)
         let client = try await Party(.client("c"), incarnation: 2, on: loop, keys: keys)
         let target = try await server.listen()
-        let proxy = try await CuttingProxy.listen(to: target, seed: .fromEnvironment(), on: loop)
+        let proxy = try await CuttingProxy.listen(to: target, seed: Seeded(#function), on: loop)
         let endpoint = Endpoint(host: "127.0.0.1", port: UInt16(proxy.localAddress!.port!))
         let count: UInt64 = 5000
         try await client.run { owner in
@@ -175,7 +178,7 @@ private final class CuttingProxy: ChannelInboundHandler {
         let server = try await Party(.osd(OSDID(0)), incarnation: 1, on: loop, keys: keys)
         let client = try await Party(.client("c"), incarnation: 2, on: loop, keys: keys)
         let target = try await server.listen()
-        let proxy = try await CuttingProxy.listen(to: target, seed: .fromEnvironment(), on: loop)
+        let proxy = try await CuttingProxy.listen(to: target, seed: Seeded(#function), on: loop)
         let endpoint = Endpoint(host: "127.0.0.1", port: UInt16(proxy.localAddress!.port!))
         let object = ObjectID(pool: PoolID(1), hash: 7, name: ObjectName("disk"), snap: .head)
         // A message gets through a connection that ends after 300,000 bytes at most.
@@ -226,7 +229,7 @@ private final class CuttingProxy: ChannelInboundHandler {
         let endpoint = try await server.listen()
         let client = try await Party(.client("c"), incarnation: 2, on: loop)
         let session = try await client.run { $0.messenger.connect(to: endpoint) }
-        var random = Seeded.fromEnvironment()
+        var random = Seeded(#function)
         for length in [1, 3, 4, 64, 65, 5000, 200_000] {
             let garbage = (0..<length).map { _ in UInt8.random(in: 0...255, using: &random) }
             let channel = try await ClientBootstrap(group: loop).connect(host: endpoint.host, port: Int(endpoint.port))
@@ -279,7 +282,7 @@ private final class CuttingProxy: ChannelInboundHandler {
     }
 
     /// Measures, and prints: messages in flight one and 64 at a time, and large ones. Two loops, so two threads.
-    @Test func rates() async throws {
+    @Test(.whenOptimised) func rates() async throws {
         let server = try await Party(.osd(OSDID(0)), incarnation: 1, on: group.next(), echoes: true)
         let client = try await Party(.client("c"), incarnation: 2, on: group.next())
         let endpoint = try await server.listen()

@@ -1,4 +1,5 @@
 import ClusterMap
+import Conditions
 import Foundation
 import Glibc
 import Messenger
@@ -11,7 +12,6 @@ import Wire
 /// A network that only the test knows: loops whose sockets are in a namespace of their own, with an address that is not loopback.
 private enum LoneNetwork {
     static let address = "10.77.0.1"
-    static let isPossible = geteuid() == 0 && access("/usr/sbin/ip", X_OK) == 0
 
     /// A thread leaves the network of the process; the threads and programs that it starts are where it is.
     static func makeLoops() async throws -> MultiThreadedEventLoopGroup {
@@ -36,12 +36,12 @@ private enum LoneNetwork {
         var words = (["ip"] + line.split(separator: " ").map(String.init)).map { strdup($0) } + [nil]
         defer { words.forEach { free($0) } }
         var pid: pid_t = 0, status: CInt = 0
-        guard posix_spawn(&pid, "/usr/sbin/ip", nil, nil, &words, environ) == 0 else { return false }
+        guard posix_spawn(&pid, ExternalProgram.ip.path, nil, nil, &words, environ) == 0 else { return false }
         return waitpid(pid, &status, 0) == pid && status == 0
     }
 }
 
-@Suite(.serialized, .enabled(if: LoneNetwork.isPossible, "takes root and iproute2")) struct NetworkTests {
+@Suite(.serialized, .enabled(if: geteuid() == 0, "needs root"), .needs(.ip)) struct NetworkTests {
     @Test func addressesThatOthersReachAreForThoseWhoProveThemselves() async throws {
         let group = try await LoneNetwork.makeLoops()
         let server = try await Party(.monitor("a"), incarnation: 1, on: group.next(), echoes: true, keys: .knowing())

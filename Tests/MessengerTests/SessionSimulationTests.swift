@@ -25,9 +25,9 @@ import Messenger
 
     /// Cuts come at any point; everything arrives once and in order on both sides, and nothing is ever reset.
     @Test func cutsLoseNothingDoubleNothing() {
-        var seeds = Seeded.fromEnvironment()
+        var seeds = Seeded(#function)
         for _ in 0..<150 {
-            let (network, a, b) = pair(Seeded(seeds.next()))
+            let (network, a, b) = pair(Seeded(seed: seeds.next()))
             let session = a.core.connect(to: address, expecting: .osd(OSDID(0)))
             var sent: UInt64 = 0, answered: UInt64 = 0
             while sent < 300 {
@@ -56,9 +56,9 @@ import Messenger
 
     /// The acceptor's process dies at any point: a reset is seen, and what comes after it arrives once and in order.
     @Test func aRestartIsSeenAsReset() {
-        var seeds = Seeded.fromEnvironment()
+        var seeds = Seeded(#function)
         for _ in 0..<100 {
-            let (network, a, b) = pair(Seeded(seeds.next()))
+            let (network, a, b) = pair(Seeded(seed: seeds.next()))
             let session = a.core.connect(to: address, expecting: nil)
             run(network, milliseconds: 100)
             for number in 1...20 as ClosedRange<UInt64> { a.send(number, to: session) }
@@ -83,9 +83,9 @@ import Messenger
 
     /// The welcome of a restarted acceptor is lost: its second one is a reset as well, and what it sent meanwhile arrives.
     @Test func aLostWelcomeIsNoResumption() {
-        var seeds = Seeded.fromEnvironment()
+        var seeds = Seeded(#function)
         for _ in 0..<30 {
-            let (network, a, b) = pair(Seeded(seeds.next()))
+            let (network, a, b) = pair(Seeded(seed: seeds.next()))
             let session = a.core.connect(to: address, expecting: nil)
             run(network, milliseconds: 100)
             for number in 1...5 as ClosedRange<UInt64> { b.send(number, to: b.openSessions[0]) }
@@ -103,7 +103,7 @@ import Messenger
     }
 
     @Test func aProcessThatIsGoneIsProofOfDeath() {
-        let (network, a, b) = pair(Seeded(1))
+        let (network, a, b) = pair(Seeded(seed: 1))
         var reasons: [Interruption] = []
         a.onInterrupted = { reasons.append($1) }
         _ = a.core.connect(to: address, expecting: nil)
@@ -115,7 +115,7 @@ import Messenger
     }
 
     @Test func anInterruptedSessionIsForgottenAfterItsTime() {
-        let (network, a, b) = pair(Seeded(2))
+        let (network, a, b) = pair(Seeded(seed: 2))
         let session = a.core.connect(to: address, expecting: nil)
         run(network, milliseconds: 100)
         b.send(1, to: b.openSessions[0])
@@ -129,7 +129,7 @@ import Messenger
     }
 
     @Test func transcriptOfACut() {
-        let (network, a, b) = pair(Seeded(3))
+        let (network, a, b) = pair(Seeded(seed: 3))
         let session = a.core.connect(to: address, expecting: nil)
         run(network, milliseconds: 100)
         network.cut(a)
@@ -147,7 +147,7 @@ import Messenger
 
     @Test func refusalsNameBothSides() {
         let one = UniqueID(high: 1, low: 1), other = UniqueID(high: 2, low: 2)
-        let (network, a, _) = pair(Seeded(4), clusters: (one, other))
+        let (network, a, _) = pair(Seeded(seed: 4), clusters: (one, other))
         var reasons: [Interruption] = []
         a.onInterrupted = { reasons.append($1) }
         let first = a.core.connect(to: address, expecting: nil)
@@ -159,7 +159,7 @@ import Messenger
         }
         #expect(text.contains("\(one)") && text.contains("\(other)"))
 
-        let (network2, c, _) = pair(Seeded(5))
+        let (network2, c, _) = pair(Seeded(seed: 5))
         c.onInterrupted = { reasons.append($1) }
         _ = c.core.connect(to: address, expecting: .osd(OSDID(7)))
         run(network2, milliseconds: 40)
@@ -174,7 +174,7 @@ import Messenger
     }
 
     @Test func handshakesHaveTheirTime() {
-        let (network, _, b) = pair(Seeded(6))
+        let (network, _, b) = pair(Seeded(seed: 6))
         let id = b.core.accepted(from: "127.0.0.1:9", isLocal: true)!
         run(network, milliseconds: MessengerLimits.handshakeMilliseconds - 1)
         #expect(b.core.connections[id.key] != nil)
@@ -183,7 +183,7 @@ import Messenger
     }
 
     @Test func pressureIsToldAndOverflowResets() {
-        let (network, a, b) = pair(Seeded(7))
+        let (network, a, b) = pair(Seeded(seed: 7))
         let session = a.core.connect(to: address, expecting: nil)
         run(network, milliseconds: 100)
         for number in 1...UInt64(MessengerLimits.unacknowledgedMessages + 1) { a.send(number, to: session) }
@@ -205,7 +205,7 @@ import Messenger
 
     /// A peer that has gone without a word is noticed, and one that only pauses is not taken for dead.
     @Test func silenceIsDeathButPausingIsNot() {
-        let (network, a, b) = pair(Seeded(8))
+        let (network, a, b) = pair(Seeded(seed: 8))
         var reasons: [Interruption] = []
         a.onInterrupted = { reasons.append($1) }
         _ = a.core.connect(to: address, expecting: nil)
@@ -221,7 +221,7 @@ import Messenger
 
     /// Hellos that say they are no attempt at all leave nothing behind.
     @Test func aHelloWithoutAnAttemptLeavesNothing() {
-        let (network, _, b) = pair(Seeded(9))
+        let (network, _, b) = pair(Seeded(seed: 9))
         for cookie in 1...50 as ClosedRange<UInt64> {
             let id = b.core.accepted(from: "127.0.0.1:9", isLocal: true)!
             let identity = Identity(cluster: nil, entity: .client("x"), incarnation: 1)
@@ -239,7 +239,7 @@ import Messenger
 
     /// An owner that closes a session when it hears that it was superseded does not upset the count of those that wait.
     @Test func closingASupersededSessionKeepsTheCount() {
-        let (network, a, b) = pair(Seeded(10))
+        let (network, a, b) = pair(Seeded(seed: 10))
         let session = a.core.connect(to: address, expecting: nil)
         run(network, milliseconds: 100)
         var superseded = 0
@@ -258,7 +258,7 @@ import Messenger
 
     /// A message too large for a frame ends its session, and neither the process nor other sessions.
     @Test func anOversizedMessageEndsItsSessionOnly() {
-        let (network, a, b) = pair(Seeded(11))
+        let (network, a, b) = pair(Seeded(seed: 11))
         let session = a.core.connect(to: address, expecting: nil)
         let other = a.core.connect(to: address, expecting: nil)
         run(network, milliseconds: 100)

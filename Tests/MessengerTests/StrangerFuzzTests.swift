@@ -1,6 +1,8 @@
 import AllocationCounter
 import Authentication
 import ClusterMap
+import Conditions
+import Glibc
 import Messenger
 import SecureTransport
 import Testing
@@ -20,7 +22,7 @@ import Wire
         var answered = 0
 
         init() {
-            node = Node("a", .monitor("a"), incarnation: 1, in: SimulatedNetwork(Seeded(1)))
+            node = Node("a", .monitor("a"), incarnation: 1, in: SimulatedNetwork(Seeded(seed: 1)))
             node.core = MessengerCore(
                 identity: Identity(cluster: UniqueID(high: 1, low: 2), entity: .monitor("a"), incarnation: 1),
                 gatekeeper: FixedGatekeeper(.knowing()), environment: node)
@@ -86,8 +88,17 @@ import Wire
         }
     }
 
+    /// The processor time that this thread spends on the work. Other programs on the machine do not change it.
+    private static func processorTime(of work: () throws -> Void) rethrows -> Duration {
+        var start = timespec(), end = timespec()
+        clock_gettime(CLOCK_THREAD_CPUTIME_ID, &start)
+        try work()
+        clock_gettime(CLOCK_THREAD_CPUTIME_ID, &end)
+        return Duration(end) - Duration(start)
+    }
+
     @Test func nothingAStrangerSendsLetsItInOrCostsMuch() throws {
-        var random = Seeded.fromEnvironment()
+        var random = Seeded(#function)
         let hellos = [try Self.clientHello(.showing("client.admin", 2)), try Self.clientHello(.showing())]
         let hello = Hello(
             method: .none, identity: Identity(cluster: nil, entity: .client("x"), incarnation: 1), cookie: 1,
@@ -95,7 +106,6 @@ import Wire
         let door = Door()
         // What is made once is not counted.
         try door.knock(hellos[0], &random)
-        let clock = ContinuousClock()
         var slowest = Duration.zero, largest: UInt64 = 0
         for trial in 0..<Self.trials {
             var bytes: [UInt8]
@@ -114,7 +124,7 @@ import Wire
             }
             door.answered = 0
             let before = allocation_bytes()
-            let time = try clock.measure { try door.knock(bytes, &random) }
+            let time = try Self.processorTime { try door.knock(bytes, &random) }
             largest = max(largest, allocation_bytes() - before)
             slowest = max(slowest, time)
             #expect(door.answered <= Self.answerBytes, "trial \(trial): \(bytes.count) bytes are answered by more")

@@ -1,4 +1,5 @@
 import ClusterMap
+import Conditions
 import KeyValueStore
 import Monitor
 import Protocol
@@ -77,7 +78,7 @@ import Wire
     }
 
     /// Who is shut out may not write, and who leads next may take the minute for over.
-    @Test func clocksThatDifferEndNothingTooEarly() throws {
+    @Test(.whenOptimised) func clocksThatDifferEndNothingTooEarly() throws {
         let network = try MonitorNetwork(["a", "b", "c"], ahead: ["b": 300])
         try #require(network.run(atMost: 4000) { network.leader != nil } != nil)
         #expect(network.leader == "a")
@@ -169,7 +170,7 @@ import Wire
     }
 
     /// Who leads and hears nobody answers nothing, not even what it knows.
-    @Test func whoIsCutOffAnswersNothing() throws {
+    @Test(.whenOptimised) func whoIsCutOffAnswersNothing() throws {
         let network = try three()
         for other in ["b", "c"] { network.cut.formUnion([["a", other], [other, "a"]]) }
         #expect(try network.command("pool create", pool("new"), at: ["b", "c"], within: 2500).errno == 0)

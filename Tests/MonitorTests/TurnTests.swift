@@ -1,4 +1,5 @@
 import ClusterMap
+import Conditions
 import Glibc
 import Monitor
 import Protocol
@@ -105,7 +106,7 @@ import Wire
         #expect(try take(1).isGranted)
     }
 
-    @Test mutating func aHostThatIsGoneWithTheTurnIsNamed() throws {
+    @Test(.whenOptimised) mutating func aHostThatIsGoneWithTheTurnIsNamed() throws {
         func checks() throws -> HealthReport {
             let reply = try world.command(client, UInt64(world.sent.count + 1), "health")
             return try HealthReport(json: reply.output)

@@ -28,8 +28,10 @@ import Wire
         "nbds+unix://\(user)@/\(export)?socket=\(running.unix)&tls-psk-file=\(keys)"
     }
 
-    @Test(arguments: [false, true]) func libnbdFindsWhatItWrote(apart: Bool) async throws {
-        let nbdcopy = try Tool("nbdcopy", package: "libnbd-bin"), nbdinfo = try Tool("nbdinfo", package: "libnbd-bin")
+    @Test(.whenOptimised, .needs(.nbdcopy, .nbdinfo), arguments: [false, true]) func libnbdFindsWhatItWrote(apart: Bool)
+        async throws
+    {
+        let nbdcopy = Tool(.nbdcopy), nbdinfo = Tool(.nbdinfo)
         try await withServer(apart: apart) { running, keys in
             let uri = uri(running, "alice", keys)
             #expect(try await nbdinfo.succeed([uri]).contains("with TLS"))
@@ -44,8 +46,8 @@ import Wire
     }
 
     /// The payload of a write that is refused is skipped as it is decrypted, and large ones come in many records.
-    @Test func refusedAndLargeWritesLeaveTheStreamWhole() async throws {
-        let python = try Tool("python3", package: "python3")
+    @Test(.needs(.pythonWithNBD)) func refusedAndLargeWritesLeaveTheStreamWhole() async throws {
+        let python = Tool(.pythonWithNBD)
         let script = """
             import nbd, sys, errno
             h = nbd.NBD()
@@ -67,8 +69,8 @@ import Wire
         }
     }
 
-    @Test func whoHasNoKeyGetsNothing() async throws {
-        let nbdinfo = try Tool("nbdinfo", package: "libnbd-bin")
+    @Test(.needs(.nbdinfo)) func whoHasNoKeyGetsNothing() async throws {
+        let nbdinfo = Tool(.nbdinfo)
         try await withServer { running, keys in
             let plain = try await nbdinfo.run([running.unix.uri(export: "memory")])
             #expect(plain.status != 0, "it is served without TLS")
@@ -101,8 +103,8 @@ import Wire
         }
     }
 
-    @Test func eachOpensWhatItIsAllowed() async throws {
-        let nbdinfo = try Tool("nbdinfo", package: "libnbd-bin")
+    @Test(.needs(.nbdinfo)) func eachOpensWhatItIsAllowed() async throws {
+        let nbdinfo = Tool(.nbdinfo)
         let access = ExportAccess([
             .init(user: "alice", export: "memory"), .init(user: "bob", export: "memory"),
             .init(user: "bob", export: "other"),

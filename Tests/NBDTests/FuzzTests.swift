@@ -160,7 +160,7 @@ import Wire
         return expected
     }
 
-    @Test(arguments: [Terms.Form.simple, .structured, .extended])
+    @Test(.whenOptimised, arguments: [Terms.Form.simple, .structured, .extended])
     func everyRequestIsAnsweredOnceAsItDeserves(form: Terms.Form) {
         var random = Seeded(seed: Seeded.ofThisRun("\(#function) \(form)"))
         for _ in 0..<Seeded.rounds(100) {

@@ -1,3 +1,4 @@
+import Conditions
 import Foundation
 import NBD
 import NIOCore
@@ -43,9 +44,9 @@ import Testing
         let jobs: [Job]
     }
 
-    @Test(arguments: [false, true]) func memoryDisk(later: Bool) async throws {
-        let fio = try Tool("fio", package: "fio"), nbdkit = try Tool("nbdkit", package: "nbdkit")
-        let python = try Tool("python3", package: "python3")
+    @Test(.needs(.fio, .nbdkit, .pythonWithNBD), arguments: [false, true]) func memoryDisk(later: Bool) async throws {
+        let fio = Tool(.fio), nbdkit = Tool(.nbdkit)
+        let python = Tool(.pythonWithNBD)
         // nbdkit ends by a signal, which the mask inherited from this thread may block.
         let unmask =
             "import os,signal,sys; signal.pthread_sigmask(signal.SIG_SETMASK, []); os.execv(sys.argv[1], sys.argv[1:])"

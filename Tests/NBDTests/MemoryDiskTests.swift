@@ -70,7 +70,7 @@ import Testing
         }
     }
 
-    @Test func itIsWhatPlainBytesAre() throws {
+    @Test(.whenOptimised) func itIsWhatPlainBytesAre() throws {
         var random = Seeded(seed: Seeded.ofThisRun(#function))
         for _ in 0..<Seeded.rounds(20) {
             let size = Int.random(in: 1...500_000, using: &random)

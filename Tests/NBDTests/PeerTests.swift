@@ -33,8 +33,8 @@ import Testing
         return data
     }
 
-    @Test func nbdinfoShowsTheExportAndTheList() async throws {
-        let nbdinfo = try Tool("nbdinfo", package: "libnbd-bin")
+    @Test(.needs(.nbdinfo)) func nbdinfoShowsTheExportAndTheList() async throws {
+        let nbdinfo = Tool(.nbdinfo)
         try await RunningServer.with({ _ in
             [MemoryExport(size: 123_456_789), MemoryExport(name: "pool/im age@snap", size: 512, isReadOnly: true)]
         }) { running in
@@ -65,8 +65,8 @@ import Testing
         }
     }
 
-    @Test(arguments: [false, true]) func nbdcopyBothWays(later: Bool) async throws {
-        let nbdcopy = try Tool("nbdcopy", package: "libnbd-bin")
+    @Test(.needs(.nbdcopy), arguments: [false, true]) func nbdcopyBothWays(later: Bool) async throws {
+        let nbdcopy = Tool(.nbdcopy)
         try await withMemory(later: later) { running in
             for (index, uri) in running.uris().enumerated() {
                 let from = running.scratch.path("from\(index)"), to = running.scratch.path("to\(index)")
@@ -78,8 +78,10 @@ import Testing
         }
     }
 
-    @Test(arguments: [false, true]) func qemuImgConvertsAndCompares(later: Bool) async throws {
-        let qemu = try Tool("qemu-img", package: "qemu-utils")
+    @Test(.whenOptimised, .needs(.qemuImg), arguments: [false, true]) func qemuImgConvertsAndCompares(later: Bool)
+        async throws
+    {
+        let qemu = Tool(.qemuImg)
         try await withMemory(later: later) { running in
             for (index, uri) in running.uris().enumerated() {
                 let from = running.scratch.path("from\(index)"), to = running.scratch.path("to\(index)")
@@ -92,8 +94,8 @@ import Testing
         }
     }
 
-    @Test func qemuShowsTheReasonOfARefusal() async throws {
-        let qemu = try Tool("qemu-img", package: "qemu-utils")
+    @Test(.needs(.qemuImg)) func qemuShowsTheReasonOfARefusal() async throws {
+        let qemu = Tool(.qemuImg)
         try await withMemory { running in
             for (name, reason) in [
                 ("nothing", "there is no export nothing"), ("forbidden", "forbidden is not for you"),
@@ -104,8 +106,8 @@ import Testing
         }
     }
 
-    @Test func qemuIOWritesZeroesDiscardsAndReads() async throws {
-        let qemu = try Tool("qemu-io", package: "qemu-utils")
+    @Test(.needs(.qemuIO)) func qemuIOWritesZeroesDiscardsAndReads() async throws {
+        let qemu = Tool(.qemuIO)
         try await withMemory { running in
             for uri in running.uris() {
                 let commands = [
@@ -120,8 +122,8 @@ import Testing
         }
     }
 
-    @Test(arguments: [false, true]) func fioVerifiesItsChecksums(later: Bool) async throws {
-        let fio = try Tool("fio", package: "fio")
+    @Test(.needs(.fio), arguments: [false, true]) func fioVerifiesItsChecksums(later: Bool) async throws {
+        let fio = Tool(.fio)
         try await withMemory(later: later) { running in
             for uri in running.uris() {
                 try await fio.succeed([
@@ -142,8 +144,8 @@ import Testing
     }
 
     /// libnbd lets its own checks be switched off, so that the server's can be seen.
-    @Test func libnbdWithoutItsOwnChecks() async throws {
-        let python = try Tool("python3", package: "python3")
+    @Test(.needs(.pythonWithNBD)) func libnbdWithoutItsOwnChecks() async throws {
+        let python = Tool(.pythonWithNBD)
         let probe = try await python.run(["-c", "import nbd"])
         try #require(probe.status == 0, "the module nbd is missing: apt-get install python3-libnbd")
         let script = """

@@ -1,3 +1,4 @@
+import Conditions
 import Foundation
 import NBD
 import NIOCore
@@ -50,10 +51,10 @@ import Testing
         }
     }
 
-    @Test func theSocketOfADeadServerIsReplaced() async throws {
+    @Test(.needs(.python)) func theSocketOfADeadServerIsReplaced() async throws {
         try await withMemory { running in
             let path = running.scratch.path("dead.sock")
-            let python = try Tool("python3", package: "python3")
+            let python = Tool(.python)
             try await python.succeed(["-c", "import socket,sys; socket.socket(socket.AF_UNIX).bind(sys.argv[1])", path])
             let bound = try await running.server.listen(on: .unix(path: path))
             let client = try RawClient(bound)
@@ -223,7 +224,9 @@ import Testing
         }
     }
 
-    @Test(arguments: [false, true]) func aClientThatNeverReadsIsHeldBackAndServedLater(apart: Bool) async throws {
+    @Test(.whenOptimised, arguments: [false, true]) func aClientThatNeverReadsIsHeldBackAndServedLater(apart: Bool)
+        async throws
+    {
         try await withMemory(apart: apart) { running in
             for address in [running.tcp, running.unix] {
                 let client = try RawClient(address)
@@ -281,7 +284,9 @@ import Testing
         }
     }
 
-    @Test(arguments: [false, true]) func aClientThatNeverReadsCannotHoldUpStopping(apart: Bool) async throws {
+    @Test(.whenOptimised, arguments: [false, true]) func aClientThatNeverReadsCannotHoldUpStopping(apart: Bool)
+        async throws
+    {
         try await withMemory(apart: apart) { running in
             let client = try RawClient(running.unix)
             try #require(await client.open("memory"))

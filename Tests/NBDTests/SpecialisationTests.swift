@@ -6,10 +6,9 @@ import Testing
 
 /// The data path is compiled for the type of the export: looked up in the call stack of a read that came over a socket,
 /// since that specialised code exists does not say that it is what runs.
-@Suite struct SpecialisationTests {
-    @Test(.whenOptimised)
-    func requestsReachTheExportThroughSpecialisedCode() async throws {
-        let nm = try Tool("nm", package: "binutils")
+@Suite(.whenOptimised, .needs(.nm)) struct SpecialisationTests {
+    @Test func requestsReachTheExportThroughSpecialisedCode() async throws {
+        let nm = Tool(.nm)
         let image = try FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")
         let frames = NIOLockedValueBox<[UInt]>([])
         try await RunningServer.with({ _ in

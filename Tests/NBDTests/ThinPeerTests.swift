@@ -1,10 +1,12 @@
+import Conditions
 import Foundation
 import NBD
 import Testing
 
 /// Clients written by others that look for holes: they must find them, copy nothing but data, and come to the end of a disk
 /// whose size is no multiple of anything.
-@Suite(.serialized, .timeLimit(.minutes(2))) struct ThinPeerTests {
+@Suite(.serialized, .timeLimit(.minutes(2)), .needs(.nbdcopy, .nbdinfo, .pythonWithNBD, .qemuImg, .qemuIO))
+struct ThinPeerTests {
     /// A disk of 10 GiB would take as much memory here.
     static let size = 256 << 20
 
@@ -14,12 +16,12 @@ import Testing
 
     /// Puts 1 MiB of data at 64 MiB.
     private func fill(_ uri: String) async throws {
-        let qemu = try Tool("qemu-io", package: "qemu-utils")
+        let qemu = Tool(.qemuIO)
         try await qemu.succeed(["-f", "raw", "-c", "write -P 7 64M 1M", uri])
     }
 
     @Test func nbdinfoMapsHoles() async throws {
-        let nbdinfo = try Tool("nbdinfo", package: "libnbd-bin")
+        let nbdinfo = Tool(.nbdinfo)
         try await withDisk { running in
             let uri = running.unix.uri(export: "memory")
             try await fill(uri)
@@ -38,7 +40,7 @@ import Testing
     }
 
     @Test func copiesStayThin() async throws {
-        let nbdcopy = try Tool("nbdcopy", package: "libnbd-bin"), qemu = try Tool("qemu-img", package: "qemu-utils")
+        let nbdcopy = Tool(.nbdcopy), qemu = Tool(.qemuImg)
         try await withDisk { running in
             for uri in running.uris() {
                 try await fill(uri)
@@ -64,7 +66,7 @@ import Testing
     }
 
     @Test func qemuMapsHolesAndBitmaps() async throws {
-        let qemu = try Tool("qemu-img", package: "qemu-utils")
+        let qemu = Tool(.qemuImg)
         try await withDisk { running in
             try await fill(running.unix.uri(export: "memory"))
             func map(_ options: String) async throws -> [Extent] {
@@ -83,8 +85,8 @@ import Testing
 
     /// QEMU asks for whole sectors, and waited for ever for the rest of the last one.
     @Test func aDiskMayEndAnywhere() async throws {
-        let qemu = try Tool("qemu-io", package: "qemu-utils"), convert = try Tool("qemu-img", package: "qemu-utils")
-        let nbdcopy = try Tool("nbdcopy", package: "libnbd-bin"), nbdinfo = try Tool("nbdinfo", package: "libnbd-bin")
+        let qemu = Tool(.qemuIO), convert = Tool(.qemuImg)
+        let nbdcopy = Tool(.nbdcopy), nbdinfo = Tool(.nbdinfo)
         for size in [202_893, 513, 511, 1] {
             try await withDisk(size: size) { running in
                 for uri in running.uris() {
@@ -108,7 +110,7 @@ import Testing
     /// What libnbd checks of replies it checks strictly: chunks that cover exactly what was asked for, one extent where one is
     /// wanted, and contexts that belong to the export.
     @Test func libnbdReadsInChunks() async throws {
-        let python = try Tool("python3", package: "python3")
+        let python = Tool(.pythonWithNBD)
         let script = """
             import nbd, sys, errno
             uri = sys.argv[1]

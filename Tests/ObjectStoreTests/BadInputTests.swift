@@ -1,3 +1,4 @@
+import Conditions
 import Foundation
 import OSD
 import ObjectStore
@@ -88,7 +89,7 @@ import Wire
     }
 
     /// Format 2 is this one without a part of the journal where blocks stay.
-    @Test func ofTheOlderFormatThatIsRead() throws {
+    @Test(.whenOptimised) func ofTheOlderFormatThatIsRead() throws {
         let path = NSTemporaryDirectory() + "/nacre-old-" + UUID().uuidString
         try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
         defer { try? FileManager.default.removeItem(atPath: path) }

@@ -1,3 +1,4 @@
+import Conditions
 import KeyValueStore
 import ObjectStore
 import Protocol
@@ -147,7 +148,7 @@ import Wire
     }
 
     /// More keys than a transaction could name are removed all the same, before and after they reach the metadata store.
-    @Test(arguments: 0..<8)
+    @Test(.whenOptimised, arguments: 0..<8)
     func anObjectWithManyKeysCanBeRemoved(n: Int) throws {
         var harness = try harness(n)
         let id = harness.workload.objects[0], other = harness.workload.objects[1]
@@ -180,6 +181,19 @@ import Wire
         try harness.compareRunning()
         try harness.crash()
         #expect(try harness.contents().objects.isEmpty)
+    }
+
+    /// A primary refuses a clone by this size. If a member's store logged more, it would stop instead.
+    @Test func omapSizeCoversWhatACloneOfShortKeysLogs() throws {
+        var harness = try harness()
+        let (source, clone) = (harness.workload.objects[0], harness.workload.objects[1])
+        let entries = (0..<2000).map { KeyValue(Bytes("\($0)"), .empty) }
+        try run(&harness, [.touch(source), .setOmap(source, entries: entries)])
+        let size = try harness.store.omapSize(source, limit: .max)
+        let before = harness.store.counters.journalBytes
+        try harness.submit(Transaction([.clone(source, to: clone)]))
+        harness.store.endOfTurn()
+        #expect(Int(harness.store.counters.journalBytes - before) <= size + StoreLimits.blockSize)
     }
 
     /// What the removal of an object logs does not depend on its size, whether the metadata store has its units or not.

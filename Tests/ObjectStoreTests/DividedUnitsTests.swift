@@ -1,10 +1,11 @@
+import Conditions
 import ObjectStore
 import Simulation
 import Testing
 
 @Suite struct DividedUnitsTests {
     /// Compared with an array of owners, block by block.
-    @Test func partsNeverOverlap() {
+    @Test(.whenOptimised) func partsNeverOverlap() {
         var random = SeededGenerator(seed: baseSeed)
         var divided = DividedUnits()
         var owners: [UInt32: [Int]] = [:]

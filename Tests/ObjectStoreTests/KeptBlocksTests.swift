@@ -1,3 +1,4 @@
+import Conditions
 import KeyValueStore
 import ObjectStore
 import Protocol
@@ -38,7 +39,7 @@ import Wire
     }
 
     /// A long read finds each block where it is, with what lies between them.
-    @Test func longReadsFindScatteredBlocks() throws {
+    @Test(.whenOptimised) func longReadsFindScatteredBlocks() throws {
         var harness = try scattered()
         let whole = try harness.read(object, offset: 0, length: 64 * unit)
         #expect(whole == Bytes(harness.states[harness.states.count - 1].objects[object]?.data ?? []))
@@ -47,7 +48,7 @@ import Wire
     }
 
     /// Nobody writes: the blocks go home, all of them, and then the disk is left alone.
-    @Test func quietSecondsBringBlocksHome() throws {
+    @Test(.whenOptimised) func quietSecondsBringBlocksHome() throws {
         var harness = try scattered()
         try passSeconds(10, &harness)
         #expect(harness.store.counters.homeWrites == 512)
@@ -68,7 +69,7 @@ import Wire
     }
 
     /// Space that cannot be prepared is no reason to stop: that is for the records to find out.
-    @Test func aFailedPreparationStopsNothing() throws {
+    @Test(.whenOptimised) func aFailedPreparationStopsNothing() throws {
         var harness = try scattered()
         let before = harness.store.counters.preparations
         let start = StoreLimits.journalStart + (12 << 20)
@@ -83,7 +84,7 @@ import Wire
     }
 
     /// Whoever reads does not wait behind space that is prepared for later; it goes on when nobody does.
-    @Test func readsEndPreparations() throws {
+    @Test(.whenOptimised) func readsEndPreparations() throws {
         var harness = try scattered()
         let before = harness.store.counters.preparations
         harness.store.secondPassed()
@@ -138,7 +139,7 @@ import Wire
 
     /// So it is at a start, at whichever of its reads the way breaks and for however many: the store opens as it was, or
     /// not until the disk works again.
-    @Test(arguments: [1, 100, 1000])
+    @Test(.whenOptimised, arguments: [1, 100, 1000])
     func aStartTakesNoBrokenWayForBadSectors(reads: Int) throws {
         var start = 0, isReached = true
         while isReached {

@@ -1,3 +1,4 @@
+import Conditions
 import KeyValueStore
 import ObjectStore
 import Simulation
@@ -89,7 +90,7 @@ import Wire
     }
 
     /// Of several tables each key's newest change counts, in order, and nothing that was removed later with a range.
-    @Test func severalTablesAreOneInARange() {
+    @Test(.whenOptimised) func severalTablesAreOneInARange() {
         print("seed \(baseSeed)")
         var random = SeededGenerator(seed: baseSeed)
         for round in 0..<300 {
@@ -121,7 +122,7 @@ import Wire
     }
 
     /// A client's request may set thousands of keys in any order; each must not move all others.
-    @Test func takesManyKeysOfOneObject() {
+    @Test(.whenOptimised) func takesManyKeysOfOneObject() {
         var table = KeyTable()
         for step in 0..<300_000 {
             let key = Bytes.encoding(capacity: 24) { writer in

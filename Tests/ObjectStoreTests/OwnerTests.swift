@@ -7,7 +7,7 @@ import Wire
 /// Root looks into the store of a service, which has to be able to use it afterwards.
 @Suite struct OwnerTests {
     /// In a process of its own, as commands are: the metadata store shares its threads with all others of a process.
-    @Test(.enabled(if: geteuid() == 0)) func filesKeepTheirOwner() async {
+    @Test(.enabled(if: geteuid() == 0, "needs root")) func filesKeepTheirOwner() async {
         await #expect(processExitsWith: .success) {
             let path = NSTemporaryDirectory() + "/nacre-owner-" + UUID().uuidString
             try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)

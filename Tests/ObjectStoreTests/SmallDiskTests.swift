@@ -1,3 +1,4 @@
+import Conditions
 import Foundation
 import Glibc
 import KeyValueStore
@@ -19,7 +20,7 @@ private var canMount: Bool {
 }
 
 /// A file system of its own that is filled to the last byte. Needs to be root, for a loop device.
-@Suite(.serialized, .enabled(if: canMount, "file systems can be mounted here"))
+@Suite(.serialized, .enabled(if: canMount, "needs root and loop devices"), .needs(.mkfsExt4))
 struct SmallDiskTests {
     private func run(_ command: String...) throws {
         let process = Process()
@@ -35,7 +36,7 @@ struct SmallDiskTests {
         try FileManager.default.createDirectory(atPath: path + "/mount", withIntermediateDirectories: true)
         defer { try? FileManager.default.removeItem(atPath: path) }
         try run("truncate", "-s", "\(bytes)", path + "/image")
-        try run("mkfs.ext4", "-q", "-m", "0", path + "/image")
+        try run(ExternalProgram.mkfsExt4.path, "-q", "-m", "0", path + "/image")
         try run("mount", "-o", "loop", path + "/image", path + "/mount")
         // Lazily, for the sake of a test that has failed with the store open.
         defer { try? run("umount", "--lazy", path + "/mount") }
@@ -101,7 +102,7 @@ struct SmallDiskTests {
         return path
     }
 
-    @Test func aStoreOnAFullFileSystemStartsDeletesAndRecovers() throws {
+    @Test(.whenOptimised) func aStoreOnAFullFileSystemStartsDeletesAndRecovers() throws {
         try withFileSystem(bytes: 300 << 20) { mount in
             let path = try newStore(on: mount)
             var workload = Workload(seed: baseSeed)
@@ -200,7 +201,7 @@ struct SmallDiskTests {
 
     /// Again and again others take all that is left, and the next start has to give the journal's keys to a metadata store that
     /// has only its ballast: it must merge its files in there, and be given what data can spare, or the ballast is used up.
-    @Test func startsOnAFullFileSystemDoNotUseUpTheBallast() throws {
+    @Test(.whenOptimised) func startsOnAFullFileSystemDoNotUseUpTheBallast() throws {
         try withFileSystem(bytes: 200 << 20) { mount in
             let path = try newStore(on: mount)
             var workload = Workload(seed: baseSeed)

@@ -1,3 +1,4 @@
+import Conditions
 import ObjectStore
 import Protocol
 import Simulation
@@ -86,7 +87,7 @@ import Wire
     }
 
     /// Random work that objects of a few blocks are most of, with crashes at any moment and during starts.
-    @Test(arguments: 0..<12)
+    @Test(.whenOptimised, arguments: 0..<12)
     func theySurviveCrashes(n: Int) throws {
         var harness = try Harness(seed: baseSeed &+ UInt64(n), capacity: n % 2 == 0 ? 32 << 20 : 5 << 20)
         harness.workload.largestObject = 48 << 10

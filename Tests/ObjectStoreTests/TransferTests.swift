@@ -1,3 +1,4 @@
+import Conditions
 import Foundation
 import KeyValueStore
 import OSD
@@ -143,7 +144,7 @@ import Wire
         return lines
     }
 
-    @Test func movesEverything() throws {
+    @Test(.whenOptimised) func movesEverything() throws {
         try withStores(2) { paths in
             try fill(paths[0])
             let (stream, summary) = try export(paths[0])
@@ -156,7 +157,7 @@ import Wire
         }
     }
 
-    @Test func movesOneGroupIntoAStoreWithOthers() throws {
+    @Test(.whenOptimised) func movesOneGroupIntoAStoreWithOthers() throws {
         try withStores(2) { paths in
             try fill(paths[0])
             let range = ObjectRange(pool: groups[0].pool, seed: 0, bits: 2)
@@ -170,7 +171,7 @@ import Wire
     }
 
     /// `pg_num` went from 4 to 8 after the export, or back: what it has of a group is another's now.
-    @Test func refusesGroupsWhoseObjectsAreAnothersNow() throws {
+    @Test(.whenOptimised) func refusesGroupsWhoseObjectsAreAnothersNow() throws {
         func range(_ seed: UInt32, _ bits: Int) -> ObjectRange { ObjectRange(pool: PoolID(1), seed: seed, bits: bits) }
         func copy(_ range: ObjectRange, saysRange: Bool = true) -> [Transaction] {
             // An object at each end of the range.
@@ -207,7 +208,7 @@ import Wire
     }
 
     /// Groups that an earlier version has stored: here it may have been before `pg_num` was lowered, or after it.
-    @Test func asksForAStartWhereAGroupDoesNotSayWhatItCovers() throws {
+    @Test(.whenOptimised) func asksForAStartWhereAGroupDoesNotSayWhatItCovers() throws {
         try withStores(2) { paths in
             try fill(paths[0])
             try submit(paths[1], [Transaction([.setGroupKeys(groups[0], entries: [KeyValue(Bytes("l"), Bytes("x"))])])])
@@ -221,7 +222,7 @@ import Wire
     }
 
     /// What an import that was cut off has left does not stay.
-    @Test func replacesWhatACutOffImportLeft() throws {
+    @Test(.whenOptimised) func replacesWhatACutOffImportLeft() throws {
         try withStores(2) { paths in
             try fill(paths[0])
             let id = objects[2].0
@@ -250,11 +251,11 @@ import Wire
         #expect(try DirectoryImage(path) == before, "something was written")
     }
 
-    @Test func refusesStreamsThatAreNotWhole() throws {
+    @Test(.whenOptimised) func refusesStreamsThatAreNotWhole() throws {
         try withStores(2) { paths in
             try fill(paths[0])
             let stream = try export(paths[0]).bytes
-            var random = SystemRandomNumberGenerator()
+            var random = Seeded(#function)
             let cuts = [0, 5, 11, 51, 52, 60, stream.count - 1] + (0..<6).map { stream.count / 7 * $0 + 3 }
             for cut in cuts {
                 try refused(.foreign, paths[1]) { _ = try importing(Array(stream[..<cut]), into: paths[1]) }
@@ -273,7 +274,7 @@ import Wire
         }
     }
 
-    @Test func refusesStoresThatDoNotFit() throws {
+    @Test(.whenOptimised) func refusesStoresThatDoNotFit() throws {
         try withStores(2) { paths in
             try fill(paths[0])
             let stream = try export(paths[0]).bytes

@@ -1,3 +1,4 @@
+import Conditions
 import PlacementGroup
 import Protocol
 import Storage
@@ -212,7 +213,7 @@ import Wire
     }
 
     /// Clients make objects and remove them, more than a member may lack at a time: it lacks what there is now.
-    @Test func whatWasRemovedIsNotLackedForEver() {
+    @Test(.whenOptimised) func whatWasRemovedIsNotLackedForEver() {
         let script = Script(osds: 4)
         fillUntilFull(script, after: 2, servants: [0])
         // It comes before all others, so it is the one that is tried again.

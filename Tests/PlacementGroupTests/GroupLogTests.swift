@@ -1,3 +1,4 @@
+import Conditions
 import PlacementGroup
 import Protocol
 import Storage
@@ -39,7 +40,7 @@ import Wire
         func entry(of request: RequestID) -> LogEntry? { (former.joined() + entries).last { $0.request == request } }
     }
 
-    @Test(arguments: 1...40 as ClosedRange<UInt64>)
+    @Test(.whenOptimised, arguments: 1...40 as ClosedRange<UInt64>)
     func anyHistoryIsKeptAsItIs(seed: UInt64) {
         var random = SeededGenerator(seed: seed)
         var log = GroupLog()

@@ -1,3 +1,4 @@
+import Conditions
 import PlacementGroup
 import Protocol
 import Storage
@@ -44,7 +45,7 @@ import Wire
     }
 
     /// What a member lacks is said in one message. A copy that lacks more is compared object by object.
-    @Test func aMemberThatLacksMoreThanCanBeSaidIsFilled() {
+    @Test(.whenOptimised) func aMemberThatLacksMoreThanCanBeSaidIsFilled() {
         let shared = [modify("a", v(1, 1))]
         let authority = shared + [modify("b", v(1, 2)), modify("c", v(1, 3))]
         func lacking(_ count: Int) -> [MissingObject] {

@@ -1,3 +1,4 @@
+import Conditions
 import PlacementGroup
 import Protocol
 import Storage
@@ -452,10 +453,12 @@ import Wire
     }
 
     /// What more than data changes waits until the member has the object.
-    @Test(arguments: [
-        ObjectOperation.remove, .truncate(size: 5), .setAttribute(name: "a", value: Bytes("2")),
-        .setOmap(entries: [KeyValue(Bytes("k"), Bytes("v"))]), .writeFull(data: Bytes("x")),
-    ])
+    @Test(
+        .whenOptimised,
+        arguments: [
+            ObjectOperation.remove, .truncate(size: 5), .setAttribute(name: "a", value: Bytes("2")),
+            .setOmap(entries: [KeyValue(Bytes("k"), Bytes("v"))]), .writeFull(data: Bytes("x")),
+        ])
     func whatMoreThanDataChangesWaits(step: ObjectOperation) {
         let (script, big) = Self.sending()
         read(script.host(0).reads.count, script)
@@ -483,7 +486,7 @@ import Wire
         #expect(script.isClean && isEverywhereTheSame(script, big), script.summary)
     }
 
-    @Test(arguments: 0..<5) func aPushIsBegunAnewAfterALostSession(reads: Int) {
+    @Test(.whenOptimised, arguments: 0..<5) func aPushIsBegunAnewAfterALostSession(reads: Int) {
         let (script, big) = Self.sending()
         for turn in 0..<reads {
             script.send(script.request([.write(offset: UInt64(turn * 3000), data: Bytes("new"))], on: big))

@@ -1,4 +1,5 @@
 import ClusterMap
+import Conditions
 import PlacementGroup
 import Protocol
 import Storage
@@ -32,7 +33,7 @@ import Wire
 
     /// What is written while the group is compared heals a copy, and may have left the log when the list is gone through: what was
     /// found before says nothing of the object any more.
-    @Test(arguments: 1...40, [false, true]) func repairTakesObjectsAsTheyAreByThen(
+    @Test(.whenOptimised, arguments: 1...40, [false, true]) func repairTakesObjectsAsTheyAreByThen(
         pausedAfter turns: Int, isRemoved: Bool
     ) {
         let script = Script()

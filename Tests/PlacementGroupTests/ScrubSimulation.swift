@@ -1,4 +1,5 @@
 import ClusterMap
+import Conditions
 import PlacementGroup
 import Protocol
 import Storage
@@ -80,7 +81,7 @@ extension GroupCluster {
 
 @Suite struct ScrubSimulationTests {
     /// Copies go bad while clients write, and scrubs come and go: repair finds them all.
-    @Test func repairHealsWhatGoesBadBesideWrites() {
+    @Test(.whenOptimised) func repairHealsWhatGoesBadBesideWrites() {
         var branches: [RareBranch: Int] = [:]
         for seed in GroupSimulationTests.seeds.prefix(60) {
             let cluster = GroupCluster(seed: seed &+ 9000, osds: 3)
@@ -106,7 +107,7 @@ extension GroupCluster {
     }
 
     /// The same among crashes, lost sessions and moves.
-    @Test func repairHealsWhatGoesBadAmongFaults() {
+    @Test(.whenOptimised) func repairHealsWhatGoesBadAmongFaults() {
         var branches: [RareBranch: Int] = [:]
         for seed in GroupSimulationTests.seeds.prefix(60) {
             let cluster = GroupCluster(seed: seed &+ 7000, osds: seed % 2 == 0 ? 3 : 5)

@@ -1,4 +1,5 @@
 import ClusterMap
+import Conditions
 import Foundation
 import PlacementGroup
 import Protocol
@@ -122,7 +123,7 @@ private struct Versions {
     }
 
     /// Against copies of everything: what every living snapshot reads is what was there when it was made.
-    @Test func snapshotsReadWhatWasThere() {
+    @Test(.whenOptimised) func snapshotsReadWhatWasThere() {
         for seed in Self.seeds {
             var random = SeededGenerator(seed: seed)
             var object = Versions()

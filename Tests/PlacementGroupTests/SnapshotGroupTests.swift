@@ -1,4 +1,5 @@
 import ClusterMap
+import Conditions
 import Foundation
 import PlacementGroup
 import Protocol
@@ -513,7 +514,7 @@ import Wire
         return Array(1...40)
     }
 
-    @Test func snapshotsStayWhatTheyAreThroughCrashesAndMaps() {
+    @Test(.whenOptimised) func snapshotsStayWhatTheyAreThroughCrashesAndMaps() {
         var branches: [RareBranch: Int] = [:]
         var (reads, rollbacks) = (0, 0)
         for seed in Self.seeds {

@@ -1,4 +1,5 @@
 import ClusterMap
+import Conditions
 import PlacementGroup
 import Protocol
 import Storage
@@ -104,7 +105,7 @@ import Wire
     }
 
     /// An index of snapshots may be larger than what one transaction holds.
-    @Test(arguments: [1, 2, 9]) func aLargeIndexOfSnapshotsGoesOverInPieces(stored: Int) {
+    @Test(.whenOptimised, arguments: [1, 2, 9]) func aLargeIndexOfSnapshotsGoesOverInPieces(stored: Int) {
         let script = Script(), host = script.host(0), whole = host.groups[0]
         script.write("x")
         script.drain()

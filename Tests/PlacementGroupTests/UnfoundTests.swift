@@ -1,4 +1,5 @@
 import ClusterMap
+import Conditions
 import PlacementGroup
 import Protocol
 import Storage
@@ -250,7 +251,7 @@ extension Script {
     }
 
     /// Nothing that is lost on the way leaves it with an older copy that it takes for the newest.
-    @Test(arguments: 1...60) func aFilledMemberAlwaysKnowsWhatItLacks(resetAfter turns: Int) {
+    @Test(.whenOptimised, arguments: 1...60) func aFilledMemberAlwaysKnowsWhatItLacks(resetAfter turns: Int) {
         let script = Self.withUnreadableBesideFilling(resetAfter: turns)
         let object = script.objects[1]
         #expect(script.unfound.map(\.object) == [object], script.summary)
@@ -594,7 +595,7 @@ extension Script {
     }
 
     /// Whenever a member dies, whatever of its last steps is on its disk: the command can be given again, and comes to the same.
-    @Test(arguments: [UnfoundDecision.revert, .delete], [Int32(2), 3]) func crashesChangeNothing(
+    @Test(.whenOptimised, arguments: [UnfoundDecision.revert, .delete], [Int32(2), 3]) func crashesChangeNothing(
         decision: UnfoundDecision, victim: Int32
     ) {
         for turns in 0..<14 {

@@ -1,4 +1,5 @@
 import ClientTestSupport
+import Conditions
 import Protocol
 import RADOS
 import Testing
@@ -42,7 +43,7 @@ import RBD
 
     /// Two gateways write into the same blocks of a clone at once, each its own bytes. Also where one of them, having the image
     /// for itself, remembers what it has.
-    @Test func randomRequestsAgreeWithAFlatArray() async throws {
+    @Test(.whenOptimised) func randomRequestsAgreeWithAFlatArray() async throws {
         var races = 0
         for seed in testSeeds(6) { races += try await requests(seed) }
         #expect(races > 0, "nobody brought a block that another was bringing")

@@ -1,4 +1,5 @@
 import ClientTestSupport
+import Conditions
 import Protocol
 import RADOS
 import Synchronization
@@ -42,7 +43,7 @@ import RBD
         return model
     }
 
-    @Test func randomCommandsAgreeWithArrays() async throws {
+    @Test(.whenOptimised) func randomCommandsAgreeWithArrays() async throws {
         var seen: Set<String> = []
         for seed in testSeeds(12) { seen.formUnion(try await history(seed)) }
         let wanted: Set = ["shrunk", "parent came back", "snapshot read after a flatten", "a small diff"]
@@ -161,7 +162,7 @@ import RBD
 
     /// Two gateways write while the image is flattened: one has looked at the header just now, the other only when it was told.
     /// And the command may die there: what the image reads as does not change, and it completes when it is repeated.
-    @Test(arguments: [false, true]) func aFlattenGoesBesideWrites(dies: Bool) async throws {
+    @Test(.whenOptimised, arguments: [false, true]) func aFlattenGoesBesideWrites(dies: Bool) async throws {
         var (next, isDone, beside) = (0, false, 0)
         while !isDone {
             let request = next

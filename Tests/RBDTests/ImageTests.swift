@@ -1,5 +1,6 @@
 import ClientTestSupport
 import ClusterMap
+import Conditions
 import Protocol
 import Storage
 import RADOS
@@ -431,7 +432,7 @@ final class ImageRig: ImageObjects {
 
     /// Random requests, several at a time and overlapping, against an array of bytes. As requests are done in the order of
     /// their calls, the array changes at the call.
-    @Test(arguments: testSeeds(6)) func randomRequestsAgreeWithAFlatArray(seed: UInt64) {
+    @Test(.whenOptimised, arguments: testSeeds(6)) func randomRequestsAgreeWithAFlatArray(seed: UInt64) {
         for disturbs in [false, true] {
             let size = 400 * 4096 + 77
             let rig = ImageRig(seed: seed, size: UInt64(size), order: 12)

@@ -1,4 +1,5 @@
 import ClientTestSupport
+import Conditions
 import Protocol
 import Storage
 import RADOS
@@ -138,7 +139,7 @@ import RBD
         }
     }
 
-    @Test func clientsGoOnThroughAllOfIt() async throws {
+    @Test(.whenOptimised) func clientsGoOnThroughAllOfIt() async throws {
         var (request, isDone, waited) = (0, false, 0)
         while !isDone {
             let world = try await World(seed: UInt64(request + 1))
@@ -159,7 +160,7 @@ import RBD
 
     /// The command dies before any of its requests. The image has all that was written, by both names as far as they are there, and
     /// the commands repeated complete.
-    @Test func whereverACommandDiesThereIsOneImage() async throws {
+    @Test(.whenOptimised) func whereverACommandDiesThereIsOneImage() async throws {
         var (request, isDone) = (0, false)
         while !isDone {
             let world = try await World(seed: UInt64(request + 1))
@@ -282,7 +283,7 @@ import RBD
     }
 
     /// For another layout an image need not get another name.
-    @Test func anImageKeepsItsName() async throws {
+    @Test(.whenOptimised) func anImageKeepsItsName() async throws {
         var (request, isDone) = (0, false)
         while !isDone {
             let world = try await World(seed: UInt64(request + 1))

@@ -1,4 +1,5 @@
 import Authentication
+import Conditions
 import Foundation
 import SecureTransport
 import Wire
@@ -18,7 +19,8 @@ final class Pair {
     private var generator: Seeded
     private let largest: Int
 
-    init(_ initiator: TLSSession, _ acceptor: TLSSession, _ generator: Seeded = Seeded(1), largest: Int = 70_000) {
+    init(_ initiator: TLSSession, _ acceptor: TLSSession, _ generator: Seeded = Seeded(seed: 1), largest: Int = 70_000)
+    {
         self.initiator = initiator
         self.acceptor = acceptor
         self.generator = generator
@@ -71,27 +73,4 @@ extension TLSSession {
 extension Secret {
     /// A secret made of one byte.
     static func of(_ byte: UInt8, count: Int = 32) -> Secret { Secret(Bytes(repeating: byte, count: count))! }
-}
-
-/// Random numbers that a seed repeats.
-struct Seeded: RandomNumberGenerator {
-    private var state: UInt64
-
-    init(_ seed: UInt64) { state = seed }
-
-    /// With the seed of the environment's `NACRE_SEED`, or another each time, which is printed.
-    static func fromEnvironment(_ name: String = #function) -> Seeded {
-        let given = ProcessInfo.processInfo.environment["NACRE_SEED"].flatMap { UInt64($0) }
-        let seed = given ?? UInt64.random(in: 1...UInt64.max)
-        print("\(name): NACRE_SEED=\(seed)")
-        return Seeded(seed)
-    }
-
-    mutating func next() -> UInt64 {
-        state &+= 0x9e37_79b9_7f4a_7c15
-        var z = state
-        z = (z ^ (z >> 30)) &* 0xbf58_476d_1ce4_e5b9
-        z = (z ^ (z >> 27)) &* 0x94d0_49bb_1331_11eb
-        return z ^ (z >> 31)
-    }
 }

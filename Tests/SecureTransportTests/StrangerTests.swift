@@ -1,18 +1,19 @@
 import Authentication
+import Conditions
 import Foundation
 import SecureTransport
 import Testing
 import Wire
 
 /// The sessions against OpenSSL's own programs, and certificates that they made.
-@Suite struct StrangerTests {
+@Suite(.needs(.openssl)) struct StrangerTests {
     private let folder = FileManager.default.temporaryDirectory.appendingPathComponent("nacre-tls-\(UUID())")
 
     private func openssl(_ arguments: [String], in folder: URL? = nil) throws -> Process {
         let process = Process()
         process.executableURL = URL(fileURLWithPath: "/usr/bin/env")
         // Programs that a test starts may have other signals blocked.
-        process.arguments = ["timeout", "-s", "KILL", "20", "openssl"] + arguments
+        process.arguments = ["timeout", "-s", "KILL", "20", ExternalProgram.openssl.path] + arguments
         process.currentDirectoryURL = folder ?? self.folder
         process.standardError = FileHandle.nullDevice
         process.standardOutput = FileHandle.nullDevice

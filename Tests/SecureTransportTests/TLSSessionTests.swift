@@ -1,4 +1,5 @@
 import Authentication
+import Conditions
 import Glibc
 import SecureTransport
 import Testing
@@ -8,7 +9,7 @@ import Wire
     /// Two ends of which the acceptor knows one label.
     private func pair(
         label: Bytes = Bytes("client.admin"), shown: Secret = .of(1), known: Secret? = .of(1),
-        _ seed: Seeded = Seeded(1),
+        _ seed: Seeded = Seeded(seed: 1),
         largest: Int = 70_000
     ) throws -> Pair {
         try Pair(
@@ -17,7 +18,7 @@ import Wire
     }
 
     @Test func bothHearWhatWasSaidHoweverItIsCut() throws {
-        var seed = Seeded.fromEnvironment()
+        var seed = Seeded(#function)
         for round in 0..<40 {
             let label = Bytes(
                 (0..<Int.random(in: 1...TLSLimits.labelBytes, using: &seed)).map { _ in
@@ -83,7 +84,7 @@ import Wire
     }
 
     @Test func aChangedByteIsNeverTaken() throws {
-        var seed = Seeded.fromEnvironment()
+        var seed = Seeded(#function)
         let length = try {
             let pair = try pair()
             pair.settle()

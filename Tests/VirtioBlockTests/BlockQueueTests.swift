@@ -1,3 +1,4 @@
+import Conditions
 import NBD
 import Testing
 import VirtioBlock
@@ -91,9 +92,8 @@ import VirtioBlock
 /// Whatever a guest puts into its memory, the program goes on.
 @Suite struct QueueFuzzTests {
     @Test func nonsenseStopsTheQueueAlone() throws {
-        var random = SystemRandomNumberGenerator()
+        var random = Seeded(#function)
         var state = random.next()
-        print("\(#function): seed \(state)")
         func next(_ limit: UInt64) -> UInt64 {
             state = state &* 6_364_136_223_846_793_005 &+ 1_442_695_040_888_963_407
             return (state >> 33) % limit

@@ -1,15 +1,16 @@
 import CRUSH
 import ClusterMap
+import Conditions
 import Wire
 
 /// A cluster of 24 OSDs in which something of everything changes.
 struct ChangingCluster {
     private(set) var map: OSDMap
-    private var random: BalancerTests.Seeded
+    private var random: Seeded
     private static let groups: UInt32 = 32
 
     init(seed: UInt64) throws {
-        random = BalancerTests.Seeded(state: seed)
+        random = Seeded(seed: seed)
         map = OSDMap(cluster: UniqueID(high: 1, low: 2), crush: .newCluster(failureDomain: .host))
         map.epoch = Epoch(1)
         for number in 0..<24 as Range<Int32> {

@@ -1,3 +1,4 @@
+import Conditions
 import Foundation
 
 /// A program of Ceph, the oracle of these tests, with a directory of its own for its files.
@@ -8,12 +9,9 @@ final class Tool {
     private let path: String
     let directory: URL
 
-    /// Throws when the program is not installed: without the oracle these tests prove nothing.
-    init(_ name: String) throws {
-        path = "/usr/bin/\(name)"
-        guard FileManager.default.isExecutableFile(atPath: path) else {
-            throw Failure(description: "\(path) is missing: apt-get install ceph-base")
-        }
+    /// The test must have the trait `needs` for it.
+    init(_ program: ExternalProgram) throws {
+        path = program.path
         directory = FileManager.default.temporaryDirectory.appending(path: "nacre-map-\(UUID().uuidString)")
         try FileManager.default.createDirectory(at: directory, withIntermediateDirectories: false)
     }

@@ -1,3 +1,4 @@
+import Conditions
 import Foundation
 import Testing
 
@@ -5,16 +6,8 @@ import Testing
 struct Tool {
     let path: String
 
-    /// Throws, naming the Debian package, when the program is missing: a peer that is not there must not look like a pass.
-    init(_ name: String, package: String) throws {
-        let places = ["/usr/bin", "/usr/sbin", "/usr/local/bin"].map { "\($0)/\(name)" }
-        guard let path = places.first(where: { FileManager.default.isExecutableFile(atPath: $0) }) else {
-            throw Missing(description: "\(name) is missing: apt-get install \(package)")
-        }
-        self.path = path
-    }
-
-    struct Missing: Error, CustomStringConvertible { let description: String }
+    /// The test must have the trait `needs` for it.
+    init(_ program: ExternalProgram) { path = program.path }
 
     struct Outcome {
         let status: Int32

@@ -1,4 +1,5 @@
 import ClientTestSupport
+import Conditions
 import Protocol
 import RADOS
 import Testing
@@ -59,7 +60,7 @@ import RBD
     }
 
     /// Gateways that sleep, lose their sessions and their clients, and take the image from each other.
-    @Test func writersFollowEachOther() {
+    @Test(.whenOptimised) func writersFollowEachOther() {
         var counts: [String: Int] = [:]
         for seed in testSeeds(50) {
             let world = OwnershipWorld(seed: seed, gateways: seed % 2 == 0 ? 2 : 3)

@@ -1,4 +1,5 @@
 import ClientTestSupport
+import Conditions
 import Testing
 
 /// Images under everything that happens to them at once.
@@ -11,7 +12,7 @@ import Testing
         "a snapshot was refused", "an image was moved beside writes", "a client went on in an image that was moved",
     ]
 
-    @Test func imagesAgreeWithTheirHistories() {
+    @Test(.whenOptimised) func imagesAgreeWithTheirHistories() {
         var counts: [String: Int] = [:]
         for seed in testSeeds(8) {
             let story = ImageStory(seed: seed)
@@ -23,7 +24,7 @@ import Testing
     }
 
     /// What a late write does to newer ones is noticed, where nobody is asked before an image is changed.
-    @Test func writersThatAskNobodyAreFound() {
+    @Test(.whenOptimised) func writersThatAskNobodyAreFound() {
         let isFound = (UInt64(1)...100).contains { seed in
             let story = ImageStory(seed: seed, asks: false)
             story.tell(milliseconds: 300_000)

@@ -1,0 +1,1 @@
+// This module has no interface: it acts when the tests are loaded.
