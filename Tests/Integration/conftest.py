@@ -1,0 +1,137 @@
+"""Fixtures for tests with real daemons and clients. docs/internals/testing.md describes them."""
+
+import contextlib
+import itertools
+import signal
+import threading
+import time
+
+import pytest
+
+pytest.register_assert_rewrite("harness")
+
+from harness.ceph import CephClients, admit  # noqa: E402
+from harness.cluster import Cluster  # noqa: E402
+from harness.hosts import Hosts  # noqa: E402
+from harness.workspace import NACRE, Workspace  # noqa: E402
+
+FAILED = pytest.StashKey[bool]()
+pool_numbers = itertools.count()
+
+
+def pytest_addoption(parser):
+    group = parser.getgroup("nacre")
+    group.addoption("--check-times", action="store_true", help="check durations and rates; needs an idle machine")
+    group.addoption("--monitors", type=int, default=1, help="voting monitors of clusters whose test names no number")
+    group.addoption("--encrypted", action="store_true", help="clusters need keys and encrypt connections to OSDs")
+
+
+def pytest_configure():
+    if not NACRE.exists():
+        raise pytest.UsageError(f"{NACRE} does not exist: run `swift build`, or set NACRE")
+    # Fixtures clean up after SIGTERM as they do after Ctrl-C.
+    if threading.current_thread() is threading.main_thread():
+        signal.signal(signal.SIGTERM, signal.default_int_handler)
+
+
+def pytest_report_header():
+    return f"program: {NACRE}"
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport(item):
+    """Adds the logs of all processes to the report of a failure."""
+    report = (yield).get_result()
+    if report.failed:
+        item.stash[FAILED] = True
+        for workspace in Workspace.with_logs:
+            workspace.keeps_logs = True
+            report.sections.extend(workspace.log_tails())
+    Workspace.release_logs()
+
+
+def pytest_unconfigure():
+    Workspace.release_logs()
+
+
+@pytest.fixture
+def workspace():
+    """A directory for the test's files. Processes that are started through it end with the test."""
+    with Workspace() as workspace:
+        yield workspace
+
+
+def new_cluster(workspace, config, monitors=None):
+    cluster = Cluster(workspace, monitors or config.getoption("monitors"), config.getoption("encrypted"))
+    cluster.start()
+    return cluster
+
+
+@pytest.fixture(scope="session")
+def cluster(pytestconfig):
+    """A cluster that tests share. They work in their own `pool`, and change neither daemons nor settings."""
+    with Workspace() as workspace:
+        cluster = new_cluster(workspace, pytestconfig)
+        admit(cluster, workspace)
+        yield cluster
+        cluster.stop()
+
+
+@pytest.fixture
+def pool(cluster):
+    """The name of a new pool in the shared cluster."""
+    name = f"pool{next(pool_numbers)}"
+    cluster.create_pool(name)
+    yield name
+    cluster.nacre("osd", "pool", "delete", name, name, "--yes-i-really-really-mean-it")
+
+
+@pytest.fixture
+def ceph(cluster, workspace):
+    """Ceph's programs, as clients of the shared cluster."""
+    return CephClients(cluster, workspace)
+
+
+@pytest.fixture
+def own_cluster(workspace, request):
+    """A function that starts a cluster for this test alone. The daemons that are left must stop cleanly."""
+    clusters = []
+
+    def start(monitors=None):
+        clusters.append(new_cluster(workspace, request.config, monitors))
+        return clusters[-1]
+
+    yield start
+    if FAILED not in request.node.stash:
+        for cluster in clusters:
+            cluster.stop()
+
+
+@pytest.fixture
+def hosts(workspace, request):
+    """Three hosts in network namespaces, where nothing runs yet. Those that are started must stop cleanly."""
+    hosts = Hosts(workspace)
+    yield hosts
+    if FAILED not in request.node.stash:
+        hosts.stop()
+
+
+@pytest.fixture
+def check_times(request):
+    """Whether durations and rates are checked. Only an idle machine can keep them."""
+    assert request.node.get_closest_marker("timed"), "mark the test as `timed`, so that the soak tier finds it"
+    return request.config.getoption("check_times")
+
+
+@pytest.fixture
+def within(check_times):
+    """`with within(seconds):` limits the duration of a block, if times are checked."""
+
+    @contextlib.contextmanager
+    def limit(seconds):
+        start = time.monotonic()
+        yield
+        took = time.monotonic() - start
+        assert not check_times or took < seconds, f"took {took:.1f} s instead of {seconds} s"
+
+    return limit

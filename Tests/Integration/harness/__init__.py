@@ -1,0 +1,1 @@
+"""Starts daemons and clients for the integration tests."""

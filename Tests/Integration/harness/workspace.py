@@ -1,0 +1,109 @@
+"""The files, ports and processes of one test, or of the shared cluster."""
+
+import contextlib
+import itertools
+import os
+import shutil
+import socket
+import subprocess
+import tempfile
+from pathlib import Path
+from typing import ClassVar
+
+from .processes import TIMEOUT, Process, die_with_parent, kill_all
+
+TOP = Path(__file__).resolve().parents[3]
+NACRE = Path(os.environ.get("NACRE", TOP / ".build/debug/nacre")).resolve()
+SEED = int(os.environ.get("NACRE_SEED", "1"))
+KEEP = bool(os.environ.get("KEEP"))
+SMALL_JOURNAL = ("--journal-size", "80M")
+
+# Below the ports of the shell scripts, and those that the kernel assigns.
+PORTS = range(12000, 20000)
+# Settings that could lead a client to another cluster or through a proxy.
+FOREIGN_SETTINGS = ("NACRE_MON", "NACRE_CONF", "NACRE_KEYRING", "CEPH_", "AWS_", "HTTP_PROXY", "HTTPS_PROXY")
+
+
+class Workspace(contextlib.ExitStack):
+    """A temporary directory. On exit, its processes are killed, its callbacks run, and it is removed."""
+
+    # The logs outlive a workspace until pytest has reported on it, because its setup or teardown may have failed.
+    with_logs: ClassVar[list] = []
+
+    def __init__(self):
+        super().__init__()
+        # /tmp may be in memory, where flushes do nothing.
+        self.path = Path(tempfile.mkdtemp(prefix="nacre-", dir=os.environ.get("TMPDIR", "/var/tmp")))
+        self.logs = Path(f"{self.path}-log")
+        self.logs.mkdir()
+        self.keeps_logs = KEEP
+        self.is_closed = False
+        self.processes = []
+        self.environment = {k: v for k, v in os.environ.items() if not k.upper().startswith(FOREIGN_SETTINGS)}
+        self.with_logs.append(self)
+        self.callback(self._remove)
+
+    def __exit__(self, *details):
+        kill_all(self.processes)
+        return super().__exit__(*details)
+
+    def _remove(self):
+        self.is_closed = True
+        if not KEEP:
+            shutil.rmtree(self.path)
+
+    @classmethod
+    def release_logs(cls):
+        """Removes the logs of closed workspaces, unless they belong to a failure."""
+        for workspace in [workspace for workspace in cls.with_logs if workspace.is_closed]:
+            cls.with_logs.remove(workspace)
+            if not workspace.keeps_logs:
+                shutil.rmtree(workspace.logs)
+
+    def __truediv__(self, name):
+        return self.path / name
+
+    def address(self):
+        """A free address on loopback. No other workspace gets it while this one exists."""
+        for port in PORTS:
+            lock = socket.socket(socket.AF_UNIX)
+            try:
+                lock.bind(f"\0nacre-test-port-{port}")
+                with socket.socket() as probe:
+                    probe.bind(("127.0.0.1", port))
+            except OSError:
+                lock.close()
+                continue
+            self.enter_context(lock)
+            return f"127.0.0.1:{port}"
+        raise AssertionError(f"no port in {PORTS} is free")
+
+    def _options(self, env):
+        return {"cwd": self.path, "env": self.environment | {k: str(v) for k, v in (env or {}).items()}}
+
+    def spawn(self, name, *command, env=None, **options):
+        """Starts a process in the background. Each start of a name has its own log."""
+        logs = (self.logs / f"{name}.{number}.log" for number in itertools.count(1))
+        log = next(log for log in logs if not log.exists())
+        process = Process(name, [str(word) for word in command], log, **self._options(env), **options)
+        self.processes.append(process)
+        return process
+
+    def attempt(self, *command, env=None, text=True):
+        """Runs a command, and returns its `CompletedProcess` whatever the exit status is."""
+        return subprocess.run(
+            [str(word) for word in command],
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=text,
+            timeout=TIMEOUT,
+            preexec_fn=die_with_parent,
+            check=False,
+            **self._options(env),
+        )
+
+    def log_tails(self):
+        """The title and the last lines of each log."""
+        for process in self.processes:
+            if lines := process.output.splitlines()[-30:]:
+                yield f"end of {process.log}", "\n".join(line[:400] for line in lines)
