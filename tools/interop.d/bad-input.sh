@@ -106,7 +106,7 @@ mkdir -p "$work/stranger"
 spawn stranger.mon "$NACRE" mon --data "$work/stranger/mon" --listen "127.0.0.1:$port"
 await_ready stranger.mon
 mkdir -p "$work/stranger/osd"
-spawn stranger.osd "$NACRE" osd --data "$work/stranger/osd" --mon "127.0.0.1:$port"
+spawn stranger.osd "$NACRE" osd "${small_journal[@]}" --data "$work/stranger/osd" --mon "127.0.0.1:$port"
 await_ready stranger.osd 60
 halt stranger.osd
 refused any "$NACRE" osd --data "$work/stranger/osd" --mon "${mon_addr%%,*}"

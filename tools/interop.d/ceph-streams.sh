@@ -7,6 +7,7 @@ source "$(dirname "${BASH_SOURCE[0]}")/../lib/section.sh"
 source "$lib/packages.sh"
 # shellcheck source=tools/lib/ceph.sh
 source "$lib/ceph.sh"
+[[ -z ${NACRE_REQUIRE_PROGRAMS:-} ]] || need_packages "${ceph_packages[@]}"
 for package in "${ceph_packages[@]}"; do
   installed "$package" || { say "skipped: the package $package is not installed" && exit 0; }
 done

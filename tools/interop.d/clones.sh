@@ -76,7 +76,7 @@ rbd rm restored
 # Who knows whom.
 [[ $(rbd info vm0 --format json | jq -r '.parent | "\(.pool)/\(.image)@\(.snapshot) \(.overlap)"') == "rbd/golden@v1 33554432" ]] ||
   fail "info does not name the parent"
-rbd ls -l | grep -q '^vm3 .*rbd/golden@v1' || fail "ls -l does not name the parent"
+rbd ls -l | matches '^vm3 .*rbd/golden@v1' || fail "ls -l does not name the parent"
 rbd snap create vm0@mine
 rbd clone vm0@mine grandchild --object-size 64K
 reads_as grandchild "$work/vm" "a clone of a clone"

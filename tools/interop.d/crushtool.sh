@@ -17,8 +17,8 @@ complain() {
 both() {
   bounded 60 crushtool "$@" >theirs 2>theirs.err || complain "crushtool $*"
   bounded 60 "$NACRE" crushtool "$@" >ours 2>ours.err || complain "nacre crushtool $*"
-  cmp -s theirs ours || complain "nacre crushtool $*: $(diff theirs ours | head -n 3 | tr '\n' '|')"
-  cmp -s theirs.err ours.err || complain "nacre crushtool $*, stderr: $(diff theirs.err ours.err | head -n 3 | tr '\n' '|')"
+  cmp -s theirs ours || complain "nacre crushtool $*: $(diff theirs ours | sed -n 1,3p | tr '\n' '|')"
+  cmp -s theirs.err ours.err || complain "nacre crushtool $*, stderr: $(diff theirs.err ours.err | sed -n 1,3p | tr '\n' '|')"
 }
 
 # same COMMAND...: both tools write the file OUT, byte by byte the same; `OUT` among the words stands for it.

@@ -61,8 +61,8 @@ rbd trash mv kept --expires-at tomorrow
 is disk ls
 id=$(rbd trash ls --format json | jq -r '.[0].id')
 is "$id kept" trash ls
-rbd trash ls -l | grep -q "^$id  kept  USER .* protected until " || fail "trash ls -l: $(rbd trash ls -l)"
-rbd info --image-id "$id" | grep -q "^rbd image 'kept':" || fail "info --image-id: $(rbd info --image-id "$id")"
+rbd trash ls -l | matches "^$id  kept  USER .* protected until " || fail "trash ls -l: $(rbd trash ls -l)"
+rbd info --image-id "$id" | matches "^rbd image 'kept':" || fail "info --image-id: $(rbd info --image-id "$id")"
 refused 1 '--force' trash rm "$id"
 rbd trash purge
 rbd trash restore "$id" --image back
@@ -73,12 +73,12 @@ is '' trash ls
 refused 22 'date -d' trash mv back --expires-at someday
 rbd trash purge schedule add --pool rbd 1d 03:00
 is 'every 1d starting at 03:00:00+00:00' trash purge schedule ls --pool rbd
-rbd trash purge schedule status | grep -q '^rbd ' || fail "purge schedule status: $(rbd trash purge schedule status)"
+rbd trash purge schedule status | matches '^rbd ' || fail "purge schedule status: $(rbd trash purge schedule status)"
 rbd trash purge schedule rm --pool rbd 1d 03:00
 refused 2 'no such schedule' trash purge schedule rm --pool rbd
 # Without a pool it is for all that there are.
 rbd trash purge schedule add 1d
-rbd trash purge schedule ls --pool rbd | grep -q 'every 1d' || fail "no schedule: $(rbd trash purge schedule ls --pool rbd)"
+rbd trash purge schedule ls --pool rbd | matches 'every 1d' || fail "no schedule: $(rbd trash purge schedule ls --pool rbd)"
 rbd trash purge schedule rm --pool rbd 1d
 
 # Schedules of snapshots.
@@ -107,10 +107,10 @@ put lab/back 0x22 0
 has lab/back 0x22 0 && has back 0x11 0 || fail "two namespaces share an image"
 is 'NAME lab' namespace ls
 is back ls rbd/lab
-bounded 20 nbdinfo --list "nbd://$nbd_addr" | grep -q 'rbd/lab/back' || fail "nbdinfo --list does not know rbd/lab/back"
-n rados -p rbd ls | grep -c rbd_id.back | grep -qx 1 || fail "rados ls shows other namespaces"
-n rados -p rbd -N lab ls | grep -qx rbd_id.back || fail "rados -N lab ls"
-n rados -p rbd ls --all | grep -qP '^lab\trbd_id.back$' || fail "rados ls --all"
+bounded 20 nbdinfo --list "nbd://$nbd_addr" | matches 'rbd/lab/back' || fail "nbdinfo --list does not know rbd/lab/back"
+n rados -p rbd ls | grep -c rbd_id.back | matches -x 1 || fail "rados ls shows other namespaces"
+n rados -p rbd -N lab ls | matches -x rbd_id.back || fail "rados -N lab ls"
+n rados -p rbd ls --all | matches -P '^lab\trbd_id.back$' || fail "rados ls --all"
 refused 16 '1 images' namespace rm rbd/lab
 rbd rm rbd/lab/back
 rbd namespace rm rbd/lab
@@ -155,7 +155,7 @@ rbd config pool set rbd rbd_qos_iops_limit 40
 limited 40 randwrite
 rbd config image set back rbd_qos_iops_limit 100
 limited 100 randread
-rbd config image list back | grep -Eq '^rbd_qos_iops_limit +100 +image' || fail "config: $(rbd config image list back)"
+rbd config image list back | matches -E '^rbd_qos_iops_limit +100 +image' || fail "config: $(rbd config image list back)"
 rbd config image set back rbd_qos_iops_limit 0
 rbd config image set back rbd_qos_write_bps_limit 256K
 limited 64 randwrite
@@ -218,7 +218,7 @@ done
 is '' snap ls back
 rbd group snap rename pair@round-1 begin
 rbd group snap rollback pair@begin
-rbd group snap ls pair | grep -Eq '^begin +complete$' || fail "group snap ls: $(rbd group snap ls pair)"
+rbd group snap ls pair | matches -E '^begin +complete$' || fail "group snap ls: $(rbd group snap ls pair)"
 rbd group rm pair
 for name in back other; do rbd rm "$name"; done
 is '' ls

@@ -55,9 +55,9 @@ PYTHON
 }
 all_there || fail "the full cluster lost data"
 bounded 20 "$NACRE" status -m "$mon_addr" >"$work/log/status.log" || fail "nacre status of a full cluster"
-says_full() { n health detail | grep -q 'full osd(s)' && ! n health detail | grep -q 'nearfull'; }
+says_full() { n health detail | matches 'full osd(s)' && ! n health detail | matches 'nearfull'; }
 wait_until 20 "the cluster to say that it is full" says_full
-n health detail | grep -q 'add OSDs, or remove images or snapshots' || fail "health does not say what to do: $(n health detail)"
+n health detail | matches 'add OSDs, or remove images or snapshots' || fail "health does not say what to do: $(n health detail)"
 stop_cluster
 start_cluster
 all_there || fail "the full cluster lost data when it was restarted"

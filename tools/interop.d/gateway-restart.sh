@@ -28,7 +28,7 @@ for how in term kill term; do
   start_nbd
 done
 wait_until 20 "writes to reach the restarted gateway" moved 100000
-rbd status renamed | grep -q ' as steady$' || fail "status does not say by which name the image is used: $(rbd status renamed)"
+rbd status renamed | matches ' as steady$' || fail "status does not say by which name the image is used: $(rbd status renamed)"
 status=0
 rbd create --size 1M steady 2>"$work/err" || status=$?
 [[ $status == 16 ]] && grep -q 'nbd@.*uses it by that' "$work/err" || fail "another image gets the name: $status: $(<"$work/err")"

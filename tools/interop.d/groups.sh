@@ -18,13 +18,13 @@ start_load() {
   load=$!
 }
 end_load() {
-  wait "$load" || fail "fio ended with $? while groups were $1: $(grep -iE 'err|verify|bad' "$work/log/fio.txt" | head -3)"
+  wait "$load" || fail "fio ended with $? while groups were $1: $(grep -iE 'err|verify|bad' "$work/log/fio.txt" | sed -n 1,3p)"
 }
 set_groups() { bounded 20 "$NACRE" osd pool set rbd pg_num "$1" -m "$mon_addr" >/dev/null || fail "pg_num $1"; }
 has_groups() {
   bounded 20 "$NACRE" osd pool get rbd all -m "$mon_addr" >"$work/log/pool.txt" &&
     grep -q "^pg_num: $1\$" "$work/log/pool.txt" && grep -q "^pgp_num: $1\$" "$work/log/pool.txt" &&
-    bounded 20 "$NACRE" health -m "$mon_addr" | grep -q HEALTH_OK
+    bounded 20 "$NACRE" health -m "$mon_addr" | matches HEALTH_OK
 }
 
 start_load 8

@@ -62,7 +62,7 @@ says() { grep -q "^ready $1" "${log_of[host2]}"; }
 for file in keyring cluster.conf mon.host2 mon.host2/maps osd.0 osd.0/lock osd.0/block; do die_at has "$file"; done
 for daemon in mon osd nbd; do die_at says "$daemon"; done
 up 2 # which takes the token away, too
-if ask 1 auth ls | grep -q invited; then fail "its token opens the cluster still"; fi
+if ask 1 auth ls | matches invited; then fail "its token opens the cluster still"; fi
 [[ $(ask 2 osd ls | wc -l) == 3 ]] || fail "a host that was killed while it joined has left OSDs: $(ask 2 osd tree)"
 [[ $(ask 2 mon dump | grep -c host2) == 1 ]] || fail "it has left monitors: $(ask 2 mon dump)"
 halt host2 40
@@ -98,7 +98,7 @@ if bounded 30 "${at[@]}" "$NACRE" up --data "$work/clone" --mon-listen 10.77.1.9
 fi
 grep -q '^nacre: --mon-listen 10.77.1.9:6789 is no address of this host: it has 127.0.0.1, 10.77.1.3' "$work/log/refused.txt" ||
   fail "instead of naming the address it says: $(cat "$work/log/refused.txt")"
-ask 1 health | grep -q 'all copies of an object may lie on one host: 2 hosts for 3 copies' ||
+ask 1 health | matches 'all copies of an object may lie on one host: 2 hosts for 3 copies' ||
   fail "nobody is warned that one host may have all copies: $(ask 1 health)"
 
 # refused HOST WHAT OPTION...: `nacre up` ends with one line that says this.
@@ -134,7 +134,7 @@ up 3 --join "$token" --osd-disk "$disk" --osd-disk "$work/directory"
 [[ $(ls "$work/3") == *osd.0*osd.1* && ! -e $work/3/osd.2 ]] || fail "instead of an OSD for each disk there are: $(ls "$work/3")"
 [[ -e $work/directory/block && ! -e $work/3/osd.0/block ]] || fail "an OSD is not on its disk"
 wait_until 60 "three hosts to be healthy" is_healthy 3
-ask 3 osd crush rule dump --format json | grep -q chooseleaf_firstn || fail "copies may still lie on one host"
+ask 3 osd crush rule dump --format json | matches chooseleaf_firstn || fail "copies may still lie on one host"
 
 # The mount is gone with the process, as after a restart of the host. Without its disk an OSD is named and not made anew.
 halt host3 40

@@ -49,7 +49,7 @@ SCRIPT
 wait_until 150 "the guest to write" guest_reached kernel writes
 for host in 2 3; do
   slay "host$host"
-  is_missed() { ask 1 health | grep -q '1 osds down'; }
+  is_missed() { ask 1 health | matches '1 osds down'; }
   wait_until 30 "host $host to be missed" is_missed
   up "$host"
   wait_until 60 "host $host to be whole again" is_healthy 1

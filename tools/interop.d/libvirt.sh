@@ -57,7 +57,7 @@ v pool-define "$home/pool.xml"
 v pool-start vms
 rbd create --size 16M ours
 v pool-refresh vms
-v vol-list vms | grep -q '^ ours ' || fail "vol-list: $(v vol-list vms)"
+v vol-list vms | matches '^ ours ' || fail "vol-list: $(v vol-list vms)"
 v vol-create-as vms disk 64M
 (($(size disk) == 64)) || fail "created with $(size disk) MiB"
 v vol-resize disk 96M --pool vms

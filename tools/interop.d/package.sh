@@ -12,10 +12,10 @@ dpkg-deb -x "$package" "$work/root"
 
 [[ $("$work/root/usr/bin/nacre" --version) == "nacre $(dpkg-deb -f "$package" Version)" ]] || fail "the program has another version than the package"
 for library in 'librocksdb7.8 | librocksdb9.10' libssl3 liburing libtcmalloc; do
-  dpkg-deb -f "$package" Depends | grep -qF "$library" || fail "the package does not say that it needs $library"
+  dpkg-deb -f "$package" Depends | matches -F "$library" || fail "the package does not say that it needs $library"
 done
 if ldd "$NACRE" | grep -E 'libssl|libcrypto|librocksdb'; then fail "every command loads what few need"; fi
-dpkg-deb -f "$package" Suggests | grep -q libnbd0 || fail "the package does not say what imports from NBD servers need"
+dpkg-deb -f "$package" Suggests | matches libnbd0 || fail "the package does not say what imports from NBD servers need"
 for page in nacre nacre-rbd nacre-osd; do
   man -l --warnings "$work/root/usr/share/man/man8/$page.8.gz" 2>"$work/err" >"$work/page" </dev/null
   [[ ! -s $work/err && -s $work/page ]] || fail "the page $page: $(head -n 1 "$work/err")"

@@ -8,7 +8,7 @@ cd "$work"
 define_cluster "$work/cluster"
 pick_port
 door=127.0.0.1:$port
-up() { spawn up "$NACRE" up --data "$cluster" --osds 3 --mon-listen "$mon_addr" --nbd-listen "$nbd_addr" --metrics-listen "$door"; }
+up() { spawn up "$NACRE" up "${small_journal[@]}" --data "$cluster" --osds 3 --mon-listen "$mon_addr" --nbd-listen "$nbd_addr" --metrics-listen "$door"; }
 up
 await_ready up 60
 
@@ -52,7 +52,7 @@ browse --screenshot="${SCREENSHOT:-$work/page.png}" >log/screenshot.txt || fail 
 export TMUX_TMPDIR=$work
 tmux -f /dev/null new-session -d -x 120 -y 40 "$NACRE top -m $mon_addr; echo ended with \$?; sleep 60"
 on_exit tmux kill-server
-shown() { tmux capture-pane -p | tee log/top.txt | grep -qF -- "$1"; }
+shown() { tmux capture-pane -p | tee log/top.txt | matches -F -- "$1"; }
 wait_until 20 "top to show the image" shown "<img>/$evil"
 wait_until 5 "top to show the log" shown "  $evil"
 tmux send-keys s
@@ -68,6 +68,6 @@ up
 await_ready up 60
 wait_until 20 "the door to open again" curl --silent --fail "http://$door/metrics"
 [[ $(status "http://$door/") == 401 ]] || fail "the page needs no key"
-key=$(sed -n 's/^[[:space:]]*key = //p' "$work/keyring" | head -n 1)
+key=$(sed -n 's/^[[:space:]]*key = //p' "$work/keyring" | sed -n 1p)
 [[ $(status --user "admin:$key" "http://$door/overview.json") == 200 ]] || fail "the key is not taken: $(<answer)"
 halt up

@@ -84,7 +84,7 @@ cmp "$work/plan" "$work/offline" || fail "the plan without a cluster is another"
 refused 22 "no OSD map" osd balance --dry-run --map "$work/noise"
 n osd balance >"$work/balanced"
 n osd df --format json | jq -e '.summary.lowest_pgs >= -1 and .summary.highest_pgs <= 1' >/dev/null || fail "osd df: $(n osd df)"
-n osd df tree | grep -q 'rack r0' || fail "osd df tree: $(n osd df tree)"
+n osd df tree | matches 'rack r0' || fail "osd df tree: $(n osd df tree)"
 
 served() { n status --format json | jq -e '[.pgmap.waiting[].count] | add // 0 | . == 0' >/dev/null; }
 wait_until 60 "all groups to serve where they were put" served

@@ -14,7 +14,7 @@ prometheus=127.0.0.1:$port
 pick_port
 node=127.0.0.1:$port
 
-spawn up "$NACRE" up --data "$cluster" --osds 3 --capacity 4G --mon-listen "$mon_addr" --nbd-listen "$nbd_addr" --metrics-listen "$door"
+spawn up "$NACRE" up "${small_journal[@]}" --data "$cluster" --osds 3 --capacity 4G --mon-listen "$mon_addr" --nbd-listen "$nbd_addr" --metrics-listen "$door"
 await_ready up 60
 n pool create 'with"quotes\' 8 --application rbd
 image disk 64M

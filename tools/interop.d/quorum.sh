@@ -110,7 +110,7 @@ await_ready other
 refused() { ! n mon add b >"$work/log/taken.txt" 2>&1 && grep -q "a monitor 'b' decides already" "$work/log/taken.txt"; }
 wait_until 10 "a second monitor b to be refused" refused
 halt other
-gone() { ! n mon dump --format json | grep -q "${address[other]}"; }
+gone() { ! n mon dump --format json | matches "${address[other]}"; }
 wait_until 10 "the second monitor b to be forgotten" gone
 slay mon.b
 rm -r "$cluster/mon.b"
@@ -125,7 +125,7 @@ halt stranger
 spawn stranger "$NACRE" mon --name d --data "$cluster/stranger" --listen "${address[other]}" --join "$mon_addr"
 told() { grep -q 'cluster' "${log_of[stranger]}"; }
 wait_until 20 "a monitor of another cluster to be told so" told
-say "a monitor of another cluster says: $(grep cluster "${log_of[stranger]}" | head -n 1 | cut -c1-300)"
+say "a monitor of another cluster says: $(grep cluster "${log_of[stranger]}" | sed -n 1p | cut -c1-300)"
 slay stranger
 
 # A minority says at once whom it misses.

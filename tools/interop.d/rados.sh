@@ -36,7 +36,7 @@ printf XY | r put text - --offset 3
 shown 'helXY world' get text -
 r truncate text 5
 shown helXY get text -
-r stat text | grep -Eq '^rbd/text mtime [0-9T:.-]+[+-][0-9]{4}, size 5$' || fail "stat: $(r stat text)"
+r stat text | matches -E '^rbd/text mtime [0-9T:.-]+[+-][0-9]{4}, size 5$' || fail "stat: $(r stat text)"
 [[ $(r stat text --format json | jq -r '.name + " \(.size)"') == 'text 5' ]] || fail "stat as JSON"
 r create empty
 [[ $(r ls | sort | tr '\n' ' ') == '- big empty text ' ]] || fail "ls: $(r ls)"
@@ -96,10 +96,10 @@ for i in 1 2; do
 done
 
 # Shut out, a client learns it, and its watch is gone.
-victim=$(r listwatchers text | sed -n 's/.* \(client\.[0-9a-f]*\) cookie.*/\1/p' | head -n 1)
+victim=$(r listwatchers text | sed -n 's/.* \(client\.[0-9a-f]*\) cookie.*/\1/p' | sed -n 1p)
 n osd blocklist add "$victim" 100 >"$work/out"
 [[ $(<"$work/out") == "blocklisting $victim until "*"(100 sec)"* ]] || fail "blocklist add: $(<"$work/out")"
-n osd blocklist ls | grep -q "^$victim " || fail "blocklist ls"
+n osd blocklist ls | matches "^$victim " || fail "blocklist ls"
 wait_until 10 "the watch of a blocklisted client to end" two_watch 1
 knows() { grep -q 'ERROR cookie [0-9]* err (108)' "${log_of[watch1]}" "${log_of[watch2]}"; }
 wait_until 20 "the blocklisted client to know" knows
@@ -118,7 +118,7 @@ refused 'use bench write --no-cleanup' bench 1 seq
 r bench 1 write -b 65536 --no-cleanup >"$work/bench"
 grep -Eq '^Total writes made: +[1-9]' "$work/bench" && grep -q '^Average Latency(s): ' "$work/bench" || fail "bench write"
 r bench 1 rand -t 4 --format json | jq -e '.total_made > 0 and .size == 65536' >/dev/null || fail "bench rand"
-r bench 1 seq | grep -Eq '^Total reads made: +[1-9]' || fail "bench seq"
+r bench 1 seq | matches -E '^Total reads made: +[1-9]' || fail "bench seq"
 before=$(r ls | wc -l)
 r bench 1 write -b 4096 >"$work/bench"
 (($(r ls | wc -l) == before)) || fail "bench leaves objects"

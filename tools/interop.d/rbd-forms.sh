@@ -82,9 +82,9 @@ same stats '' pool stats
 
 # Snapshots that were removed and have clones are seen, and forced.
 rbd snap rm golden@two
-rbd snap ls golden | grep -q two && fail "a removed snapshot is shown"
-rbd snap ls --all golden | grep -q 'NAMESPACE$' || fail "snap ls --all: $(rbd snap ls --all golden)"
-rbd snap ls --all golden | grep -q 'trash (two)$' || fail "snap ls --all: $(rbd snap ls --all golden)"
+rbd snap ls golden | matches two && fail "a removed snapshot is shown"
+rbd snap ls --all golden | matches 'NAMESPACE$' || fail "snap ls --all: $(rbd snap ls --all golden)"
+rbd snap ls --all golden | matches 'trash (two)$' || fail "snap ls --all: $(rbd snap ls --all golden)"
 number=$(rbd snap ls --all golden --format json | jq '.[] | select(.namespace.original_name == "two").id')
 refused 16 'kept for its clones' snap rm --snap-id "$number" golden
 refused 16 'protected' snap rm golden@one
@@ -100,7 +100,7 @@ done
 rbd group create many
 rbd group image add many first
 rbd group snap create many@all
-rbd snap ls --all first | grep -q 'group (rbd/many@all)$' || fail "snap ls --all: $(rbd snap ls --all first)"
+rbd snap ls --all first | matches 'group (rbd/many@all)$' || fail "snap ls --all: $(rbd snap ls --all first)"
 rbd group rm many
 
 # An image in the trash by its id: its snapshots go, then it.
@@ -109,7 +109,7 @@ rbd snap protect first@kept
 rbd trash mv first
 id=$(rbd trash ls --format json | jq -r '.[0].id')
 refused 39 snapshots trash rm "$id"
-rbd snap ls --image-id "$id" | grep -q kept || fail "snap ls --image-id"
+rbd snap ls --image-id "$id" | matches kept || fail "snap ls --image-id"
 rbd snap unprotect --image-id "$id" --snap kept
 rbd snap purge --image-id "$id"
 refused 22 'named twice' snap purge golden --image-id "$id"
@@ -130,14 +130,14 @@ refused 2 'does not exist' object-map rebuild nothing
 [[ $(rbd perf image iostat --iterations 1 --format json) == '[]' ]] || fail "images are in use that nobody has open"
 spawn load timeout --foreground --kill-after=5 120 fio --name=x --ioengine=nbd --uri="$(nbd_uri golden)" --rw=randrw \
   --rwmixread=75 --bs=8k --iodepth=4 --size=32M --time_based --runtime=90
-in_use() { rbd status golden | grep -q 127.0.0.1; }
+in_use() { rbd status golden | matches 127.0.0.1; }
 wait_until 20 "fio to have the image open" in_use
 rbd perf image iostat rbd --iterations 2 --format json >"$work/rates"
 tail -n 1 "$work/rates" | jq -e '.[0] | .image == "golden" and .read_ops / .write_ops > 2 and .read_ops / .write_ops < 4.5
   and (.write_bytes / .write_ops | round) == 8192 and (.read_bytes / .read_ops | round) == 8192
   and .read_latency > 10000 and .write_latency > 10000' >"$work/log/jq.txt" || fail "iostat: $(<"$work/rates")"
-rbd perf image iostat --iterations 1 --sort-by read-ops | grep -q '^rbd/golden ' || fail "iostat shows no table"
-rbd perf image iostat rbd --iterations 1 | grep -q '^golden ' || fail "iostat of a pool shows no table"
+rbd perf image iostat --iterations 1 --sort-by read-ops | matches '^rbd/golden ' || fail "iostat shows no table"
+rbd perf image iostat rbd --iterations 1 | matches '^golden ' || fail "iostat of a pool shows no table"
 kill "${pid_of[load]}"
 wait "${pid_of[load]}" || true
 forget load

@@ -23,7 +23,7 @@ run_page() {
     inside { sub(/ +#.*/, ""); block = block $0 "\n" }' "$top/$page" | grep . >"$work/commands" || fail "$page has no command"
   define_cluster "$work/${page//\//-}"
   export NACRE_MON=$mon_addr
-  spawn up "$NACRE" up --data "$cluster" --mon-listen "$mon_addr" --nbd-listen "$nbd_addr"
+  spawn up "$NACRE" up "${small_journal[@]}" --data "$cluster" --mon-listen "$mon_addr" --nbd-listen "$nbd_addr"
   await_ready up 60
   while read -r -a words <&3; do
     line=${words[*]}

@@ -31,7 +31,7 @@ ask 1 host drain host3 >"$work/log/drain.txt" || fail "the host is not drained: 
 
 # Host 2 would miss its new keys.
 halt host2 40
-wait_until 30 "host 2 to be missed" eval "ask 1 health | grep -q '1 osds down'"
+wait_until 30 "host 2 to be missed" eval "ask 1 health | matches '1 osds down'"
 refused 'would miss its new key' host rm host3 --yes-i-really-mean-it
 up 2
 wait_until 60 "host 2 to be back" is_healthy 1
@@ -69,7 +69,7 @@ key=$(ask 1 auth get-key client.admin)
 if grep -raqF "$key" "$work/3"; then fail "the removed host has the new key of client.admin"; fi
 on 3
 if bounded 2 "${at[@]}" nbdinfo --size nbd://127.0.0.1/rbd/vm >"$work/log/nbdinfo.txt" 2>&1; then fail "the removed host has disks"; fi
-if ask 1 osd tree | grep -q host3; then fail "something is left: $(ask 1 osd tree)"; fi
+if ask 1 osd tree | matches host3; then fail "something is left: $(ask 1 osd tree)"; fi
 
 status=0
 wait "${pid_of[load]}" || status=$?

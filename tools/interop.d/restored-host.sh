@@ -46,13 +46,13 @@ restore alone
 expect_disk 1 first
 wait_until 60 "its monitor to decide again" monitors_are 3 3
 wait_until 60 "the cluster to be healthy again" is_healthy 2
-ask 2 log last 100 | grep -q 'osd.0 comes back with an older copy' || fail "the log does not name the older disk"
+ask 2 log last 100 | matches 'osd.0 comes back with an older copy' || fail "the log does not name the older disk"
 
 # The others that are there know no more than its older disk: host 3 was away when the newest data was written, and the OSD of host 2 is.
 snapshot night
 wait_until 60 "the cluster to be healthy with host 1" is_healthy 2
 halt host3 40
-wait_until 30 "the OSD of host 3 to be missed" eval "ask 2 health | grep -q '1 osds down'"
+wait_until 30 "the OSD of host 3 to be missed" eval "ask 2 health | matches '1 osds down'"
 write_disk 2 second
 halt host1 40
 halt host2 40
@@ -65,7 +65,7 @@ for host in 1 2 3; do
   spawn "host$host" "${at[@]}" "$NACRE" up --data "$work/$host"
 done
 for host in 1 2 3; do wait_until 90 "host $host to serve" serves_or_ended "$host"; done
-wait_until 60 "the groups to wait for the newer copy" eval "ask 2 health detail | grep -q PG_AVAILABILITY"
+wait_until 60 "the groups to wait for the newer copy" eval "ask 2 health detail | matches PG_AVAILABILITY"
 on 1
 if bounded 8 "${at[@]}" nbdcopy nbd://127.0.0.1/rbd/vm1 "$work/old"; then fail "host 1 serves what it had before"; fi
 halt host2 40

@@ -12,7 +12,7 @@ python=python3
 "$python" -c 'import boto3' 2>/dev/null || python=/usr/bin/python3
 
 start_up() {
-  spawn up "$NACRE" up --data "$cluster" --mon-listen "$mon_addr" --nbd-listen "$nbd_addr" --s3-listen "${endpoint#*//}" \
+  spawn up "$NACRE" up "${small_journal[@]}" --data "$cluster" --mon-listen "$mon_addr" --nbd-listen "$nbd_addr" --s3-listen "${endpoint#*//}" \
     --metrics-listen none "$@"
   await_ready up 60
 }

@@ -49,7 +49,7 @@ jq -e '.order == 20 and (.features | type) == "array" and .op_features == [] and
   fail "info: $(<"$work/info")"
 made=$(date -d "$(jq -r .create_timestamp "$work/info")" +%s)
 ((made > $(date +%s) - 600 && made <= $(date +%s) + 1)) || fail "create_timestamp: $(jq .create_timestamp "$work/info")"
-rbd info vms/vm-102 | grep -q '^	create_timestamp: ' || fail "info: $(rbd info vms/vm-102)"
+rbd info vms/vm-102 | matches '^	create_timestamp: ' || fail "info: $(rbd info vms/vm-102)"
 
 # Sizes mean what they mean to Ceph's `rbd`, which reads all its options before it looks for a cluster.
 for size in 1 7B 5K 5Ki 5M 10MB 30Gi 10GB 1TB 1Ti; do
@@ -77,9 +77,9 @@ rbd clone vms/vm-102@one vms/vm-103 --rbd-default-clone-format 2
 
 # Shapes, files and statuses that scripts go by.
 [[ $(ceph osd pool ls -f json | jq -c 'sort') == '["rbd","vms"]' ]] || fail "pool ls: $(ceph osd pool ls -f json)"
-[[ $(printf 'osd pool get vms size\nosd ls\n' | ceph | head -n 1) == 'size: 3' ]] || fail "lines of standard input"
+[[ $(printf 'osd pool get vms size\nosd ls\n' | ceph | sed -n 1p) == 'size: 3' ]] || fail "lines of standard input"
 [[ -z $(ceph osd set noout 2>/dev/null) && -z $(ceph osd unset noout 2>/dev/null) ]] || fail "a message among results"
-ceph osd getcrushmap >"$work/crush" 2>/dev/null && "$NACRE" crushtool -d "$work/crush" | grep -q '^rule ' || fail "getcrushmap"
+ceph osd getcrushmap >"$work/crush" 2>/dev/null && "$NACRE" crushtool -d "$work/crush" | matches '^rule ' || fail "getcrushmap"
 ceph osd pool ls -o "$work/pools" && grep -qx vms "$work/pools" || fail "-o"
 ! ceph osd ok-to-stop 0 1 >"$work/stop" 2>/dev/null || fail "two of three can be stopped"
 jq -e '.ok_to_stop == false and (.bad_become_inactive | length > 0)' "$work/stop" >/dev/null || fail "ok-to-stop: $(<"$work/stop")"

@@ -54,7 +54,7 @@ n pg deep-scrub "$group" >>"$work/log/commands.txt"
 wait_until 60 "PG_DAMAGED" health_names PG_DAMAGED
 health_names OSD_SCRUB_ERRORS || fail "no OSD_SCRUB_ERRORS: $(n health detail)"
 health_is HEALTH_ERR || fail "health of damaged data: $(n health)"
-n health detail | tee -a "$work/log/commands.txt" | grep -q "pg $group is .*inconsistent" || fail "health detail does not name $group"
+n health detail | tee -a "$work/log/commands.txt" | matches "pg $group is .*inconsistent" || fail "health detail does not name $group"
 n pg list-inconsistent "$group" >>"$work/log/commands.txt"
 n pg list-inconsistent "$group" --format json | jq -e --arg object "$object" --argjson osd "$replica" '
   (.inconsistents | length) == 1 and .inconsistents[0].object.name == $object
@@ -62,7 +62,7 @@ n pg list-inconsistent "$group" --format json | jq -e --arg object "$object" --a
   fail "list-inconsistent: $(n pg list-inconsistent "$group")"
 [[ $(n pg ls inconsistent --format json | jq -r '[.pg_stats[].pgid] | join(" ")') == "$group" ]] || fail "pg ls inconsistent"
 [[ $(n pg ls "${group%.*}" active+inconsistent --format json | jq -r '.pg_stats[].pgid') == "$group" ]] || fail "pg ls active+inconsistent"
-n status | tee -a "$work/log/commands.txt" | grep -q '1 scrub errors' || fail "status does not tell of the error"
+n status | tee -a "$work/log/commands.txt" | matches '1 scrub errors' || fail "status does not tell of the error"
 
 # The list outlives its primary's process.
 halt "osd.$primary"
@@ -162,8 +162,8 @@ names_both() {
 }
 wait_until 30 "health detail to name both groups" names_both
 for group in "$older_group" "$gone_group"; do n pg list-unfound "$group" >>"$work/log/commands.txt"; done
-n pg mark-unfound-lost "$older_group" revert | tee -a "$work/log/commands.txt" | grep -q '1 unfound' || fail "no revert"
-n pg mark_unfound_lost "$gone_group" delete | tee -a "$work/log/commands.txt" | grep -q '1 unfound' || fail "no removal"
+n pg mark-unfound-lost "$older_group" revert | tee -a "$work/log/commands.txt" | matches '1 unfound' || fail "no revert"
+n pg mark_unfound_lost "$gone_group" delete | tee -a "$work/log/commands.txt" | matches '1 unfound' || fail "no removal"
 wait_until 90 "HEALTH_OK without what was lost" health_is HEALTH_OK
 dd if="$work/before" of="$work/data" bs=4M skip=$((older / 1024)) seek=$((older / 1024)) count=1 conv=notrunc status=none
 dd if=/dev/zero of="$work/data" bs=4M seek=$((gone / 1024)) count=1 conv=notrunc status=none

@@ -19,7 +19,7 @@ are_apart() {
 define_cluster "$work/cluster" 6
 spawn_osd() {
   mkdir -p "$cluster/osd.$1"
-  spawn "osd.$1" "$NACRE" osd --data "$cluster/osd.$1" --mon "$mon_addr" --disk "d$(($1 / 2))" --capacity 4G \
+  spawn "osd.$1" "$NACRE" osd "${small_journal[@]}" --data "$cluster/osd.$1" --mon "$mon_addr" --disk "d$(($1 / 2))" --capacity 4G \
     ${ENCRYPTED:+--encryption always}
 }
 start_cluster
@@ -34,7 +34,7 @@ for disk in 0 1 2; do
     --eta-newline=500ms
   wait_until 30 "the client to write" grep -q 'w=[1-9]' "${log_of[load]}"
   slay "osd.$((2 * disk))" "osd.$((2 * disk + 1))"
-  is_missed() { n health detail | grep -q "disk .*-d$disk is down with osd.$((2 * disk)), osd.$((2 * disk + 1))"; }
+  is_missed() { n health detail | matches "disk .*-d$disk is down with osd.$((2 * disk)), osd.$((2 * disk + 1))"; }
   wait_until 30 "disk $disk to be missed" is_missed
   status=0
   wait "${pid_of[load]}" || status=$?
@@ -60,7 +60,7 @@ mkfs.ext4 -q "${devices[2]}"
 mkdir "$work/mounted"
 mount "${devices[2]}" "$work/mounted"
 on_exit umount -q "$work/mounted"
-up=("$NACRE" up --mon-listen "$mon_addr" --nbd-listen "$nbd_addr" --data "$cluster")
+up=("$NACRE" up "${small_journal[@]}" --mon-listen "$mon_addr" --nbd-listen "$nbd_addr" --data "$cluster")
 refused() { # WHAT OPTION...
   if bounded 30 "${up[@]}" "${@:2}" >"$work/log/refused.txt" 2>&1; then fail "nacre up ${*:2} is not refused"; fi
   grep -q "^nacre: .*$1" "$work/log/refused.txt" || fail "instead of '$1' it says: $(<"$work/log/refused.txt")"

@@ -112,7 +112,7 @@ for address in addresses:
 assert resent > 0, "nothing was sent again: the test shows nothing"
 print(f"four nodes made {sum(counts)} changes; {resent} attempts failed and were repeated")
 PY
-seed=$RANDOM
+seed=${NACRE_SEED:-1}
 say "seed $seed"
 spawn nodes bounded 90 /usr/bin/python3 "$work/nodes.py" "$seed" 15 "${address[@]}"
 for gateway in 0 1; do

@@ -65,8 +65,8 @@ for round in 1 2 3; do
 done
 [[ $(rbd snap ls rbd/disk --format json | jq -r '.[].name' | xargs) == 'one round-1 round-2 round-3' ]] ||
   fail "snap ls: $(rbd snap ls rbd/disk)"
-rbd snap ls rbd/disk | head -1 | grep -q '^SNAPID  *NAME  *SIZE  *PROTECTED  *TIMESTAMP$' ||
-  fail "snap ls begins with: $(rbd snap ls rbd/disk | head -1)"
+rbd snap ls rbd/disk | sed -n 1p | matches '^SNAPID  *NAME  *SIZE  *PROTECTED  *TIMESTAMP$' ||
+  fail "snap ls begins with: $(rbd snap ls rbd/disk | sed -n 1p)"
 
 # What is shown of a snapshot: its own size, and that it is protected.
 rbd snap create rbd/disk@kept
@@ -75,11 +75,11 @@ rbd resize --size 96M rbd/disk >/dev/null
 rbd info rbd/disk@kept --format json | jq -e '.size == 64 * 1048576 and .protected == "true"' >/dev/null ||
   fail "info of a snapshot: $(rbd info rbd/disk@kept --format json)"
 rbd info rbd/disk --format json | jq -e '.size == 96 * 1048576' >/dev/null || fail "info: $(rbd info rbd/disk)"
-rbd info rbd/disk@kept | grep -q "^rbd image 'disk':" && rbd info rbd/disk@kept | grep -q 'protected: True' ||
+rbd info rbd/disk@kept | matches "^rbd image 'disk':" && rbd info rbd/disk@kept | matches 'protected: True' ||
   fail "info of a snapshot: $(rbd info rbd/disk@kept)"
 rbd ls -l --format json | jq -e 'map(select(.snapshot == "kept")) | length == 1 and .[0].size == 64 * 1048576' >/dev/null ||
   fail "ls -l: $(rbd ls -l --format json)"
-rbd ls -l | grep -Eq '^disk@kept +64 MiB .* yes' || fail "ls -l: $(rbd ls -l)"
+rbd ls -l | matches -E '^disk@kept +64 MiB .* yes' || fail "ls -l: $(rbd ls -l)"
 refused 2 'does not exist' info rbd/disk@none
 rbd snap unprotect rbd/disk@kept
 rbd snap rm rbd/disk@kept

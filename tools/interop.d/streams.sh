@@ -131,15 +131,15 @@ for name in all deep; do
 done
 head -c 3M "$work/all" >"$work/cut2"
 refused 22 'cut off' import "$work/cut2" rbd/cut
-rbd ls | grep -q '^cut$' && fail "an image of a file that was cut off"
+rbd ls | matches '^cut$' && fail "an image of a file that was cut off"
 
 # What has changed, and what it takes.
 rbd diff --from-snap a rbd/one@b --format json |
   jq -e 'map(select(.exists == "true") | .length) | add == 300 * 1024 + 8192 + 0' >/dev/null ||
   fail "diff: $(rbd diff --from-snap a rbd/one@b)"
-rbd diff --from-snap a rbd/one@b | grep -Eq '^4194304 +4194304 +zero$' || fail "diff: $(rbd diff --from-snap a rbd/one@b)"
-rbd du rbd/one | grep -q '^NAME  *PROVISIONED  *USED$' || fail "du: $(rbd du rbd/one)"
-rbd du rbd/one | grep -Eq '^<TOTAL> +36 MiB ' || fail "du: $(rbd du rbd/one)"
+rbd diff --from-snap a rbd/one@b | matches -E '^4194304 +4194304 +zero$' || fail "diff: $(rbd diff --from-snap a rbd/one@b)"
+rbd du rbd/one | matches '^NAME  *PROVISIONED  *USED$' || fail "du: $(rbd du rbd/one)"
+rbd du rbd/one | matches -E '^<TOTAL> +36 MiB ' || fail "du: $(rbd du rbd/one)"
 rbd du rbd/one --format json | jq -e '.images | length == 3 and .[1].snapshot == "b" and .[1].used_size == 315392' >/dev/null ||
   fail "du: $(rbd du rbd/one --format json)"
 
@@ -162,29 +162,31 @@ is served "$work/one" "it came from an NBD server"
 refused 2 'none' import "nbd://127.0.0.1:$port/none" rbd/none
 slay source
 refused 111 'refused' import "nbd://127.0.0.1:$port/disk" rbd/none
-rbd ls | grep -q '^none$' && fail "an image of a server that is not there"
+rbd ls | matches '^none$' && fail "an image of a server that is not there"
 
 # Whoever ends a command finds nothing half done.
 mkfifo "$work/slow"
-{ head -c 6M /dev/urandom; sleep 20; } >"$work/slow" &
+{ head -c 6M /dev/urandom; exec sleep 3600; } >"$work/slow" &
 slow=$!
+on_exit end "$slow"
 spawn import "$NACRE" rbd import -m "$mon_addr" "$work/slow" rbd/ended
-has_begun() { rbd ls | grep -q '^ended$'; }
+has_begun() { rbd ls | matches '^ended$'; }
 wait_until 10 "an import to begin" has_begun
 refused 2 'not completely' info rbd/ended
 kill -INT "${pid_of[import]}"
 wait_until 10 "an import to end" stopped import
 forget import
 kill "$slow" 2>/dev/null || true
-rbd ls | grep -q '^ended$' && fail "half an image is left"
+rbd ls | matches '^ended$' && fail "half an image is left"
 
 # One that was killed holds up nobody who repeats it.
 mkfifo "$work/silent"
-{ head -c 6M /dev/urandom; sleep 20; } >"$work/silent" &
+{ head -c 6M /dev/urandom; exec sleep 3600; } >"$work/silent" &
 slow=$!
+on_exit end "$slow"
 spawn import "$NACRE" rbd import -m "$mon_addr" "$work/silent" rbd/ended
 wait_until 10 "an import to begin" has_begun
-in_use() { rbd ls | grep -q '^ended$' && n rados -p rbd listwatchers "rbd_header.$(n rados -p rbd get rbd_id.ended - | tail -c +5)" | grep -q admin@; }
+in_use() { rbd ls | matches '^ended$' && n rados -p rbd listwatchers "rbd_header.$(n rados -p rbd get rbd_id.ended - | tail -c +5)" | matches admin@; }
 wait_until 10 "an import to write" in_use
 slay import
 kill "$slow" 2>/dev/null || true

@@ -70,7 +70,7 @@ measured() { [[ $(curl --silent "http://$metrics/metrics" | grep -c '^ceph_rbd_w
 wait_until 20 "the metrics of all images" measured
 reported() { n gateway ls --format json | jq -e --argjson count "${#images[@]}" 'any(.[]; .exports | length == $count)' >"$work/log/gateways.txt"; }
 wait_until 20 "the monitors to know all images" reported
-asked() { n slow disk10 | grep -q 'write of 4 KiB'; }
+asked() { n slow disk10 | matches 'write of 4 KiB'; }
 wait_until 20 "the requests to an image of the second thread" asked
 
 for how in halt slay halt; do

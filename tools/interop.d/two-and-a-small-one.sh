@@ -22,7 +22,7 @@ on 1
 nacre() { bounded 30 "${at[@]}" "$NACRE" "$@"; }
 eval "$(awk '/^nacre osd getcrushmap -o map/ { shown = 1 } /^```/ { shown = 0 } shown' "$top/docs/hosts.md")"
 unset NACRE_CONF NACRE_KEYRING
-ask 3 osd pool get rbd min_size | grep -q 2 || fail "one copy is enough: $(ask 3 osd pool get rbd min_size)"
+ask 3 osd pool get rbd min_size | matches 2 || fail "one copy is enough: $(ask 3 osd pool get rbd min_size)"
 wait_until 60 "four copies of all" is_healthy 3
 ask 1 pg dump --format json >"$work/log/groups.json"
 
@@ -33,7 +33,7 @@ for host in 1 2; do
     --rw=randrw --bs=4k --iodepth=8 --size=32M --verify=crc32c --verify_backlog=64 --time_based --runtime=20
   wait_until 30 "the load to begin" grep -q 'uses rbd/vm1' "${log_of[host$((3 - host))]}"
   slay "host$host"
-  is_missed() { ask 3 health | grep -q '2 osds down'; }
+  is_missed() { ask 3 health | matches '2 osds down'; }
   wait_until 30 "host $host to be missed" is_missed
   bounded 30 "${at[@]}" nbdinfo nbd://127.0.0.1/rbd/vm1 >"$work/log/info.txt" || fail "the image is gone with host $host"
   status=0

@@ -5,6 +5,6 @@
 source "$(dirname "${BASH_SOURCE[0]}")/../lib/section.sh"
 start_work two-gateways
 mkdir "$work/cluster"
-bounded 200 /usr/bin/python3 "$lib/two_gateways.py" "$NACRE" "$work/cluster" >"$work/log/story.txt" 2>&1 ||
+bounded 200 /usr/bin/python3 "$lib/two_gateways.py" "$NACRE" "$work/cluster" --seed "${NACRE_SEED:-1}" >"$work/log/story.txt" 2>&1 ||
   fail "$(tail -n 3 "$work/log/story.txt")"
 say "$(tail -n 1 "$work/log/story.txt")"

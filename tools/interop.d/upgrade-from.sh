@@ -8,6 +8,7 @@ source "$(dirname "${BASH_SOURCE[0]}")/../lib/hosts.sh"
 # shellcheck source=tools/lib/upgrades.sh
 source "$(dirname "${BASH_SOURCE[0]}")/../lib/upgrades.sh"
 former=$(realpath -e "${FORMER:?names the program of an earlier release}")
+osd_options=() # the former program may not know them
 start_work upgrade-from
 cd "$work"
 make_hosts 1
@@ -32,7 +33,7 @@ for host in 3 2 1; do
   halt "host$host" 40
   start "$host"
   wait_until 60 "three monitors to decide" monitors_are "$host" 3
-  is_whole() { ask "$host" status --format json | jq -e '.osdmap | .num_up_osds == 3' && ask "$host" pg stat | grep -q '^[0-9]* pgs: [0-9]* active+clean;'; }
+  is_whole() { ask "$host" status --format json | jq -e '.osdmap | .num_up_osds == 3' && ask "$host" pg stat | matches '^[0-9]* pgs: [0-9]* active+clean;'; }
   wait_until 90 "the cluster to be whole again" is_whole
 done
 NACRE=$work/present

@@ -47,7 +47,7 @@ for host in 1 2 3; do spawn "upgrade$host" upgrade "$host"; done
 for host in 1 2 3; do
   await "upgrade$host" 400
   ((status == 0)) || fail "the upgrade of host $host: $(tail -n 1 "${log_of[upgrade$host]}")"
-  tail -n 1 "${log_of[upgrade$host]}" | grep -q '^all daemons of this host run nacre .*+second$' || fail "host $host has another program"
+  tail -n 1 "${log_of[upgrade$host]}" | matches '^all daemons of this host run nacre .*+second$' || fail "host $host has another program"
 done
 runs second 6 || fail "the versions are: $(ask 1 versions)"
 wait_until 60 "the hosts to be healthy" is_healthy 1
@@ -67,7 +67,7 @@ install_on 3 broken
 spawn upgrade3 upgrade 3
 await upgrade3 200
 ((status != 0)) || fail "host 3 is upgraded to a program that does not start"
-tail -n 1 "${log_of[upgrade3]}" | grep -q "^nacre: \`nacre up.* has ended.*All other daemons of this host are as they were$" ||
+tail -n 1 "${log_of[upgrade3]}" | matches "^nacre: \`nacre up.* has ended.*All other daemons of this host are as they were$" ||
   fail "the failure is: $(tail -n 1 "${log_of[upgrade3]}")"
 for host in 1 2; do spawn "upgrade$host" upgrade "$host"; done
 for host in 1 2; do

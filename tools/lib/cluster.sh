@@ -58,7 +58,8 @@ osd_runner=()
 
 spawn_osd() {
   mkdir -p "$cluster/osd.$1"
-  spawn "osd.$1" "${osd_runner[@]}" "$NACRE" osd --data "$cluster/osd.$1" --mon "$mon_addr" ${ENCRYPTED:+--encryption always}
+  spawn "osd.$1" "${osd_runner[@]}" "$NACRE" osd --data "$cluster/osd.$1" --mon "$mon_addr" "${osd_options[@]}" \
+    ${ENCRYPTED:+--encryption always}
 }
 
 # With ENCRYPTED everybody needs a key, and whatever is said to OSDs is encrypted.

@@ -11,6 +11,9 @@ undo_stack=()      # commands, quoted, to run in reverse on exit
 declare -A pid_of=()   # name of a started process -> pid
 declare -A log_of=()   # name of a started process -> log of its present incarnation
 taken_ports=' '
+# The OSDs of tests write a third as much before they are ready. JOURNAL_SIZE=1G gives them the default.
+small_journal=(--journal-size "${JOURNAL_SIZE:-80M}")
+osd_options=() # what cluster.sh and hosts.sh give to OSDs
 read -r our_group <"/proc/$$/stat"
 read -r _ _ our_group _ <<<"${our_group##*) }"
 
@@ -20,6 +23,9 @@ fail() {
   printf 'FAILED: %s\n' "$*" >&2
   exit 1
 }
+
+# COMMAND | matches GREP_ARGUMENT...: like `grep -q`, but reads to the end. Otherwise SIGPIPE could fail the command.
+matches() { grep "$@" >/dev/null; }
 
 # Prints the comment that heads a script: its --help.
 usage() { awk 'NR > 1 { if (!/^#/ || /^# shellcheck/) exit; sub(/^# ?/, ""); print }' "$1"; }

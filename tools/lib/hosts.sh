@@ -36,7 +36,7 @@ on() {
 # up HOST OPTION...: `nacre up` there, in the directory $work/HOST. Its log ends with the line `ready`.
 up() {
   on "$1"
-  spawn "host$1" "${at[@]}" "$NACRE" up --data "$work/$1" "${@:2}"
+  spawn "host$1" "${at[@]}" "$NACRE" up --data "$work/$1" "${osd_options[@]}" "${@:2}"
   wait_until 60 "host $1 to serve" serves_or_ended "$1"
   grep -q '^ready$' "${log_of[host$1]}" || fail "nacre up ended on host $1: $(tail -n 1 "${log_of[host$1]}")"
 }

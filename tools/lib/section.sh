@@ -8,6 +8,7 @@ source "$lib/common.sh"
 source "$lib/cluster.sh"
 # shellcheck source=tools/lib/mounts.sh
 source "$lib/mounts.sh"
+osd_options=("${small_journal[@]}")
 
 # begin_section NAME [OSDS]
 begin_section() {

@@ -37,7 +37,7 @@ machine_works() { (($(machine_count) > $1 + 100)); }
 # end_machine: fails if there was an error, or another number.
 end_machine() {
   slay machine
-  if sed 's/.*Booting from 0000:7c00//' "$work/bios" | tail -n 1 | grep -q '[EM]'; then
+  if sed 's/.*Booting from 0000:7c00//' "$work/bios" | tail -n 1 | matches '[EM]'; then
     fail "the machine had errors, or read what it had not written"
   fi
 }

@@ -1,13 +1,22 @@
 # shellcheck shell=bash
-# How the project is built. `swift build` and `swift test` share one build only if both get the same flags, and only if
-# the tests need no -enable-testing (they use `package` access): then nothing is compiled twice.
+# How the project is built. A debug build has no flags of its own, so that it is the one of a plain `swift test`.
 # shellcheck disable=SC2034  # used by the scripts that source this
 
 build_packages=(liburing-dev librocksdb-dev libgoogle-perftools-dev libssl-dev pkg-config)
 build_flags=(-c release)
-test_flags=("${build_flags[@]}" --disable-testable-imports)
-# Quick to build, slow to run: for tools/check.
-check_flags=(--scratch-path .build-debug)
 
-# build_release OPTION...: after need_packages. The compiler takes an eighth less time with the allocator that the program needs anyway.
-build_release() { LD_PRELOAD=libtcmalloc_minimal.so.4 swift build "${build_flags[@]}" "$@"; }
+# After need_packages. The compiler takes an eighth less time with the allocator that the program needs anyway.
+swift_build() { LD_PRELOAD=libtcmalloc_minimal.so.4 swift build "$@"; }
+build_release() { swift_build "${build_flags[@]}" "$@"; }
+
+# The suites and tests with the trait `whenOptimised`, one on each line: MODULE NAME.
+optimised_tests() {
+  grep -rPzo --include='*.swift' '\.whenOptimised[^{]*?\b(struct|func) \K\w+' Tests/*Tests | tr '\0' '\n' |
+    sed -E 's|^Tests/(\w+)Tests/.*:|\1 |'
+}
+
+# Limits the package to what the tests need of the release build: the programs, and the modules with optimised tests.
+limit_to_release_targets() {
+  NACRE_ROOMS="bench nacre simulate torment $(optimised_tests | cut -d ' ' -f 1 | sort -u | xargs)"
+  export NACRE_ROOMS
+}

@@ -143,7 +143,7 @@ class OSD(Daemon):
     def arguments(self):
         os.makedirs(self.directory, exist_ok=True)
         return [self.cluster.nacre, "osd", "--data", self.directory, "--mon", self.cluster.monitor_address,
-                "--capacity", self.cluster.capacity]
+                "--capacity", self.cluster.capacity, "--journal-size", os.environ.get("JOURNAL_SIZE", "80M")]
 
     def learn_number(self):
         found = self.await_ready()
