@@ -22,7 +22,7 @@ def test_pause_delays_writes_and_loses_none(cluster, workspace):
         osds = [cluster.daemons[f"osd.{number}"].wait_for_output(r"^ready osd\.\d+ (\S+)")[1] for number in range(3)]
         # The columns 4 to 7 are the address and the inode of each end.
         sockets = [line.split() for line in Command(workspace, "ss").lines("-Hxp")]
-        peers = {columns[7] for columns in sockets if columns[4].removeprefix("@nacre/") in osds}
+        peers = {columns[7] for columns in sockets if columns[4].strip("@").removeprefix("nacre/") in osds}
         return any(columns[5] in peers and f"pid={process.child.pid}," in columns[-1] for columns in sockets)
 
     uri = cluster.create_image("rbd/disk")
