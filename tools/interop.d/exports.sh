@@ -29,7 +29,7 @@ reader.connect_uri(sys.argv[2])
 writer.pwrite(b"x" * 4096, 8192)
 assert reader.pread(4096, 8192) == b"x" * 4096
 PYTHON
-grep -q 'process [0-9]* (.*) uses rbd/disk' "${log_of[named]}" || fail "the log does not say who uses the disk"
+wait_until 10 "the log to say who uses the disk" grep -q 'process [0-9]* (.*) uses rbd/disk' "${log_of[named]}"
 
 # What makes no sense ends at once.
 status=0

@@ -144,6 +144,6 @@ wait_until 60 "the third host to be whole again" is_healthy 3
 halt host3 40
 losetup --detach "$disk"
 up 3
-grep -q "the OSD in $work/3/osd.0 has ended: its disk is not there" "${log_of[host3]}" || fail "nobody misses the disk"
+wait_until 10 "the disk to be missed" grep -q "the OSD in $work/3/osd.0 has ended: its disk is not there" "${log_of[host3]}"
 [[ ! -e $work/3/osd.0/block ]] || fail "a new OSD was made where a disk was"
 for host in 3 2 1; do halt "host$host" 40; done

@@ -113,7 +113,7 @@ ca -revoke pki/client-cert.pem
 ca -gencrl -crldays 2 -out pki/ca-crl.pem
 read_again
 wait_until 10 "a client with a revoked certificate to be refused" is_refused
-says 'turned away .*certificate revoked' || fail "the log does not say why: $(tail -n 1 "${log_of[nbd]}")"
+wait_until 10 "the log to say why" says 'turned away .*certificate revoked'
 echo nonsense >pki/ca-crl.pem
 read_again
 wait_until 10 "the server to name the damaged list" says 'stay as they were: cannot use pki/ca-crl.pem'

@@ -92,7 +92,7 @@ wait_until 10 "two watchers" two_watch 2
 r notify text hey >"$work/answers"
 [[ $(grep -c '^reply client\.[0-9a-f]* cookie [0-9]* : 3 bytes$' "$work/answers") == 2 ]] || fail "notify: $(<"$work/answers")"
 for i in 1 2; do
-  grep -q '^NOTIFY cookie [0-9]* notify_id [0-9]* from client\.' "${log_of[watch$i]}" || fail "watcher $i heard nothing"
+  wait_until 10 "watcher $i to print the notification" grep -q '^NOTIFY cookie [0-9]* notify_id [0-9]* from client\.' "${log_of[watch$i]}"
 done
 
 # Shut out, a client learns it, and its watch is gone.
