@@ -106,7 +106,7 @@ public struct OSDRights: OptionSet, Hashable, Sendable, CustomStringConvertible 
     public static let write = OSDRights(rawValue: 2)
     /// To call read-only methods of object classes.
     public static let classRead = OSDRights(rawValue: 4)
-    /// To call methods that change objects.
+    /// To call methods that change objects, together with `write`.
     public static let classWrite = OSDRights(rawValue: 8)
     /// To record in an image's header that the client has the image open, or has made a clone of it.
     public static let register = OSDRights(rawValue: 16)
@@ -121,7 +121,9 @@ public struct OSDRights: OptionSet, Hashable, Sendable, CustomStringConvertible 
             (.read, "r"), (.write, "w"), (.classRead, "class-read"), (.classWrite, "class-write"), (.register, "w"),
             (.administer, "*"),
         ]
-        return words.filter { contains($0.0) }.map(\.1).joined(separator: " ")
+        // The letter that allows writes also allows registering.
+        let shown = contains(.write) ? subtracting(.register) : self
+        return words.filter { shown.contains($0.0) }.map(\.1).joined(separator: " ")
     }
 }
 

@@ -94,12 +94,12 @@ struct CapabilityParser {
         if let letters = Self.letters(first) {
             if letters.contains("r") { rights.insert(.read) }
             if letters.contains("w") { rights.formUnion([.write, .register]) }
-            if letters.contains("x") { rights.formUnion([.classRead, .classWrite]) }
+            if letters.contains("x") { rights.formUnion([.classRead, .classWrite, .register]) }
         } else {
             position = place
         }
         if accept("class-read") { rights.insert(.classRead) }
-        if accept("class-write") { rights.insert(.classWrite) }
+        if accept("class-write") { rights.formUnion([.classWrite, .register]) }
         guard !rights.isEmpty else { throw stopped(at: place) }
         return rights
     }

@@ -3,29 +3,50 @@ import PlacementGroup
 import Protocol
 import Wire
 
-/// The object class `ceph.lock`: the locks of the class `lock`, in the words of Ceph's clients. The lock by which they decide who writes to
-/// an image is no lock of its own, see `ImageLock`.
+/// The object class `ceph.lock`: the locks of the class `lock`, in the words of Ceph's clients.
+///
+/// The lock by which they decide who writes to an image is no lock of its own, see `ImageLock`. It has the same name as
+/// the advisory locks of `rbd lock add`, and each kind excludes the other.
 enum CephLockClass {
     private static let name = "ceph.lock"
 
     static func register(in classes: inout ObjectClasses) {
         classes.register(name, "lock", changes: true) { context, input throws(ClassFailure) in
             let request = try request(input)
-            if let lock = try ImageLock(request.name, of: context) { return try lock.acquire(request) }
+            if let lock = try ImageLock(request.name, of: context) {
+                let isOwnership = request.tag == ImageLock.tag
+                let other = isOwnership ? try state(request.name, context) : try lock.state
+                guard other.holders.isEmpty else { throw .errno(Errno.busy) }
+                if isOwnership { return try lock.acquire(request) }
+            }
             return try run("lock", request.encoded, on: context)
         }
         classes.register(name, "unlock", changes: true) { context, input throws(ClassFailure) in
             let (name, cookie) = try arguments(input) { r throws(WireError) in
                 (try ObjectLock.name(&r), try ObjectLock.name(&r))
             }
-            if let lock = try ImageLock(name, of: context) { return try lock.giveUp(cookie) }
+            if let lock = try ImageLock(name, of: context), try lock.isCallers(cookie) { return try lock.giveUp() }
             return try run("unlock", names([name, cookie]), on: context)
+        }
+        classes.register(name, "set_cookie", changes: true) { context, input throws(ClassFailure) in
+            let (held, new) = try arguments(input) { r throws(WireError) in (try holding(&r), try ObjectLock.name(&r)) }
+            if let lock = try ImageLock(held.name, of: context), try lock.isCallers(held.cookie) {
+                return try lock.changeCookie(to: new)
+            }
+            var state = try state(held.name, context)
+            guard let index = held.index(in: state, of: context.client),
+                !state.holders.contains(where: { $0.client == context.client && $0.cookie == new })
+            else { throw .errno(Errno.busy) }
+            state.holders[index].cookie = new
+            return try context.perform(.setAttribute(name: ObjectLock.attribute(of: held.name), value: state.encoded))
         }
         classes.register(name, "break_lock", changes: true) { context, input throws(ClassFailure) in
             let (name, holder, cookie) = try arguments(input) { r throws(WireError) in
                 (try ObjectLock.name(&r), try CephEntity(from: &r), try ObjectLock.name(&r))
             }
-            if let lock = try ImageLock(name, of: context) { return try lock.takeAway(from: holder, cookie) }
+            if let lock = try ImageLock(name, of: context), try !lock.state.holders.isEmpty {
+                return try lock.takeAway(from: holder, cookie)
+            }
             let state = try state(name, context)
             guard let found = state.holders.first(where: { $0.entity == holder && $0.cookie == cookie }) else {
                 throw .errno(Errno.noEntry)
@@ -43,37 +64,54 @@ enum CephLockClass {
     private static func registerReading(in classes: inout ObjectClasses) {
         classes.register(name, "get_info", changes: false) { context, input throws(ClassFailure) in
             let name = try arguments(input) { r throws(WireError) in try ObjectLock.name(&r) }
-            if let lock = try ImageLock(name, of: context) { return encode(try lock.state) }
-            return encode(try state(name, context))
+            return encode(try shownState(name, context))
         }
         classes.register(name, "list_locks", changes: false) { context, _ throws(ClassFailure) in
             let output = try run("list_locks", .empty, on: context)
             var names = try stored(output) { r throws(WireError) in
                 try r.readArray(atMost: OperationLimits.attributes) { r throws(WireError) in try ObjectLock.name(&r) }
             }
-            if let lock = try ImageLock(ImageLock.name, of: context) {
+            if let lock = try ImageLock(ImageLock.name, of: context), !names.contains(ImageLock.name) {
                 if try !lock.state.holders.isEmpty { names.append(ImageLock.name) }
             }
             return .encoding { w in w.versioned(1) { w in w.writeArray(names) { $0.writeName($1) } } }
         }
         classes.register(name, "assert_locked", changes: false) { context, input throws(ClassFailure) in
-            let (name, kind, cookie, tag) = try arguments(input) { r throws(WireError) in
-                (try ObjectLock.name(&r), try r.readU8(), try ObjectLock.name(&r), try ObjectLock.name(&r))
+            let held = try arguments(input) { r throws(WireError) in try holding(&r) }
+            guard held.index(in: try shownState(held.name, context), of: context.client) != nil else {
+                throw .errno(Errno.busy)
             }
-            let state: ObjectLock.State
-            if let lock = try ImageLock(name, of: context) {
-                state = try lock.state
-            } else {
-                state = try Self.state(name, context)
-            }
-            guard state.kind?.rawValue == kind, state.tag == tag,
-                state.holders.contains(where: { $0.client == context.client && $0.cookie == cookie })
-            else { throw .errno(Errno.busy) }
             return .empty
         }
     }
 
+    /// The owner of an image, if the lock stands for one, and otherwise the stored lock.
+    private static func shownState(_ name: Name, _ context: any ObjectContext) throws(ClassFailure) -> ObjectLock.State {
+        if let state = try ImageLock(name, of: context)?.state, !state.holders.isEmpty { return state }
+        return try state(name, context)
+    }
+
     // MARK: Words
+
+    /// How a caller says that it holds a lock.
+    private struct Holding {
+        let name: Name
+        let kind: UInt8
+        let cookie: Name
+        let tag: Name
+
+        /// The caller's place among the holders; nil if it does not hold the lock in this way.
+        func index(in state: ObjectLock.State, of client: UInt64) -> Int? {
+            guard state.kind?.rawValue == kind, state.tag == tag else { return nil }
+            return state.holders.firstIndex { $0.client == client && $0.cookie == cookie }
+        }
+    }
+
+    private static func holding(_ r: inout ByteReader) throws(WireError) -> Holding {
+        Holding(
+            name: try ObjectLock.name(&r), kind: try r.readU8(), cookie: try ObjectLock.name(&r),
+            tag: try ObjectLock.name(&r))
+    }
 
     private static func arguments<Value>(
         _ input: Bytes, _ body: (inout ByteReader) throws(WireError) -> Value

@@ -29,9 +29,9 @@ extension ImageClass {
                     pool: place.0, namespace: place.1, id: place.2, snap: place.3, overlap: overlap)
                 return (parent, try r.readU8() != 0)
             }
-            guard !parent.id.isEmpty, parent.pool.rawValue >= 0, parent.snap > .none, parent.snap <= .last else {
-                throw .errno(Errno.invalid)
-            }
+            guard !parent.id.isEmpty, parent.pool.rawValue >= 0, parent.snap > .none, parent.snap <= .last,
+                parent.overlap > .zero
+            else { throw .errno(Errno.invalid) }
             let header = try StoredHeader(context)
             if let known = try header.parent, !isAgain || !known.isSame(as: parent) { throw .errno(Errno.exists) }
             var shown = parent
@@ -41,6 +41,7 @@ extension ImageClass {
                 KeyValue(ImageNaming.parent, shown.encoded),
                 KeyValue(ImageNaming.features, ImageNaming.number(features)),
             ])
+            try Self.reattachSnapshots(to: parent, context)
             return .empty
         }
         changes("parent_detach") { context, _ throws(ClassFailure) in
@@ -49,6 +50,7 @@ extension ImageClass {
             try context.remove([ImageNaming.parent])
             let clone = ImageFeature.layering.rawValue | ImageFeature.operations.rawValue
             try context.set(ImageNaming.features, ImageNaming.number(try header.features & ~clone))
+            if try header.flattensDeeply { try Self.detachSnapshots(context) }
             return .empty
         }
         // They follow from what the image is.
@@ -57,6 +59,40 @@ extension ImageClass {
             _ = try StoredHeader(context)
             return .empty
         }
+    }
+
+    /// Removes the parent from all snapshots, and remembers how they were.
+    private static func detachSnapshots(_ context: any ObjectContext) throws(ClassFailure) {
+        let attached = try context.snapshots().filter { $0.parent != nil }
+        guard !attached.isEmpty else { return }
+        var entries = [
+            KeyValue(ImageNaming.detached, .encoding { $0.writeArray(attached) { $0.writeBytes($1.encoded) } })
+        ]
+        for var snapshot in attached {
+            snapshot.parent = nil
+            entries.append(KeyValue(ImageNaming.snapshotKey(snapshot.id), snapshot.encoded))
+        }
+        try context.set(entries)
+    }
+
+    /// A deep copy changes the overlap between two snapshots by detaching the parent and attaching it again. It has not
+    /// flattened anything, so the earlier snapshots still need their parent.
+    private static func reattachSnapshots(to parent: ImageParent, _ context: any ObjectContext) throws(ClassFailure) {
+        guard let value = try context.value(ImageNaming.detached) else { return }
+        let detached = try stored(value) { r throws(WireError) in
+            try r.readArray(atMost: SnapLimits.contextSnaps) { r throws(WireError) in
+                try ImageSnapshot(decoding: try r.readBytes(atMost: StorageLimits.omapValue))
+            }
+        }
+        var entries: [KeyValue] = []
+        for var snapshot in try context.snapshots() {
+            guard let former = detached.first(where: { $0.id == snapshot.id })?.parent, former.isSame(as: parent)
+            else { continue }
+            snapshot.parent = former
+            entries.append(KeyValue(ImageNaming.snapshotKey(snapshot.id), snapshot.encoded))
+        }
+        try context.set(entries)
+        try context.remove([ImageNaming.detached])
     }
 
     // MARK: In the parent
@@ -75,10 +111,13 @@ extension ImageClass {
     private mutating func registerChildren() {
         changes("child_attach") { context, input throws(ClassFailure) in
             let child = try Self.child(input), key = ImageNaming.childKey(child)
+            let header = try StoredHeader(context)
             // Reads of its parent would fail later, where objects have some blocks and not others.
-            guard try !StoredHeader(context).hasOwnBlocks else { throw .errno(Errno.notSupported) }
+            guard try !header.hasOwnBlocks else { throw .errno(Errno.notSupported) }
+            guard try !header.isImporting, header[ImageNaming.move] == nil else { throw .errno(Errno.busy) }
+            guard !child.id.isEmpty else { throw .errno(Errno.invalid) }
             let snapshot = try context.snapshot(child.snap)
-            guard !snapshot.isBeingRemoved else { throw .errno(Errno.noEntry) }
+            guard !snapshot.isBeingRemoved, !snapshot.isOutOfSight else { throw .errno(Errno.noEntry) }
             guard try context.value(key) == nil else { throw .errno(Errno.exists) }
             try context.set([
                 KeyValue(key, child.encoded),
@@ -115,24 +154,17 @@ extension ImageClass {
 
     // MARK: Data
 
-    /// An object that is there has all that it is to have.
-    private static func isThere(_ context: any ObjectContext) throws(ClassFailure) -> Bool {
-        do throws(ClassFailure) {
-            try context.perform(.assertExists)
-            return true
-        } catch .errno(Errno.noEntry) { return false }
-    }
-
     /// Pieces in which data of a parent comes: at most, and as many as are written one by one.
     private static let (copiedExtents, writtenExtents) = (65536, 256)
 
+    /// An object that is there has all that it is to have.
     private mutating func registerCopying() {
         changes("copyup") { context, input throws(ClassFailure) in
-            if try !Self.isThere(context) { try context.perform(.writeFull(data: input)) }
+            if try context.status() == nil { try context.perform(.writeFull(data: input)) }
             return .empty
         }
         changes("sparse_copyup") { context, input throws(ClassFailure) in
-            if try Self.isThere(context) { return .empty }
+            if try context.status() != nil { return .empty }
             let (extents, data) = try given(input) { r throws(WireError) in
                 let extents = try r.readArray(atMost: Self.copiedExtents) { r throws(WireError) in
                     (offset: try r.readU64(), length: try r.readU64())

@@ -24,7 +24,7 @@ extension ImageClass {
                 let prefix = try r.readString(atMost: FormatLimits.prefixBytes)
                 return (size, order, features, prefix, try r.remaining > 0 ? r.readI64() : -1)
             }
-            let refused = features & ~(HeaderFeatures.creatable | HeaderFeatures.dispensable)
+            let refused = features & ~(HeaderFeatures.creatable | ImageFeature.dispensable)
             guard refused == 0 else { throw .errno(Errno.notImplemented) }
             guard FormatLimits.order.contains(order), FormatLimits.size.contains(ByteCount(size)), !prefix.isEmpty
             else {
@@ -33,20 +33,19 @@ extension ImageClass {
             try context.perform(.create(exclusive: false))
             guard try context.value(ImageNaming.size) == nil else { throw .errno(Errno.exists) }
             let now = context.timestamp
+            // That it is striped, the header says with how.
+            let bits = features & ImageFeature.dataPool.rawValue | ImageFeature.stored(for: features, at: context.level)
             var entries = [
                 KeyValue(ImageNaming.size, ImageNaming.number(size)),
                 KeyValue(ImageNaming.order, .encoding { $0.writeU8(order) }),
                 KeyValue(ImageNaming.objectPrefix, ImageNaming.string(prefix)),
-                // That it is striped, the header says with how.
-                KeyValue(ImageNaming.features, ImageNaming.number(features & ImageFeature.dataPool.rawValue)),
+                KeyValue(ImageNaming.features, ImageNaming.number(bits)),
                 KeyValue(ImageNaming.snapshotSequence, ImageNaming.number(0)),
                 KeyValue(ImageNaming.created, now), KeyValue(ImageNaming.accessed, now),
                 KeyValue(ImageNaming.modified, now),
             ]
-            if features & ImageFeature.dataPool.rawValue != 0 {
-                guard pool >= 0 else { throw .errno(Errno.invalid) }
-                entries.append(KeyValue(ImageNaming.dataPool, .encoding { $0.writeI64(pool) }))
-            }
+            guard (features & ImageFeature.dataPool.rawValue != 0) == (pool >= 0) else { throw .errno(Errno.invalid) }
+            if pool >= 0 { entries.append(KeyValue(ImageNaming.dataPool, .encoding { $0.writeI64(pool) })) }
             try context.set(entries)
             return .empty
         }
@@ -103,23 +102,37 @@ extension ImageClass {
     // MARK: Features
 
     private mutating func registerFeatures() {
-        reads("get_all_features") { _, _ in ImageNaming.number(HeaderFeatures.offered) }
+        reads("get_all_features") { context, _ in ImageNaming.number(HeaderFeatures.offered(at: context.level)) }
         reads("get_features") { context, input throws(ClassFailure) in
             let (_, isReadOnly) = try given(input) { r throws(WireError) in
                 (try r.readU64(), try r.remaining > 0 ? r.readU8() != 0 : false)
             }
             let header = try StoredHeader(context)
             let features = try header.shownFeatures(context)
+            let needed = isReadOnly ? try header.neededToRead : HeaderFeatures.neededToWrite
             return .encoding(capacity: 16) { w in
                 w.writeU64(features)
-                w.writeU64(features & (isReadOnly ? HeaderFeatures.neededToRead : HeaderFeatures.neededToWrite))
+                w.writeU64(features & needed)
             }
         }
         changes("set_features") { context, input throws(ClassFailure) in
             let (value, mask) = try given(input) { r throws(WireError) in (try r.readU64(), try r.readU64()) }
-            let shown = try StoredHeader(context).shownFeatures(context)
-            // They follow from what the image is.
-            guard (value ^ shown) & mask == 0 else { throw .errno(Errno.notSupported) }
+            let header = try StoredHeader(context)
+            let changed = try (value ^ header.shownFeatures(context)) & mask
+            let (lock, deep) = (ImageFeature.exclusiveLock.rawValue, ImageFeature.deepFlatten.rawValue)
+            guard changed != 0 else { return .empty }
+            // Snapshots that exist may not have their parent's data.
+            guard changed & value & deep == 0 else { throw .errno(Errno.invalid) }
+            guard changed & ~(lock | deep) == 0, context.level >= ImageFeature.level, try !header.hasOwnBlocks else {
+                throw .errno(Errno.notSupported)
+            }
+            var features = try header.features & ~(changed & deep)
+            if changed & lock != 0 {
+                try header.refuseOthers(context)
+                try value & lock == 0 ? ImageLock.disable(in: context) : ImageLock.enable(in: context)
+                features ^= ImageFeature.withoutLock
+            }
+            try context.set(ImageNaming.features, ImageNaming.number(features))
             return .empty
         }
         reads("op_features_get") { context, _ throws(ClassFailure) in
@@ -181,10 +194,18 @@ extension ImageClass {
         }
         reads("image_group_get") { context, _ throws(ClassFailure) in
             _ = try StoredHeader(context)
+            var (id, pool) = ("", Int64(-1))
+            if let group = try context.value(ImageNaming.group) {
+                (id, pool) = try stored(group) { r throws(WireError) in
+                    try r.versioned("group of an image", supported: 1) { r, _ throws(WireError) in
+                        (try r.readString(atMost: FormatLimits.idBytes), try r.readI64())
+                    }
+                }
+            }
             return .encoding { w in
                 w.versioned(1) { w in
-                    w.writeI64(-1)
-                    w.writeString("")
+                    w.writeI64(pool)
+                    w.writeString(id)
                 }
             }
         }

@@ -185,7 +185,9 @@ extension ImageClass {
             let (id, entry) = try given(input) { r throws(WireError) in
                 (try r.readString(atMost: FormatLimits.idBytes), try r.readRaw(r.remaining))
             }
-            guard (try? TrashEntry(decoding: entry)) != nil else { throw .errno(Errno.invalid) }
+            guard let decoded = try? TrashEntry(decoding: entry) else { throw .errno(Errno.invalid) }
+            // This is the first change by which librbd moves an image within the cluster.
+            guard !decoded.isOfMigration else { throw .errno(Errno.notSupported) }
             try context.perform(.create(exclusive: false))
             guard try context.value(ImageNaming.idKey(id)) == nil else { throw .errno(Errno.exists) }
             try context.set(ImageNaming.idKey(id), entry.compacted())
@@ -218,12 +220,12 @@ extension ImageClass {
             let (id, new, expected) = try given(input) { r throws(WireError) in
                 (try r.readString(atMost: FormatLimits.idBytes), try r.readU8(), try r.readU8())
             }
-            guard var entry = try context.value(ImageNaming.idKey(id))?.array, let state = entry.last else {
-                throw .errno(Errno.noEntry)
-            }
-            guard state == expected || state == new else { throw .errno(Errno.stale) }
-            entry[entry.count - 1] = new
-            try context.set(ImageNaming.idKey(id), Bytes(entry))
+            guard let value = try context.value(ImageNaming.idKey(id)) else { throw .errno(Errno.noEntry) }
+            guard var entry = try? TrashEntry(decoding: value) else { throw .errno(Errno.inputOutput) }
+            guard let state = TrashEntry.State(rawValue: new) else { throw .errno(Errno.invalid) }
+            guard entry.state.rawValue == expected || entry.state == state else { throw .errno(Errno.stale) }
+            entry.state = state
+            try context.set(ImageNaming.idKey(id), entry.encoded)
             return .empty
         }
     }

@@ -40,6 +40,11 @@ extension ImageClass {
                 }
             }
         }
+        reads("get_snapshot_name") { context, input throws(ClassFailure) in
+            let snap = try Self.snap(input)
+            guard snap != .head else { throw .errno(Errno.invalid) }
+            return ImageNaming.string(try context.snapshot(snap).name)
+        }
         reads("snapshot_get_limit") { context, _ throws(ClassFailure) in
             _ = try StoredHeader(context)
             return try context.value(ImageNaming.snapshotLimit) ?? ImageNaming.number(.max)
@@ -59,14 +64,33 @@ extension ImageClass {
         }
     }
 
-    /// Where a snapshot belongs: to users, or to the trash as long as clones show it.
+    /// The namespaces of snapshots, by RBD's numbers.
+    private enum Place: UInt32 { case user, group, trash }
+
+    /// Where a snapshot belongs: to users, to a snapshot of a group, or to the trash once its removal has begun.
     private static func encodePlace(of snapshot: ImageSnapshot, into writer: inout ByteWriter) {
         writer.versioned(1) { w in
-            guard let former = snapshot.formerName else { return w.writeU32(0) }
-            w.writeU32(2)
-            w.writeName(former)
-            w.writeU32(0)
+            if snapshot.isOutOfSight || snapshot.isBeingRemoved {
+                let former = snapshot.formerName ?? snapshot.name
+                w.writeU32(Place.trash.rawValue)
+                w.writeName(former)
+                w.writeU32((ImageSnapshot.isOfGroup(former) ? Place.group : .user).rawValue)
+            } else if snapshot.isOfGroup {
+                // The name ends with the pool, the id of the group, and the id of its snapshot.
+                let parts = snapshot.name.text.dropFirst(ImageSnapshot.groupPrefix.count).split(separator: "_")
+                w.writeU32(Place.group.rawValue)
+                w.writeI64(parts.first.flatMap { Int64($0) } ?? -1)
+                w.writeString(String(parts.dropFirst().first ?? ""))
+                w.writeString(String(parts.last ?? ""))
+            } else {
+                w.writeU32(Place.user.rawValue)
+            }
         }
+    }
+
+    /// False for names that have a meaning of their own here: those of groups' snapshots, and of removed ones.
+    private static func isUsers(_ name: Name) -> Bool {
+        !name.isEmpty && !ImageSnapshot.isOfGroup(name) && !name.text.hasPrefix("@")
     }
 
     // MARK: Changes
@@ -80,8 +104,8 @@ extension ImageClass {
                     ? r.versioned("place", supported: 1) { r, _ throws(WireError) in try r.readU32() } : 0
                 return (name, id, place)
             }
-            guard place == 0 else { throw .errno(Errno.notSupported) }
-            guard !name.isEmpty, id > .none, id <= .last else { throw .errno(Errno.invalid) }
+            guard place == Place.user.rawValue else { throw .errno(Errno.notSupported) }
+            guard Self.isUsers(name), id > .none, id <= .last else { throw .errno(Errno.invalid) }
             let header = try StoredHeader(context)
             try header.refuseOthers(context)
             guard try id > header.snapshotSequence else { throw .errno(Errno.stale) }
@@ -107,7 +131,7 @@ extension ImageClass {
             let snapshot = try context.snapshot(try Self.snap(input))
             let children = try context.entries(prefix: ImageNaming.children(of: snapshot.id), limit: 1)
             guard !snapshot.isProtected, children.isEmpty else { throw .errno(Errno.busy) }
-            try context.remove([ImageNaming.snapshotKey(snapshot.id)])
+            try context.remove([ImageNaming.snapshotKey(snapshot.id), ImageNaming.scheduledKey(snapshot.id)])
             return .empty
         }
         changes("snapshot_trash_add") { context, input throws(ClassFailure) in
@@ -122,8 +146,8 @@ extension ImageClass {
             let (id, name) = try given(input) { r throws(WireError) in
                 (SnapID(try r.readU64()), try r.readName(atMost: FormatLimits.snapshotNameBytes))
             }
-            guard !name.isEmpty else { throw .errno(Errno.invalid) }
             var snapshot = try context.snapshot(id)
+            guard Self.isUsers(name), Self.isUsers(snapshot.name) else { throw .errno(Errno.invalid) }
             guard try !context.snapshots().contains(where: { $0.name == name }) else { throw .errno(Errno.exists) }
             snapshot.name = name
             try context.set(ImageNaming.snapshotKey(id), snapshot.encoded)

@@ -12,22 +12,20 @@ struct ImageLock {
     /// What librbd calls it.
     static let name: Name = "rbd_lock"
     /// What it calls the locks that it takes by itself, so that those of others are told apart.
-    private static let tag: Name = "internal"
+    static let tag: Name = "internal"
     private static let cookiePrefix = "auto "
 
     private let context: any ObjectContext
     private let header: StoredHeader
     private let watchers: [Watcher]
 
-    /// Nil for another lock, and on an object that is no header.
+    /// Nil for another lock, on an object that is no header, and for an image without `exclusive-lock`.
     init?(_ name: Name, of context: any ObjectContext) throws(ClassFailure) {
         guard name == Self.name else { return nil }
         do throws(ClassFailure) { header = try StoredHeader(context) } catch .errno(Errno.noEntry) { return nil }
+        guard try header.hasLock else { return nil }
         self.context = context
-        let output = try context.perform(.listWatchers)
-        watchers = try stored(output) { r throws(WireError) in
-            try r.readArray(atMost: OperationLimits.watchers) { r throws(WireError) in try Watcher(from: &r) }
-        }
+        watchers = try context.watchers()
     }
 
     // MARK: Who has it
@@ -47,52 +45,25 @@ struct ImageLock {
     private var holder: ObjectLock.Holder? {
         get throws(ClassFailure) {
             if let change = try changeHolder { return change }
-            let openings = try openings
+            // Ceph's clients write only as owners.
+            let openings = try context.openings().filter { !$0.record.isOfCeph }
             if let owner = try header.owner {
                 if let own = try ownLock?.holders.first { return own }
                 // Hosts that share an image write all at once: any of them stands for all.
                 let owners = openings.filter {
-                    $0.client == owner.client || owner.isShared && $0.watcher?.isOfCeph != true
+                    $0.record.client == owner.client || owner.isShared && $0.watcher?.isOfCeph != true
                 }
                 if let one = owners.first(where: { $0.watcher != nil }) ?? owners.first {
-                    return holder(one.client, one.cookie)
+                    return holder(one.record.client, one.cookie)
                 }
                 // It has closed the image, and is only remembered for clients that may come back.
             }
             // Whoever has a watch is told of a new owner. The others may still have changes under way, and are shut out
             // first.
             let silent = openings.first {
-                $0.mayHaveWritten && $0.watcher == nil && $0.client != context.client
+                $0.record.mayHaveWritten && $0.watcher == nil && $0.record.client != context.client
             }
-            return silent.map { holder($0.client, $0.cookie) }
-        }
-    }
-
-    /// Somebody has opened the image, and not closed it.
-    private struct Opening {
-        var key: Bytes
-        var cookie: UInt64
-        var client: UInt64
-        var mayHaveWritten: Bool
-        /// Nil if nothing has been heard of it for long.
-        var watcher: Watcher?
-    }
-
-    private var openings: [Opening] {
-        get throws(ClassFailure) {
-            var openings: [Opening] = []
-            for entry in try context.entries(prefix: ImageNaming.openerPrefix) {
-                guard let cookie = UInt64(String(entry.key), radix: 16) else { continue }
-                let record: OpenerRecord
-                do throws(WireError) { record = try OpenerRecord(decoding: entry.value) } catch {
-                    throw .errno(Errno.inputOutput)
-                }
-                openings.append(
-                    Opening(
-                        key: ImageNaming.openerKey(cookie), cookie: cookie, client: record.client,
-                        mayHaveWritten: record.mayHaveWritten, watcher: watchers.first { $0.client == record.client }))
-            }
-            return openings
+            return silent.map { holder($0.record.client, $0.cookie) }
         }
     }
 
@@ -117,7 +88,7 @@ struct ImageLock {
         }
     }
 
-    /// One of our own.
+    /// One of our own, or a client that an earlier release has recorded like one.
     private func holder(_ client: UInt64, _ cookie: UInt64) -> ObjectLock.Holder {
         ObjectLock.Holder(
             client: client, cookie: Name(Self.cookiePrefix + "\(cookie)"), expires: 0,
@@ -155,11 +126,22 @@ struct ImageLock {
         }
     }
 
-    func giveUp(_ cookie: Name) throws(ClassFailure) -> Bytes {
-        // Even while a command changes the image, which has asked for that.
-        guard let owner = try header.owner, owner.client == context.client,
-            try ownLock?.holders.first?.cookie == cookie
-        else { throw .errno(Errno.noEntry) }
+    /// True if the caller owns the image under this cookie, even while a command changes the image.
+    func isCallers(_ cookie: Name) throws(ClassFailure) -> Bool {
+        guard let holder = try ownLock?.holders.first else { return false }
+        return holder.client == context.client && holder.cookie == cookie
+    }
+
+    /// The owner has a new watch, and names its lock after that.
+    func changeCookie(to cookie: Name) throws(ClassFailure) -> Bytes {
+        guard var state = try ownLock else { throw .errno(Errno.busy) }
+        state.holders[0].cookie = cookie
+        try context.set(ImageNaming.lock, state.encoded)
+        return .empty
+    }
+
+    func giveUp() throws(ClassFailure) -> Bytes {
+        guard let owner = try header.owner else { throw .errno(Errno.noEntry) }
         try context.remove([ImageNaming.owner, ImageNaming.lock])
         // Until it closes the image or another one takes it, those whom it displaced do not get it back.
         try context.set([KeyValue(ImageNaming.pausedOwner, owner.encoded)])
@@ -177,8 +159,8 @@ struct ImageLock {
             try context.remove([ImageNaming.changing, ImageNaming.hold])
             return .empty
         }
-        let openings = try openings
-        var gone = openings.filter { $0.client == holder.client }.map(\.key)
+        let openings = try context.openings()
+        var gone = openings.filter { $0.record.client == holder.client }.map(\.key)
         let isShared = try header.owner?.isShared ?? false
         if try header.owner?.client == holder.client || isShared && openings.count == gone.count {
             try context.set(displacement)
@@ -186,5 +168,21 @@ struct ImageLock {
         }
         try context.remove(gone)
         return .empty
+    }
+
+    // MARK: The feature
+
+    /// From now on, the image has no owner that keeps others from writing.
+    static func disable(in context: any ObjectContext) throws(ClassFailure) {
+        try context.remove([ImageNaming.owner, ImageNaming.lock, ImageNaming.pausedOwner])
+        try context.perform(.removeOmapRange(from: ImageNaming.displacedPrefix, to: ImageNaming.displacedEnd))
+    }
+
+    /// Ceph's clients that are silent now may have writes in transit. So they count as writers until they are shut out.
+    static func enable(in context: any ObjectContext) throws(ClassFailure) {
+        for var opening in try context.openings() where opening.isSilentOfCeph {
+            opening.record.peers = []
+            try context.set(opening.key, opening.record.encoded)
+        }
     }
 }

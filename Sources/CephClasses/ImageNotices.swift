@@ -25,8 +25,18 @@ public enum ImageNotices {
         }
     }
 
+    /// True for what makes the owner of the image give it up or change it, in the words of either kind of client.
+    public static func changesImage(_ payload: Bytes) -> Bool {
+        payload == ImageNaming.imageWanted || [.operation, .lockRequested].contains(CephNotice(payload))
+    }
+
+    /// The answer of one of ours that has taken on a command, see `DelegatedCommand`.
+    public static func agreement(among answers: some Sequence<Bytes>) -> Bytes? {
+        answers.first { CephNotice.errno(ofAnswer: $0) != nil }
+    }
+
     /// What a client of Ceph's hears from ours that have the image open, and that have given these answers. They have
-    /// looked at the header, and leave commands to those who gave them. Nil for nothing: a client that wants the image
+    /// looked at the header, and have not taken on a command. Nil for nothing: a client that wants the image
     /// then tries to take it at once.
     public static func answer(to payload: Bytes, from answers: some Sequence<Bytes>) -> Bytes? {
         switch CephNotice(payload) {
@@ -40,7 +50,7 @@ public enum ImageNotices {
             } else {
                 answers.contains(ImageNaming.headerChanged) ? CephNotice.answer(errno: Errno.readOnly) : nil
             }
-        case .operation, nil: answers.allSatisfy(\.isEmpty) ? nil : CephNotice.answer(errno: Errno.busy)
+        case .operation, nil: answers.contains(ImageNaming.headerChanged) ? CephNotice.answer(errno: Errno.busy) : nil
         }
     }
 }

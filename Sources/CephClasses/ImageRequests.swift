@@ -5,37 +5,77 @@ import Protocol
 import Storage
 import Wire
 
-/// What requests of Ceph's clients on objects of images need besides their own steps, so that our commands and gateways know of them.
+/// What requests of Ceph's clients on objects of images need besides their own steps, so that our commands and gateways
+/// know of them.
 public enum ImageRequests {
-    /// What follows the steps of a request. Outputs are found by the places of their steps, so nothing comes between them.
+    /// What follows the steps of a request. Outputs are found by the places of their steps, so nothing comes between
+    /// them. `mayWrite` says whether the client's key allows changes of the object.
     public static func additions(
-        to steps: [ObjectOperation], on object: Bytes, by run: UInt64
+        to steps: [ObjectOperation], on object: Bytes, mayWrite: () -> Bool
     ) throws(WireError) -> [ObjectOperation] {
+        if isData(object) { return steps.contains(where: \.isWrite) && steps.allSatisfy(discards) ? [.tryWhenFull] : [] }
         if begins(object, with: ImageNaming.idPrefix) {
             var claims: [ObjectOperation] = []
             for step in steps { if let claim = try claim(step) { claims.append(claim) } }
             return claims
         }
-        guard begins(object, with: ImageNaming.headerPrefix) else { return [] }
-        return steps.flatMap { step -> [ObjectOperation] in
+        guard isHeader(object) else { return [] }
+        let records = steps.compactMap { step -> ObjectOperation? in
             switch step {
+            // A renewal has a guard before it.
             case .watch(let cookie, _) where !steps.contains(where: \.isCall):
-                // What its watch is called says who it is.
-                let record = OpenerRecord(client: run, mayHaveWritten: true, peers: [])
-                return [mayOpen, .setOmap(entries: [KeyValue(ImageNaming.openerKey(cookie), record.encoded)])]
-            case .unwatch(let cookie): return [.removeOmap(keys: [ImageNaming.openerKey(cookie)])]
-            default: return []
+                guard mayWrite() else { return CephSteps.call("may_open") }
+                return CephSteps.call("open", changes: true) { $0.writeU64(cookie) }
+            case .unwatch(let cookie): return mayWrite() ? .removeOmap(keys: [ImageNaming.openerKey(cookie)]) : nil
+            default: return nil
             }
         }
+        return records + (steps.contains(where: \.isWrite) && steps.allSatisfy(keepsHeaderSmall) ? [.tryWhenFull] : [])
     }
 
     /// True for an object with data of an image.
     public static func isData(_ object: Bytes) -> Bool { begins(object, with: ImageNaming.dataMark) }
 
+    /// True for the header of an image.
+    public static func isHeader(_ object: Bytes) -> Bool { begins(object, with: ImageNaming.headerPrefix) }
+
+    /// True for steps that only give an object of a clone its parent's data. Clients send them without snapshots, so
+    /// that the data becomes part of all snapshots.
+    public static func onlyCopyUp(_ steps: [ObjectOperation]) -> Bool {
+        guard case .call(let call)? = steps.first, call.className == ImageClass.name,
+            ["copyup", "sparse_copyup"].contains(call.method)
+        else { return false }
+        return steps.dropFirst().allSatisfy { $0 == .create(exclusive: false) || $0 == .tryWhenFull }
+    }
+
     private static func begins(_ object: Bytes, with prefix: String) -> Bool {
         let prefix = Bytes(prefix)
         return object.count > prefix.count && object[0..<prefix.count] == prefix
     }
+
+    // MARK: Without space
+
+    /// True for the steps of a discard. In a clone, it leaves an empty object.
+    private static func discards(_ step: ObjectOperation) -> Bool {
+        switch step {
+        case .stat, .assertExists, .create, .truncate, .zero, .remove: true
+        case .call(let call): call.className == CephSteps.className
+        default: false
+        }
+    }
+
+    /// True for the steps by which an image is opened, locked, resized and closed. New images and snapshots wait for
+    /// space, because their data would need it.
+    private static func keepsHeaderSmall(_ step: ObjectOperation) -> Bool {
+        switch step {
+        case .stat, .assertExists, .watch, .unwatch: true
+        case .call(let call):
+            !["create", "snapshot_add"].contains(call.method) && call.input.count <= OperationLimits.sizeWhenFull
+        default: false
+        }
+    }
+
+    // MARK: Names and openings
 
     /// Guards of ours compare values of the omap alone, so whoever writes the id writes it twice.
     private static func claim(_ step: ObjectOperation) throws(WireError) -> ObjectOperation? {
@@ -49,15 +89,22 @@ public enum ImageRequests {
         return .setOmap(entries: [KeyValue(ImageNaming.claimedID, Bytes(id))])
     }
 
-    private static let method = "open"
-
-    /// Fails where nobody opens an image.
-    private static let mayOpen = ObjectOperation.call(
-        ClassCall(ImageClass.name, method, input: .empty, changes: false))
-
-    static func register(in images: inout ImageClass) {
-        images.reads(method) { context, _ throws(ClassFailure) in
+    static func register(in classes: inout ObjectClasses) {
+        classes.register(CephSteps.className, "may_open", changes: false) { context, _ throws(ClassFailure) in
             try StoredHeader(context).refuseUnopenable()
+            return .empty
+        }
+        classes.register(CephSteps.className, "open", changes: true) { context, input throws(ClassFailure) in
+            let cookie = try given(input) { r throws(WireError) in try r.readU64() }
+            let header = try StoredHeader(context)
+            try header.refuseUnopenable()
+            // With the lock, those that have gone silent have nothing in transit, unless the header names them as owner.
+            if try header.hasLock {
+                let silent = try context.openings().filter(\.isSilentOfCeph)
+                if !silent.isEmpty { try context.remove(silent.map(\.key)) }
+            }
+            let record = OpenerRecord(client: context.client, mayHaveWritten: true, peers: [context.clientName])
+            try context.set(ImageNaming.openerKey(cookie), record.encoded)
             return .empty
         }
     }

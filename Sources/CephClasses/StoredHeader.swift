@@ -42,6 +42,9 @@ struct StoredHeader {
     var snapshotSequence: SnapID { get throws(ClassFailure) { SnapID(try number(ImageNaming.snapshotSequence)) } }
     /// True for a clone whose objects come by blocks of their own one by one.
     var hasOwnBlocks: Bool { get throws(ClassFailure) { try features & ImageFeature.ownBlocks != 0 } }
+    var hasLock: Bool { get throws(ClassFailure) { try features & ImageFeature.withoutLock == 0 } }
+    var flattensDeeply: Bool { get throws(ClassFailure) { try features & ImageFeature.deepFlatten.rawValue != 0 } }
+    var isImporting: Bool { get throws(ClassFailure) { try features & ImageFeature.importing != 0 } }
 
     var parent: ImageParent? {
         get throws(ClassFailure) {
@@ -72,25 +75,38 @@ struct StoredHeader {
         return features
     }
 
-    /// What clients are shown. Whoever writes has to take the lock, so that an image has one writer through either protocol.
+    /// What clients are shown.
     func shownFeatures(_ context: any ObjectContext) throws(ClassFailure) -> UInt64 {
-        var shown = try features & ~ImageFeature.operations.rawValue | HeaderFeatures.always
-        // While an image is moved, nobody but ours knows where its data is.
-        if shown & ImageFeature.migrating.rawValue != 0 || values[ImageNaming.move] != nil {
-            shown = shown & ~ImageFeature.migrating.rawValue | ImageFeature.ownBlocks
+        var stored = try features & ~ImageFeature.operations.rawValue
+        // While one of our commands moves an image, nobody but ours knows where its data is.
+        if stored & ImageFeature.migrating.rawValue != 0 || values[ImageNaming.move] != nil {
+            stored = stored & ~ImageFeature.migrating.rawValue | ImageFeature.ownBlocks
         }
-        if try operationFeatures(context) != 0 { shown |= ImageFeature.operations.rawValue }
-        return shown
+        let operations = try operationFeatures(context) == 0 ? 0 : ImageFeature.operations.rawValue
+        return ImageFeature.shown(for: stored) | operations
+    }
+
+    /// The features that a client must know to read the image. No client of Ceph's can read the new image of a move,
+    /// which does not have all its data yet.
+    var neededToRead: UInt64 {
+        get throws(ClassFailure) {
+            guard let move = values[ImageNaming.move] else { return HeaderFeatures.neededToRead }
+            let isOld = try stored(move) { r throws(WireError) in
+                try r.versioned("move of an image", supported: 1) { r, _ throws(WireError) in try r.readBool() }
+            }
+            return HeaderFeatures.neededToRead | (isOld ? 0 : ImageFeature.ownBlocks)
+        }
     }
 
     // MARK: Who may change it
 
-    /// Refuses an image that is going, or whose content is being replaced.
+    /// Refuses an image that is going, or whose content is being replaced. After ENOENT, `rbd rm` would remove the
+    /// header and leave the data.
     func refuseUnopenable() throws(ClassFailure) {
-        let gone = [ImageNaming.removing, ImageNaming.trashed]
-        guard gone.allSatisfy({ values[$0] == nil }) else { throw .errno(Errno.noEntry) }
-        let busy = [ImageNaming.rollingBack, ImageNaming.move]
-        guard busy.allSatisfy({ values[$0] == nil }) else { throw .errno(Errno.busy) }
+        let marks = [ImageNaming.removing, ImageNaming.rollingBack, ImageNaming.move]
+        guard marks.allSatisfy({ values[$0] == nil }),
+            values[ImageNaming.trashed] == nil || values[ImageNaming.changing] == nil
+        else { throw .errno(Errno.busy) }
     }
 
     /// And one that a command changes as a whole. That may have died: who takes the lock finds that out.
@@ -102,7 +118,7 @@ struct StoredHeader {
     /// Refuses a change of an image that somebody else writes to.
     func refuseOthers(_ context: any ObjectContext) throws(ClassFailure) {
         try refuseUnusable()
-        guard let owner = try owner else { return }
+        guard try hasLock, let owner = try owner else { return }
         guard owner.client == context.client else { throw .errno(Errno.busy) }
     }
 
@@ -117,21 +133,18 @@ struct StoredHeader {
 
 /// Sets of features, by RBD's bits.
 enum HeaderFeatures {
-    /// Every image is shown with these.
-    static let always = ImageFeature.layering.rawValue | ImageFeature.exclusiveLock.rawValue
     /// Those that new images can have.
-    static let creatable = always | ImageFeature.striping.rawValue | ImageFeature.dataPool.rawValue
-    /// Those that clients may ask for, and images do without: they speed up what works without them. A flattened clone may keep its parent
-    /// for its older snapshots.
-    static let dispensable =
-        ImageFeature.objectMap.rawValue | ImageFeature.fastDiff.rawValue | ImageFeature.deepFlatten.rawValue
-    /// What clients take from their standard features where their users name none.
-    static let offered = creatable | ImageFeature.operations.rawValue
+    static let creatable = ImageFeature.bits(of: [.layering, .exclusiveLock, .deepFlatten, .striping, .dataPool])
     /// Whoever does not know one of these cannot read the image.
-    static let neededToRead =
-        ImageFeature.layering.rawValue | ImageFeature.striping.rawValue | ImageFeature.dataPool.rawValue
+    static let neededToRead = ImageFeature.bits(of: [.layering, .striping, .dataPool, .migrating])
     /// And with one of these, not write to it.
     static let neededToWrite = UInt64(0xfff) | ImageFeature.ownBlocks
+
+    /// What clients take from their standard features where their users name none.
+    static func offered(at level: FormatLevel) -> UInt64 {
+        let missing = level >= ImageFeature.level ? 0 : ImageFeature.deepFlatten.rawValue
+        return creatable & ~missing | ImageFeature.operations.rawValue
+    }
 
     // Why the feature `operations` is there.
     static let hasClones: UInt64 = 1

@@ -134,6 +134,9 @@ extension RunningDaemon {
             DaemonLog.logger("osd").warning("\(Environment.noFlushVariable) is set: a power cut will lose data")
         }
         configuration.withoutRing = Environment.goesWithoutRing
+        configuration.makeLookups = { [monitors = configuration.monitors] osd, key in
+            OSDLookups(for: osd, monitors: monitors, key: key)
+        }
         do {
             let osd = try await OSDDaemon.start(configuration, on: group.next(), logger: DaemonLog.logger("osd"))
             let daemon = RunningDaemon(

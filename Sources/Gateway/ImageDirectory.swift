@@ -76,6 +76,7 @@ public final class ImageDirectory: ExportDirectory {
                         throw FoundImage.isRenamed(spec)
                     }
                     let limits = try await ExportLimits.of(image)
+                    image.loop.execute { image.takeCommands() }
                     return ImageExport(
                         spec: spec, key: found.key, image: image, isReadOnly: found.isReadOnly, isAlone: isAlone,
                         limits: limits, until: end, use: loop.use

@@ -91,6 +91,8 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
     private let isMissingClient = Atomic(false)
     /// A lost connection had used the image.
     private var hasLostClient = false
+    /// The connections that have sent a change.
+    private var writers = 0
     /// It accepts one connection at a time.
     private let isAlone: Bool
     private let limits: ExportLimits
@@ -206,6 +208,14 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
         if let index = clients.firstIndex(of: client) { clients.remove(at: index) }
         use.changed(self)
         image.isUsed(by: clients)
+    }
+
+    public func writerJoined() { writers += 1 }
+
+    /// Clients that only read do not keep the image from others. After the last client, the image is closed anyway.
+    public func writerLeft() {
+        writers -= 1
+        if writers == 0, clients.count > 1, !hasLostClient, !end.hasBegun { image.release() }
     }
 
     /// The keeper of a kernel device offers it connections that it may not need: the loss of an unused one does not

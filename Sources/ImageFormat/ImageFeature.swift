@@ -1,3 +1,5 @@
+import Wire
+
 /// The features of an image beyond reading and writing, with RBD's bits and names.
 public enum ImageFeature: UInt64, CaseIterable, Sendable {
     case layering = 1
@@ -37,9 +39,36 @@ public enum ImageFeature: UInt64, CaseIterable, Sendable {
     /// blocks there do not know the second bit.
     package static let ofWholeClones = layering.rawValue | operations.rawValue
 
+    /// A bit that RBD does not have: the image has no `exclusive-lock`. Headers without it have the lock.
+    package static let withoutLock: UInt64 = 1 << 61
+    /// A bit that RBD does not have: librbd is filling the image from outside the cluster, and only it finds the data.
+    package static let importing: UInt64 = 1 << 60
+    /// The level from which headers may have `withoutLock`, `importing` and `deepFlatten`.
+    package static let level = FormatLevel.third
+
     /// What headers can say; who reads another bit has an image of a later version.
     package static let known =
-        ofClones | striping.rawValue | dataPool.rawValue | migrating.rawValue | operations.rawValue
+        ofClones | withoutLock | importing | bits(of: [.striping, .deepFlatten, .dataPool, .migrating, .operations])
+
+    /// Features that may be requested for a new image, which does without them: they only save time.
+    package static let dispensable = bits(of: [.objectMap, .fastDiff])
+
+    package static func bits(of features: some Sequence<ImageFeature>) -> UInt64 {
+        features.reduce(0) { $0 | $1.rawValue }
+    }
+
+    /// What a header stores for the features `exclusive-lock` and `deep-flatten` among those that are wanted. Below
+    /// their level, an image has the first and lacks the second.
+    package static func stored(for wanted: UInt64, at level: FormatLevel) -> UInt64 {
+        guard level >= Self.level else { return 0 }
+        return wanted & deepFlatten.rawValue | (wanted & exclusiveLock.rawValue == 0 ? withoutLock : 0)
+    }
+
+    /// The features that users see for the bits of a header. Every image can be cloned.
+    package static func shown(for stored: UInt64) -> UInt64 {
+        let implied = layering.rawValue | (stored & withoutLock == 0 ? exclusiveLock.rawValue : 0)
+        return stored & ~(withoutLock | importing) | implied | (stored & importing == 0 ? 0 : migrating.rawValue)
+    }
 
     /// The features whose bits are set.
     public static func all(in bits: UInt64) -> [ImageFeature] { allCases.filter { bits & $0.rawValue != 0 } }

@@ -148,8 +148,14 @@ package enum ImageNaming {
     /// Header of an image or group: the moment for which a schedule has made the snapshot with this id.
     package static func scheduledKey(_ id: String) -> Bytes { Bytes("nacre_scheduled_" + id) }
     package static func scheduledKey(_ snap: SnapID) -> Bytes { scheduledKey(hexadecimal(snap.rawValue)) }
-    /// Header: the image is in the trash, or on the way into it or out; nobody opens it.
+    /// Header: a command moves the image to the trash, so nobody opens it. It counts only while that command is the
+    /// holder in `changing`, because Ceph's `rbd` neither sets nor removes it. The next holder removes it.
     package static let trashed = Bytes("nacre_trashed")
+
+    /// Header: the source of an image that librbd imports, as librbd encodes it.
+    package static let migration = Bytes("migration")
+    /// Header: the parents that a client of Ceph's has removed from the snapshots (`ImageSnapshot`s as they were).
+    package static let detached = Bytes("nacre_detached")
 
     /// Header: the group that the image is in.
     package static let group = Bytes("group")

@@ -22,6 +22,12 @@ public struct ImageSnapshot: Hashable, Sendable {
     /// True if it was removed, but is kept for its clones.
     public var isOutOfSight: Bool { formerName != nil }
 
+    /// The prefix of the names of image snapshots that belong to a snapshot of a group.
+    package static let groupPrefix = ".group."
+    /// True if it belongs to a snapshot of a group, and is removed together with that.
+    public var isOfGroup: Bool { Self.isOfGroup(name) }
+    package static func isOfGroup(_ name: Name) -> Bool { name.utf8.starts(with: groupPrefix.utf8) }
+
     /// Frees its name: nobody can type the one it has from now on.
     package mutating func hide() {
         formerName = name

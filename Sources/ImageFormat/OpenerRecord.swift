@@ -13,6 +13,10 @@ package struct OpenerRecord: Hashable, Sendable {
         (self.client, self.mayHaveWritten, self.peers) = (client, mayHaveWritten, peers)
     }
 
+    /// True for a client of Ceph's with a key that may write; its name is the only peer. It writes only while it owns
+    /// the image, unless the image has no `exclusive-lock`.
+    package var isOfCeph: Bool { peers.first.map(CephClientName.isOne) ?? false }
+
     /// Earlier versions wrote the client alone, and asked nobody before they changed something.
     package init(decoding bytes: Bytes) throws(WireError) {
         var reader = ByteReader(bytes)

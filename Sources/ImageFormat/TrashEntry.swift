@@ -8,6 +8,20 @@ public struct TrashEntry: Hashable, Sendable {
     public var deleted: Timestamp
     /// It is not removed before, unless that is forced.
     public var keptUntil: Timestamp
+    /// Why it is there, by RBD's numbers: 0 because a user has moved it.
+    private var source: UInt8 = 0
+    package var state = State.normal
+
+    /// What is being done with it, by RBD's numbers.
+    package enum State: UInt8, Sendable { case normal, moving, removing, restoring }
+
+    /// Ceph's `rbd rm` takes an image through the trash.
+    private static let (migrationSource, removalSource): (UInt8, UInt8) = (2, 3)
+
+    /// True once some of its data may be gone.
+    package var isBeingRemoved: Bool { state == .removing || source == Self.removalSource }
+    /// True for the source of a migration by librbd.
+    package var isOfMigration: Bool { source == Self.migrationSource }
 
     package init(name: Name, deleted: Timestamp, keptUntil: Timestamp) {
         self.name = name
@@ -17,26 +31,31 @@ public struct TrashEntry: Hashable, Sendable {
 
     package init(decoding bytes: Bytes) throws(WireError) {
         var reader = ByteReader(bytes)
-        self = try reader.versioned("entry of the trash", supported: 2) { r, _ throws(WireError) in
-            _ = try r.readU8()
+        self = try reader.versioned("entry of the trash", supported: 2) { r, version throws(WireError) in
+            let source = try r.readU8()
             let name = try r.readName(atMost: FormatLimits.nameBytes)
             let deleted = Timestamp(seconds: try r.readU32(), nanoseconds: try r.readU32())
             let until = Timestamp(seconds: try r.readU32(), nanoseconds: try r.readU32())
-            return TrashEntry(name: name, deleted: deleted, keptUntil: until)
+            var entry = TrashEntry(name: name, deleted: deleted, keptUntil: until)
+            guard let state = State(rawValue: version > 1 ? try r.readU8() : 0) else {
+                throw WireError("an unknown state of an entry of the trash")
+            }
+            (entry.source, entry.state) = (source, state)
+            return entry
         }
     }
 
-    /// As RBD has it: moved there by a user, and nothing under way.
+    /// As RBD has it.
     package var encoded: Bytes {
         .encoding { writer in
             writer.versioned(2) { w in
-                w.writeU8(0)
+                w.writeU8(source)
                 w.writeName(name)
                 for time in [deleted, keptUntil] {
                     w.writeU32(time.seconds)
                     w.writeU32(time.nanoseconds)
                 }
-                w.writeU8(0)
+                w.writeU8(state.rawValue)
             }
         }
     }

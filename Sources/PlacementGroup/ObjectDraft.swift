@@ -34,6 +34,16 @@ struct ObjectDraft {
     /// again.
     var isChanged: Bool { !operations.isEmpty && (isStored || exists) }
 
+    /// True while no operation has freed a block of the stored object.
+    var keepsBlocks: Bool {
+        operations.allSatisfy { operation in
+            switch operation {
+            case .touch, .write: true
+            default: false
+            }
+        }
+    }
+
     /// Adds one more store operation.
     mutating func append(_ operation: Transaction.Operation) {
         operations.append(operation)

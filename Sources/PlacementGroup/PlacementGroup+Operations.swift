@@ -10,6 +10,10 @@ extension PlacementGroup {
             answer(request, client, errno: Errno.tooLarge)
             return settleFailed(request.object)
         }
+        if let errno = postponed.obstacle(to: request) {
+            answer(request, client, errno: errno)
+            return settleFailed(request.object)
+        }
         if case .rollback(let snap)? = request.steps.first { return rollBack(to: snap, request, client) }
         let before = objectInfo(of: request.object)
         let exists = before.version != .zero && !before.flags.contains(.isWhiteout)
@@ -45,15 +49,18 @@ extension PlacementGroup {
         let (request, client, before) = (execution.request, execution.client, execution.before)
         while execution.step < request.steps.count {
             switch applyStep(request.steps[execution.step], in: &execution) {
-            case .done(let output):
-                execution.draft.outputs.append(output)
-                execution.step += 1
-                if !execution.fetched.isEmpty { execution.fetched = [] }
+            case .done(let output): execution.completeStep(output)
+            case .failed(Errno.awaitsSpace):
+                postpone(request, client, errno: Errno.awaitsSpace)
+                return nil
             case .failed(let errno):
+                if execution.toleratesFailure(errno) { continue }
                 // A resend must fail in the same way, whatever has changed by then. This includes requests that were
                 // refused for lack of space, since there may be space when the resend arrives. The log has its reserve,
                 // and the acknowledgements of the entry report which members are still full.
-                order([], kind: .error, prior: before.version, outputs: [], errno: errno, for: request, from: client)
+                order(
+                    [], kind: .error, prior: before.version, outputs: execution.outputsAfterFailure, errno: errno,
+                    for: request, from: client)
                 return nil
             case .reads(let offset, let length):
                 return (offset, length)
@@ -62,6 +69,16 @@ extension PlacementGroup {
         finish(&execution.draft, before: before, request, client)
         return nil
     }
+
+    /// Refuses a write without a log entry, because it will be tried again.
+    func postpone(_ request: OperationRequest, _ client: SessionID, errno: Int32) {
+        if request.dialect != nil { postponed.add(request, errno: errno, now: host.nowMilliseconds) }
+        answer(request, client, errno: errno)
+        settleFailed(request.object)
+    }
+
+    /// False while this OSD or a member is full, or the pool is at its quota.
+    public var hasSpace: Bool { !(host.isFull || hasFullMember || host.isAtQuota(id.pool)) }
 
     /// Orders the result of the steps as a write.
     func finish(
@@ -91,7 +108,8 @@ extension PlacementGroup {
         }
         if draft.exists {
             let digests = digests(of: draft.object, before: before, after: draft.operations)
-            let info = ObjectInfo(version: nextVersion(), modified: host.wallNanoseconds, digests: digests)
+            let modified = request.dialect?.modified ?? host.wallNanoseconds
+            let info = ObjectInfo(version: nextVersion(), modified: modified, digests: digests)
             draft.append(.setAttribute(draft.object, name: ObjectInfo.attribute, value: info.encoded))
         }
         order(
@@ -115,20 +133,22 @@ extension PlacementGroup {
     func applyStep(_ step: ObjectOperation, in execution: inout Execution) -> StepOutcome {
         let object = execution.draft.object
         let mayTakeRoom = step.addsData || (step.cutsBlock && execution.mayShareData)
-        if mayTakeRoom, host.isFull || hasFullMember || host.isAtQuota(id.pool),
-            !overwrites(step, in: execution),
+        if mayTakeRoom, !hasSpace, !overwrites(step, in: execution),
             !(step.isSmall && (execution.draft.exists || step.isCreation) && execution.request.triesWhenFull)
         {
+            if execution.request.dialect?.waitsForSpace == true { return .failed(errno: Errno.awaitsSpace) }
             return .failed(errno: host.isFull || hasFullMember ? Errno.noSpace : Errno.quota)
         }
         switch step {
         case .create(let exclusive):
             if exclusive, execution.draft.exists { return .failed(errno: Errno.exists) }
-            if !execution.draft.exists { execution.draft.append(.touch(object)) }
+            // Ceph's clients take the version in the reply for the object's, so it must get that version.
+            if !execution.draft.exists || execution.request.dialect != nil { execution.draft.append(.touch(object)) }
         case .write(let offset, let data):
             execution.draft.append(.write(object, offset: offset, data: data))
         case .writeFull(let data):
-            execution.draft.append(.truncate(object, size: 0))
+            let isInPlace = !hasSpace && overwrites(step, in: execution)
+            if !isInPlace { execution.draft.append(.truncate(object, size: 0)) }
             execution.draft.append(.write(object, offset: 0, data: data))
         case .append, .writeSame:
             return applyDerived(step, in: &execution)
@@ -171,12 +191,17 @@ extension PlacementGroup {
     private func overwrites(_ step: ObjectOperation, in execution: Execution) -> Bool {
         let draft = execution.draft
         if case .create = step { return draft.exists }
-        guard case .write(let offset, let data) = step, !data.isEmpty, draft.operations.isEmpty,
-            execution.request.context.snaps.isEmpty, host.takesOverwrites,
+        let range: Range<UInt64>
+        switch step {
+        case .write(let offset, let data): range = offset..<offset + UInt64(data.count)
+        case .writeSame(let offset, let length, _): range = offset..<offset + length
+        case .writeFull(let data) where size(in: draft) == UInt64(data.count): range = 0..<UInt64(data.count)
+        default: return false
+        }
+        guard !range.isEmpty, draft.keepsBlocks, execution.request.context.snaps.isEmpty, host.takesOverwrites,
             !draft.flags.contains(.hasSnapshots) || snapSet(of: draft.object).clones.isEmpty
         else { return false }
-        let length = UInt64(data.count)
-        return host.extents(of: draft.object, offset: offset, length: length) == [offset..<offset + length]
+        return host.extents(of: draft.object, offset: range.lowerBound, length: UInt64(range.count)) == [range]
     }
 
     /// Writes whose offset or content has to be computed.

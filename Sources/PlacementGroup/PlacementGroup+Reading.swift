@@ -42,6 +42,24 @@ struct Execution {
 
     /// True when snapshots have data of the object, or may have after the request.
     var mayShareData: Bool { !draft.flags.isEmpty || !request.context.isNone }
+
+    /// The outputs for the reply to a request whose present step has failed.
+    var outputsAfterFailure: [Bytes] { request.dialect == nil ? [] : draft.outputs }
+
+    mutating func completeStep(_ output: Bytes) {
+        let isOptional = request.dialect?.optionalRun(of: step) != nil
+        draft.outputs.append(isOptional ? RequestDialect.output(output, errno: 0) : output)
+        step += 1
+        if !fetched.isEmpty { fetched = [] }
+    }
+
+    /// The present step has failed. True if it is optional: then the request continues after its run.
+    mutating func toleratesFailure(_ errno: Int32) -> Bool {
+        guard let run = request.dialect?.optionalRun(of: step) else { return false }
+        draft.outputs += repeatElement(RequestDialect.output(.empty, errno: errno), count: run.upperBound - step)
+        (step, fetched) = (run.upperBound, [])
+        return true
+    }
 }
 
 /// A part of the stored object.
@@ -122,10 +140,10 @@ extension PlacementGroup {
     func read(_ request: OperationRequest, _ client: SessionID, outputs: [Bytes], step: Int) {
         guard step < request.steps.count else { return finishRead(request, client, outputs) }
         var draft = draft(of: request)
-        if case .read(let offset, let length) = request.steps[step] {
+        if case .read(let offset, let length) = request.steps[step], request.dialect?.optionalRun(of: step) == nil {
             // Ordinary reads take the short path.
             guard draft.exists else {
-                answer(request, client, errno: Errno.noEntry)
+                answer(request, client, errno: Errno.noEntry, outputs: request.dialect == nil ? [] : outputs)
                 return release(request.object, writer: false)
             }
             let pending = PendingRead(purpose: .request(request, client, outputs: outputs, step: step))
@@ -141,7 +159,7 @@ extension PlacementGroup {
         let (request, client) = (execution.request, execution.client)
         while execution.step < request.steps.count {
             let step = request.steps[execution.step]
-            if case .read = step {
+            if case .read = step, request.dialect?.optionalRun(of: execution.step) == nil {
                 // The earlier steps have not changed the object.
                 return read(request, client, outputs: execution.draft.outputs, step: execution.step)
             }
@@ -149,12 +167,10 @@ extension PlacementGroup {
                 return notify(request, client, payload, timeoutMilliseconds: timeout, in: execution.draft)
             }
             switch evaluate(step, in: execution) {
-            case .done(let output):
-                execution.draft.outputs.append(output)
-                execution.step += 1
-                execution.fetched = []
+            case .done(let output): execution.completeStep(output)
             case .failed(let errno):
-                answer(request, client, errno: errno)
+                if execution.toleratesFailure(errno) { continue }
+                answer(request, client, errno: errno, outputs: execution.outputsAfterFailure)
                 return release(request.object, writer: false)
             case .reads(let offset, let length):
                 return fetch(offset: offset, length: length, for: execution)
@@ -189,6 +205,9 @@ extension PlacementGroup {
             return .done(.empty)
         case .call(let call):
             return self.call(call, in: execution).outcome
+        case .compareExtent where execution.request.dialect != nil && execution.request.isWrite:
+            // For Ceph's clients, a write compares a missing object with zeros.
+            return evaluateData(step, in: execution)
         default:
             return draft.exists ? evaluateExisting(step, in: execution) : .failed(errno: Errno.noEntry)
         }

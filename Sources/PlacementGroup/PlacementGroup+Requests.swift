@@ -139,10 +139,9 @@ extension PlacementGroup {
     func answer(
         _ request: OperationRequest, _ client: SessionID, errno: Int32 = 0, outputs: [Bytes] = []
     ) {
+        let version = request.dialect == nil ? copy.info.lastUpdate : version(of: request.object)
         host.reply(
-            OperationReply(
-                number: request.id.number, outcome: .done(errno: errno), version: copy.info.lastUpdate, outputs: outputs
-            ),
+            OperationReply(number: request.id.number, outcome: .done(errno: errno), version: version, outputs: outputs),
             to: client)
     }
 
@@ -166,21 +165,5 @@ extension PlacementGroup {
     func settleFailed(_ object: ObjectID) {
         requests.beginWrite(to: object)
         release(object, writer: true)
-    }
-}
-
-extension OperationRequest {
-    /// How many bytes are in those steps that can carry much data.
-    fileprivate var carried: Int {
-        steps.reduce(0) { sum, step in
-            switch step {
-            case .write(_, let data), .writeFull(let data), .append(let data), .compareExtent(_, let data),
-                .writeSame(_, _, let data), .setAttribute(_, let data):
-                sum + data.count
-            case .setOmap(let entries): sum + entries.reduce(0) { $0 + $1.key.count + $1.value.count }
-            case .call(let call): sum + call.input.count
-            default: sum
-            }
-        }
     }
 }

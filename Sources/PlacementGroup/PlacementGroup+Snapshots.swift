@@ -128,7 +128,7 @@ extension PlacementGroup {
                 versions.operations.append(.setAttribute(head, name: Self.snapshotsAttribute, value: set.encoded))
             }
             let flags: ObjectFlags = draft.exists ? [.hasSnapshots] : [.hasSnapshots, .isWhiteout]
-            setInfo(of: head, flags, &versions)
+            setInfo(of: head, flags, &versions, modified: request.dialect?.modified)
         }
         order(
             versions.operations, kind: isKept ? .modify : .delete, prior: prior, outputs: draft.outputs, errno: 0,
@@ -187,8 +187,7 @@ extension PlacementGroup {
         guard errno == Errno.tryAgain else {
             return order([], kind: .error, prior: prior, outputs: [], errno: errno, for: request, from: client)
         }
-        answer(request, client, errno: errno)
-        settleFailed(request.object)
+        postpone(request, client, errno: errno)
     }
 
     /// Records which parts of the head no longer match its newest clone. True when the head is removed on the way.

@@ -126,6 +126,7 @@ extension PlacementGroup {
     /// Call this several times a second: ends watches that were not renewed, and notifications whose timeout has
     /// passed.
     public func watchTick() {
+        postponed.expire(now: host.nowMilliseconds)
         guard phase == .active, !watches.isEmpty || !notifications.isEmpty else { return }
         let now = host.nowMilliseconds
         // A client cannot renew a watch while the OSD does not read from it: its timeout starts again when the OSD

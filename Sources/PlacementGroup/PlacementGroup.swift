@@ -53,6 +53,7 @@ public final class PlacementGroup<Host: GroupHost> {
     var others: [OSDID] = []
     /// Which requests use which object, and the requests that wait.
     var requests = ObjectQueue()
+    var postponed = PostponedWrites()
     var reads: [UInt32: PendingRead] = [:]
     var nextRead: UInt32 = 0
     /// Watches that were registered or renewed here.
@@ -256,6 +257,7 @@ public final class PlacementGroup<Host: GroupHost> {
         members.removeAll()
         others.removeAll()
         requests = ObjectQueue()
+        postponed = PostponedWrites()
         reads.removeAll()
         watches.removeAll()
         notifications.removeAll()

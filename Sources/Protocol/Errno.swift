@@ -42,6 +42,10 @@ public enum Errno {
     public static let overflow: Int32 = 75
     /// Not built.
     public static let notSupported: Int32 = 95
+    /// ERESTART: the writer's snapshots are older than the object's.
+    package static let oldSnapshots: Int32 = 85
+    /// ENOBUFS: see `RequestDialect.waitsForSpace`. No client is told this.
+    package static let awaitsSpace: Int32 = 105
     /// No such watch.
     public static let notConnected: Int32 = 107
     /// ESHUTDOWN: this run of the client is blocklisted.

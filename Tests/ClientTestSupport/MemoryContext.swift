@@ -8,6 +8,7 @@ final class MemoryContext: ObjectContext {
     let client: UInt64
     let clientName: String
     let wallNanoseconds: UInt64
+    let level = FormatLevel.newest
 
     init(_ object: MemoryObjects.Object?, client: UInt64, clientName: String, at wallNanoseconds: UInt64) {
         (self.object, self.client, self.clientName) = (object, client, clientName)
@@ -23,6 +24,8 @@ final class MemoryContext: ObjectContext {
         guard errno == 0 else { throw .errno(errno) }
         return output
     }
+
+    func anyVersionHas(attribute name: Name) -> Bool { (try? perform(.getAttribute(name: name))) != nil }
 
     /// Blocks of zeros count as not there.
     func extents(offset: UInt64, length: UInt64) throws(ClassFailure) -> [Range<UInt64>] {

@@ -76,7 +76,7 @@ final class CephPeers {
 
     /// Has a client send a request, and time pass before it is answered.
     func send(_ request: CephObjectRequest, from client: SessionID = first, for milliseconds: UInt64 = 0) throws {
-        switch try requests.translate(request, from: client, epoch: history.newest, now: osd.nowMicroseconds) {
+        switch try requests.translate(request, from: client, epoch: history.newest, now: osd.nowMicroseconds, allows: { _ in true }) {
         case .perform(let operation): osd.receive(operation, from: client)
         case .answer(let message): try note(message)
         case .putOff: break

@@ -11,11 +11,18 @@ public struct CephObjectRequest: Sendable {
         static let acknowledged = Flags(rawValue: 1)
         static let onDisk = Flags(rawValue: 4)
         public static let write = Flags(rawValue: 0x20)
+        /// It fails if the object knows of newer snapshots than the writer.
+        public static let ordersSnapshots = Flags(rawValue: 0x40)
+        /// A read that must not overtake earlier writes.
+        public static let isOrdered = Flags(rawValue: 0x4000)
+        /// Flags of cache tiers: one flushes, the other names an older version by its own number.
+        public static let ofCacheTiers = Flags(rawValue: 0x4_0000 | 0x8_0000)
         /// Any member of the group may answer it.
         public static let balancesReads = Flags(rawValue: 0x100)
         public static let readsNearby = Flags(rawValue: 0x2000)
-        /// It may take a little room where OSDs are full.
+        /// It does not wait for space, and may take a little where OSDs are full.
         public static let triesWhenFull = Flags(rawValue: 0x80_0000)
+        public static let insistsWhenFull = Flags(rawValue: 0x100_0000)
         /// The outputs of a write are wanted.
         public static let wantsOutputs = Flags(rawValue: 0x400_0000)
     }
@@ -33,6 +40,8 @@ public struct CephObjectRequest: Sendable {
     /// Empty for a request on the group.
     public var name: Bytes
     public var operations: [CephOperation]
+    /// The time that a changed object gets, in nanoseconds since 1970; 0 if the client gives none.
+    public var modified: UInt64 = 0
     public var snap: SnapID
     /// The newest snapshot that a writer knows of, and all that live, newest first.
     public var sequence: SnapID
@@ -51,7 +60,8 @@ public struct CephObjectRequest: Sendable {
         flags = Flags(rawValue: try reader.readU32())
         // Who asks follows from the connection, and what is traced nobody here reads.
         try reader.versioned("request", supported: 2) { _, _ throws(WireError) in }
-        _ = try reader.readRaw(24 + 4 + 8)
+        _ = try reader.readRaw(24 + 4)
+        modified = try reader.readCephTime()
         (locator, namespace) = try reader.versioned("place", supported: 6) { r, _ throws(WireError) in
             _ = try r.readRaw(12)
             return (try r.readBytes(atMost: CephLimits.name), try r.readBytes(atMost: CephLimits.name))
@@ -86,7 +96,8 @@ public struct CephObjectRequest: Sendable {
             w.writeU32(epoch.rawValue)
             w.writeU32(flags.rawValue)
             w.versioned(2, compatible: 2) { w in w.writeZeros(21) }
-            w.writeZeros(24 + 4 + 8)
+            w.writeZeros(24 + 4)
+            w.writeCephTime(modified)
             w.versioned(6, compatible: 3) { w in
                 w.writeI64(group.pool.rawValue)
                 w.writeI32(-1)
@@ -126,6 +137,8 @@ public struct CephObjectAnswer: Sendable {
     public var result: Int32
     /// Of each operation.
     public var outputs: [Bytes]
+    /// Of each operation, like `result`. Operations that were not reached have none.
+    public var results: [Int32] = []
     /// The OSD's map.
     public var epoch: Epoch
     public var version: Version
@@ -168,10 +181,7 @@ public struct CephObjectAnswer: Sendable {
                 request.operations[index].encode(output: index < outputs.count ? outputs[index].count : 0, into: &w)
             }
             w.writeI32(request.attempt)
-            for index in request.operations.indices {
-                // Which of them has failed is not known; the first is as good as any.
-                w.writeI32(result < 0 && index == 0 ? result : 0)
-            }
+            for index in request.operations.indices { w.writeI32(index < results.count ? results[index] : 0) }
             Self.encode(version, into: &w)
             w.writeU64(version.counter)
             w.writeU8(0)

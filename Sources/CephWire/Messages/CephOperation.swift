@@ -37,6 +37,8 @@ public struct CephOperation: Sendable {
         case setOmapHeader = 0x2216
         case clearOmap = 0x2217
         case removeOmapKeys = 0x2218
+        case copyFrom = 0x221a
+        case copyFromWithTruncation = 0x222d
         case setAllocationHint = 0x2223
         case writeSame = 0x2226
         case removeOmapRange = 0x222c
@@ -89,6 +91,11 @@ public struct CephOperation: Sendable {
     public var offset: UInt64 { values.0 }
     public var length: UInt64 { values.1 }
 
+    /// True if a file system's client says that the file was truncated before.
+    public var hasTruncation: Bool { values.3 > 1 || values.3 == 1 && values.2 != .max }
+    /// True for the kinds that change an object. Whether a call does depends on its method.
+    public var changes: Bool { code & 0x2000 != 0 }
+
     /// Of an attribute: how many bytes of the input are its name and its value, and how it is compared.
     public var nameCount: Int { Int(UInt32(truncatingIfNeeded: values.0)) }
     public var valueCount: Int { Int(values.0 >> 32) }
@@ -98,6 +105,9 @@ public struct CephOperation: Sendable {
     /// Of a call: how many bytes of the input are the names of a class and of its method.
     public var classCount: Int { Int(values.0 & 0xff) }
     public var methodCount: Int { Int(values.0 >> 8 & 0xff) }
+
+    /// Of a copy: its source.
+    public var source: CephCopySource { get throws(WireError) { try CephCopySource(self) } }
 
     /// Of a watch.
     public var cookie: UInt64 { values.0 }
@@ -111,5 +121,33 @@ public struct CephOperation: Sendable {
         case begin = 3
         case renew = 5
         case ping = 7
+    }
+}
+
+/// The object that an operation copies.
+public struct CephCopySource: Sendable {
+    public let pool: PoolID
+    public let namespace: Bytes
+    public let name: Bytes
+    public let snap: SnapID
+    /// The counter of the version that it must have; 0 for any.
+    public let version: UInt64
+    /// False if it has a locator key, or the operation has a flag of cache tiers or of a file system.
+    public let isPlain: Bool
+
+    /// Flags that only say which caches to use, and how to order the read.
+    private static let hints: UInt64 = 2 | 4 | 16
+
+    fileprivate init(_ operation: CephOperation) throws(WireError) {
+        var reader = ByteReader(operation.input)
+        name = try reader.readBytes(atMost: CephLimits.name)
+        let place = try reader.versioned("place", supported: 6) { r, _ throws(WireError) in
+            let pool = PoolID(try r.readI64())
+            _ = try r.readI32()
+            return (pool, try r.readBytes(atMost: CephLimits.name), try r.readBytes(atMost: CephLimits.name))
+        }
+        (pool, namespace) = (place.0, place.2)
+        (snap, version) = (SnapID(operation.values.0), operation.values.1)
+        isPlain = place.1.isEmpty && operation.values.2 & 0xff & ~Self.hints == 0
     }
 }

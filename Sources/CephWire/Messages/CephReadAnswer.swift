@@ -8,6 +8,8 @@ package struct CephReadAnswer: Sendable {
     package let attempt: Int32
     package let result: Int32
     package let outputs: [Bytes]
+    /// Of each operation.
+    package let results: [Int32]
     /// Of the object.
     package let version: Version
 
@@ -25,7 +27,9 @@ package struct CephReadAnswer: Sendable {
             return Int(try r.readU32())
         }
         attempt = try reader.readI32()
-        _ = try reader.readRaw(4 * counts.count)
+        var results: [Int32] = []
+        for _ in counts { results.append(try reader.readI32()) }
+        self.results = results
         let counter = try reader.readU64()
         version = Version(epoch: Epoch(try reader.readU32()), counter: counter)
         var (data, outputs) = (ByteReader(message.data.joined), [Bytes]())

@@ -1,6 +1,7 @@
 import ArgumentParser
 import ClusterAdministration
 import Glibc
+import Protocol
 import RADOS
 import RBD
 import Wire
@@ -22,7 +23,7 @@ extension RBDCommand {
         @Option(help: "The same as a power of two, from 12 to 25.") var order: UInt8?
         @Option(
             name: [.customLong("image-feature"), .customLong("image-features")],
-            help: "For scripts written for Ceph, as by 'create'.")
+            help: "Its features, as by 'create'.")
         var features: [String] = []
         @Option(
             help: """
@@ -32,10 +33,10 @@ extension RBDCommand {
         var stripeUnit: String?
         @Option(help: "The stripe count: over how many objects the data is striped.") var stripeCount: UInt64?
         @Option(help: "Store its data in this pool, and only its metadata in its own.") var dataPool: Name?
-        @Flag(
-            name: [.customLong("image-shared"), .customLong("no-progress")],
-            help: "For scripts written for Ceph: this is always the case.")
-        var isSoAnyway = false
+        @Flag(help: "Let several clients write at once: leave out the feature exclusive-lock.") var imageShared = false
+        @Flag(help: "Copy blocks of 4K instead of whole objects. That is faster, but Ceph's clients cannot use it.")
+        var byBlocks = false
+        @Flag(help: "For scripts written for Ceph: this is always the case.") var noProgress = false
         @OptionGroup var asking: AskingOptions
 
         private var images: (source: (image: ImageSpec, snapshot: Name), child: ImageSpec) {
@@ -58,15 +59,17 @@ extension RBDCommand {
             // The new image has the size of the snapshot, so only the layout matters.
             let image = try NewImage(
                 size: "1", objectSize: objectSize, order: order, features: features, stripeUnit: stripeUnit,
-                stripeCount: stripeCount, dataPool: dataPool)
+                stripeCount: stripeCount, dataPool: dataPool, isShared: imageShared)
             try await asking.rbd { cluster in
                 let target = try await cluster.images(in: child.place)
                 let images = try await cluster.images(in: source.image.place)
                 let parent = try await images.info(source.image.image).header
                 // The objects are as large as the parent's, unless options say otherwise.
+                var options = try image.wish.options(like: ImageLayout(order: parent.order))
+                if byBlocks { options.clonesWholeObjects = false }
+                options.prefersWholeObjects = try await cluster.admitsCephClients()
                 try await images.clone(
-                    source.snapshot, of: source.image.image, to: child.image, in: target,
-                    options: try image.wish.options(like: ImageLayout(order: parent.order)))
+                    source.snapshot, of: source.image.image, to: child.image, in: target, options: options)
             }
         }
     }
@@ -137,5 +140,13 @@ extension RBDCommand {
                 }
             }
         }
+    }
+}
+
+extension Cluster {
+    /// Whether the setting `ceph_clients` is on. False for a key that may not read settings.
+    fileprivate func admitsCephClients() async throws(RADOSError) -> Bool {
+        let reply = try await command(["config", "get"], arguments: ["who": "osd", "key": DaemonOption.cephClients.name])
+        return reply.errno == 0 && String(reply.output).contains("true")
     }
 }

@@ -56,36 +56,6 @@ extension RBDCommand {
             func run() async throws { try await check.run() }
         }
     }
-
-    struct Feature: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(
-            commandName: "feature", abstract: "Accepted for scripts written for Ceph, without effect.",
-            subcommands: [Enable.self, Disable.self])
-
-        struct Choice: ParsableArguments {
-            @OptionGroup var target: ImageAndWords
-            @OptionGroup var asking: AskingOptions
-            func run() async throws {
-                let (spec, features) = try target.split(["feature"], orMore: true)
-                try NewImage.check(features)
-                try await asking.images(in: spec.place) { _ = try await $0.info(spec.image) }
-            }
-        }
-
-        struct Enable: AsyncParsableCommand {
-            static let configuration = CommandConfiguration(
-                commandName: "enable", abstract: "Check that a feature would change nothing.")
-            @OptionGroup var choice: Choice
-            func run() async throws { try await choice.run() }
-        }
-
-        struct Disable: AsyncParsableCommand {
-            static let configuration = CommandConfiguration(
-                commandName: "disable", abstract: "Check that a feature would change nothing.")
-            @OptionGroup var choice: Choice
-            func run() async throws { try await choice.run() }
-        }
-    }
 }
 
 /// A family of Ceph's `rbd` commands that does not exist here. Whatever follows its name, the answer says what to do instead.

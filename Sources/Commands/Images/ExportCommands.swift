@@ -64,8 +64,10 @@ extension RBDCommand {
             // Features that RBD does not know are removed, because it would refuse the import. Layering is added, because
             // RBD would not protect snapshots without it. If the image is being moved, the copy is not: RBD would look for
             // the rest of it without end.
-            let features = ImageFeature.all(in: header.features).filter { $0 != .migrating }
-                .reduce(ImageFeature.layering.rawValue) { $0 | $1.rawValue }
+            let features = ImageFeature.bits(
+                of: ImageFeature.all(in: ImageFeature.shown(for: header.features)).filter {
+                    $0 != .migrating && $0 != .operations
+                })
             let records: [ExportRecord] = [
                 .order(UInt64(header.order)), .features(features), .stripeUnit(header.layout.stripeUnit),
                 .stripeCount(header.layout.stripeCount),

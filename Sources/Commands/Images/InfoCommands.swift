@@ -250,7 +250,7 @@ private struct ImageReport: Report {
         snapshotCount = info.header.snapshots.count { !$0.isOutOfSight && !$0.isTemporary }
         blockNamePrefix = info.header.objectPrefix
         format = 2
-        features = ImageFeature.all(in: info.header.features | NewImage.alwaysThere).map(\.name)
+        features = ImageFeature.all(in: ImageFeature.shown(for: info.header.features)).map(\.name)
         opFeatures = []
         flags = []
         createTimestamp = info.header.created.map(Layout.localTime)

@@ -14,12 +14,12 @@ public struct NewImage: Sendable {
     /// Parses the command line, whose values may have units. Throws if something is wrong, before the cluster is asked.
     public init(
         size: String, objectSize: String? = nil, order: UInt8? = nil, format: UInt8 = 2, features: [String] = [],
-        stripeUnit: String? = nil, stripeCount: UInt64? = nil, dataPool: Name? = nil
+        stripeUnit: String? = nil, stripeCount: UInt64? = nil, dataPool: Name? = nil, isShared: Bool = false
     ) throws(CommandError) {
         guard format == 2 else {
             throw Self.invalid("image format \(format) is not supported: give 2, or leave it out")
         }
-        try Self.check(features)
+        let named = try Self.features(named: features)
         self.size = try Self.size(size)
         if let order, !ImageLimits.order.contains(order) {
             throw CommandError(
@@ -40,6 +40,7 @@ public struct NewImage: Sendable {
                 try SizeText.parse(text, unit: 1, what: "stripe unit").rawValue
             }
             wish.stripeCount = stripeCount
+            (wish.features, wish.isShared) = (features.isEmpty ? nil : named, isShared)
             wish.dataPool = dataPool ?? settings.dataPool
             (self.wish, options) = (wish, try wish.options(like: model))
         } catch {
@@ -52,15 +53,15 @@ public struct NewImage: Sendable {
         do throws(RBDError) { return try SizeText.parseImageSize(text) } catch { throw CommandError(usage: error) }
     }
 
-    /// Features that every image has here, whether they were requested or not.
-    private static let always: [ImageFeature] = [.layering, .exclusiveLock, .objectMap, .fastDiff, .deepFlatten]
-    static let alwaysThere = always.reduce(0) { $0 | $1.rawValue }
     /// Features that may be requested.
-    private static let harmless = always + [.striping]
+    private static let harmless: [ImageFeature] = [
+        .layering, .exclusiveLock, .objectMap, .fastDiff, .deepFlatten, .striping,
+    ]
 
-    static func check(_ features: [String]) throws(CommandError) {
-        for name in features.flatMap({ $0.split(separator: ",") }) where !harmless.contains(where: { $0.name == name })
-        {
+    /// The features in words that may have commas. Throws for one that may not be requested.
+    static func features(named words: [String]) throws(CommandError) -> Set<ImageFeature> {
+        let names = words.flatMap { $0.split(separator: ",") }
+        for name in names where !harmless.contains(where: { $0.name == name }) {
             guard name != ImageFeature.dataPool.name else {
                 throw invalid("image feature 'data-pool' comes with the option --data-pool POOL: leave it out")
             }
@@ -70,6 +71,7 @@ public struct NewImage: Sendable {
                 "image feature '\(name)' is not \(isKnown ? "supported" : "known"): leave it out, or give any of "
                     + harmless.map(\.name).joined(separator: ", "), isUsage: !isKnown)
         }
+        return Set(harmless.filter { feature in names.contains { $0 == feature.name } })
     }
 
     private static func invalid(_ text: String) -> CommandError { CommandError(errno: EINVAL, text) }

@@ -62,8 +62,8 @@ extension RBDCommand {
         @Option(
             name: [.customLong("image-feature"), .customLong("image-features")],
             help: """
-                For scripts written for Ceph: layering, exclusive-lock, object-map, fast-diff and deep-flatten change \
-                nothing here, others are refused.
+                Its features, of exclusive-lock and deep-flatten. Default: both. layering, striping, object-map and \
+                fast-diff are accepted and change nothing.
                 """)
         var features: [String] = []
         @Option(
@@ -76,17 +76,15 @@ extension RBDCommand {
         @Option(help: "Store its data in this pool, and only its metadata in its own.") var dataPool: Name?
         @Flag(help: "Allocate all its space now, by writing zeros.") var thickProvision = false
         @OptionGroup var progress: ProgressOptions
-        @Flag(
-            name: [.customLong("image-shared"), .customLong("new-format")],
-            help: "For scripts written for Ceph: this is always the case.")
-        var isSoAnyway = false
+        @Flag(help: "Let several clients write at once: leave out the feature exclusive-lock.") var imageShared = false
+        @Flag(help: "For scripts written for Ceph: this is always the case.") var newFormat = false
         @OptionGroup var asking: AskingOptions
 
         func run() async throws {
             let spec = try target.imageSpec
             let image = try NewImage(
                 size: size, objectSize: objectSize, order: order, format: imageFormat, features: features,
-                stripeUnit: stripeUnit, stripeCount: stripeCount, dataPool: dataPool)
+                stripeUnit: stripeUnit, stripeCount: stripeCount, dataPool: dataPool, isShared: imageShared)
             guard thickProvision else {
                 return try await asking.images(in: spec.place) {
                     try await $0.create(spec.image, size: image.size, options: image.options)

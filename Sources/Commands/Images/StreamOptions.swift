@@ -41,16 +41,14 @@ struct LayoutOptions: ParsableArguments {
     var stripeUnit: String?
     @Option(help: "The stripe count: over how many objects the data is striped.") var stripeCount: UInt64?
     @Option(help: "Store its data in this pool, and only its metadata in its own.") var dataPool: Name?
-    @Flag(
-        name: [.customLong("image-shared"), .customLong("new-format")],
-        help: "For scripts written for Ceph: this is always the case.")
-    var isSoAnyway = false
+    @Flag(help: "Let several clients write at once: leave out the feature exclusive-lock.") var imageShared = false
+    @Flag(help: "For scripts written for Ceph: this is always the case.") var newFormat = false
 
     var layout: LayoutWish {
         get throws(CommandError) {
             try NewImage(
                 size: "1", objectSize: objectSize, order: order, format: imageFormat, features: features,
-                stripeUnit: stripeUnit, stripeCount: stripeCount, dataPool: dataPool
+                stripeUnit: stripeUnit, stripeCount: stripeCount, dataPool: dataPool, isShared: imageShared
             ).wish
         }
     }

@@ -50,6 +50,8 @@ extension Image {
             guard layout.position(of: 0, in: object) < layering.marked else { return submit(part, index, object) }
             let isWhole = range.count == layout.objectSize
             if case .discard = requests[index].kind, isWhole {
+                // Snapshots get the parent's data before it is hidden.
+                if layering.hasWholeObjects, !placeOfChange(index).context.snaps.isEmpty { return change(part, layering) }
                 // The object must stay, or the parent would show through again.
                 let steps: [ObjectOperation] = [
                     .tryWhenFull, .create(exclusive: false), .truncate(size: 0),
@@ -67,7 +69,7 @@ extension Image {
     }
 
     /// Ends a part that cannot be done.
-    private func fail(_ part: RequestPart, _ errno: Int32) {
+    func fail(_ part: RequestPart, _ errno: Int32) {
         fail(Int(part.slot), errno)
         answered(part, OperationReply(number: 1, outcome: .done(errno: 0)))
     }
@@ -110,17 +112,20 @@ extension Image {
 
     /// Submits a change that makes blocks of an object the image's own.
     func submit(
-        _ steps: [ObjectOperation], on object: UInt64, _ index: Int, _ change: Layering.Question, _ layering: Layering
+        _ steps: [ObjectOperation], on object: UInt64, _ index: Int, _ change: Layering.Question, _ layering: Layering,
+        in scope: SnapshotScope? = nil
     ) {
         let token = PartToken.layer(question: layering.begin(change, on: object))
         objects.submit(
-            steps, on: ImageNaming.dataObject(prefix: prefix, number: object), scope: placeOfChange(index),
+            steps, on: ImageNaming.dataObject(prefix: prefix, number: object), scope: scope ?? placeOfChange(index),
             token: token.packed, isUrgent: false)
     }
 
     /// The parent's blocks have arrived for a write that waited for them.
     private func fill(_ gathering: Layering.Gathering, _ layering: Layering) {
         let object = place(of: gathering.part).object
+        let isUsable = gathering.errno == 0 && !isRemoved
+        if isUsable, layering.hasWholeObjects, copyUp(gathering.pieces, for: gathering.part, layering) { return }
         layering.queues[object]?.isFetching = false
         if gathering.errno != 0 || isRemoved {
             fail(gathering.part, gathering.errno != 0 ? gathering.errno : Errno.noEntry)
@@ -133,7 +138,11 @@ extension Image {
             }
             write(gathering.part, fillings, layering)
         }
-        // The waiting parts continue, up to the next one that must read the parent first.
+        continueQueue(of: object, layering)
+    }
+
+    /// The parts that wait on an object continue, up to the next one that must read the parent first.
+    func continueQueue(of object: UInt64, _ layering: Layering) {
         while let queue = layering.queues[object], !queue.isFetching {
             guard !queue.parts.isEmpty, let next = layering.queues[object]?.parts.removeFirst() else {
                 layering.queues[object] = nil
@@ -183,14 +192,15 @@ extension Image {
         if asksOwn, case .extents = layering.gatherings[number].purpose {
             // The OSD must be asked anyway where there is data.
         } else if asksOwn, let known = known(layer, object, layering) {
-            let (own, others) = split(ranges, object, known, layer, layering)
+            let (own, others) = split(ranges, object, known, layering.layers[layer].layout, layering.layers[layer].overlap)
             look(for: others, in: layer + 1, number, layering)
             guard !own.isEmpty else { return }
             (ranges, asksOwn) = (own, false)
         }
         layering.gatherings[number].outstanding += 1
         let look = LayerLook(
-            gathering: number, layer: layer, object: object, ranges: ranges, asksOwn: asksOwn, era: layering.era)
+            gathering: number, layer: layer, object: object, ranges: ranges, asksOwn: asksOwn,
+            overlap: layering.layers[layer].overlap, era: layering.era)
         if let question = layering.begin(look) { ask(question, look, layering) }
     }
 
@@ -206,9 +216,8 @@ extension Image {
 
     /// The parts of these ranges that an object has, and those of the others that the next layer may have.
     private func split(
-        _ ranges: [Range<UInt64>], _ object: UInt64, _ own: OwnBlocks, _ layer: Int, _ layering: Layering
+        _ ranges: [Range<UInt64>], _ object: UInt64, _ own: OwnBlocks, _ layout: ImageLayout, _ overlap: UInt64
     ) -> (own: [Range<UInt64>], others: [Range<UInt64>]) {
-        let (layout, overlap) = (layering.layers[layer].layout, layering.layers[layer].overlap)
         var result: (own: [Range<UInt64>], others: [Range<UInt64>]) = ([], [])
         for range in ranges {
             let start = layout.place(of: range.lowerBound).offset
@@ -264,10 +273,11 @@ extension Image {
             if errno == 0, reply.isAnswer {
                 var own = OwnBlocks.none
                 if let range { own.insert(range) } else { own = .whole }
-                layering.note(own, isAll: false, 0, object)
+                note(own, isAll: false, of: object, layering)
             }
             answered(part, reply)
         case .change(let part, let object): changed(part, object, reply, errno, layering)
+        case .copyUp(let part, let object): copiedUp(part, object, reply, errno, layering)
         case .look(let look):
             if let (next, waiting) = layering.endLook() { ask(next, waiting, layering) }
             do throws(WireError) {
@@ -279,18 +289,35 @@ extension Image {
         }
     }
 
+    /// A part that was sent straight to one layer has found its snapshot removed. A read looks through all layers again.
+    func readAgain(_ part: RequestPart, _ reply: OperationReply, _ layering: Layering) {
+        let (index, object, range) = place(of: part)
+        guard requests[index].kind.isRead else { return answered(part, reply) }
+        layering.forgetAll()
+        gather(.read, layout.ranges(of: range, in: object), from: 0, part, layering)
+    }
+
     /// Adds the answer of a layer to the result, and looks for the rest in the next layer.
     private func add(
         _ reply: OperationReply, _ errno: Int32, to look: LayerLook, _ layering: Layering
     ) throws(WireError) {
         guard reply.isAnswer || errno == Errno.blocklisted else { throw WireError("the pool is gone") }
+        if errno == Errno.stale, look.layer > 0, layering.layers[look.layer - 1].mayLoseParent {
+            // A snapshot is removed only when no clone needs it, so the layer above has all its data by now.
+            layering.layers[look.layer - 1].overlap = 0
+            layering.forgetAll()
+            return self.look(for: look.ranges, in: look.layer - 1, look.gathering, layering)
+        }
         var own = OwnBlocks.whole
         if look.asksOwn, errno == 0 || errno == Errno.noEntry {
             own = errno == 0 ? try BlockOwnership.decode(reply.outputs.first ?? .empty) : .none
-            let isAll = look.layer > 0 || (mayRemember && look.era == layering.era)
-            layering.note(own, isAll: isAll, look.layer, look.object)
+            if look.layer > 0 {
+                layering.note(own, isAll: true, look.layer, look.object)
+            } else {
+                note(own, isAll: mayRemember && look.era == layering.era, of: look.object, layering)
+            }
         }
-        let found = split(look.ranges, look.object, own, look.layer, layering)
+        let found = split(look.ranges, look.object, own, layering.layers[look.layer].layout, look.overlap)
         if errno == 0 {
             try add(reply.outputs.last ?? .empty, found.own, to: look, layering)
         } else if errno != Errno.noEntry {

@@ -19,23 +19,14 @@ extension Image {
 
     /// Applies what the header says about the parent. True if that has changed, so that earlier requests may not follow it.
     func followParent(_ header: ImageHeader) -> Bool {
-        overlaps = Self.overlaps(of: header)
+        overlaps = header.overlaps
         guard let layering else { return false }
-        let overlap = header.parent?.overlap.rawValue ?? 0
+        let overlap = snapshot.map { overlaps[$0.id] ?? 0 } ?? header.parent?.overlap.rawValue ?? 0
         // It grows again if a command that made the image smaller must undo this.
         guard overlap != layering.layers[0].overlap else { return false }
         layering.layers[0].overlap = overlap
         // An image that was flattened continues to mark what it writes, because other clients may not know yet.
-        if header.parent != nil { layering.marked = overlap }
+        if header.parent != nil, snapshot == nil { layering.marked = overlap }
         return true
-    }
-
-    /// How much of a parent each snapshot shows, if it has one.
-    static func overlaps(of header: ImageHeader) -> [SnapID: UInt64] {
-        var overlaps: [SnapID: UInt64] = [:]
-        for snapshot in header.snapshots {
-            if let parent = snapshot.parent { overlaps[snapshot.id] = parent.overlap.rawValue }
-        }
-        return overlaps
     }
 }

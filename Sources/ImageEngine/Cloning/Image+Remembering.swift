@@ -14,8 +14,14 @@ extension Image {
     /// True while the image's own blocks can be remembered, because no other client adds to them.
     public var mayRemember: Bool { snapshot != nil || isOnlyWriter || isQuiet }
 
+    /// Records blocks of the image itself. Ceph's clients may also remove the objects of a clone, by a rollback.
+    func note(_ own: OwnBlocks, isAll: Bool, of object: UInt64, _ layering: Layering) {
+        if !layering.hasWholeObjects || mayRemember { layering.note(own, isAll: isAll, 0, object) }
+    }
+
+    /// Never for a clone that Ceph's clients can write to, because they do not wait until we have heard of them.
     private var isQuiet: Bool {
-        guard let layering, layering.hasOtherWriters == false, !isShutOut else { return false }
+        guard let layering, !layering.hasWholeObjects, layering.hasOtherWriters == false, !isShutOut else { return false }
         return objects.now &- follower.watch.renewed < Self.quietNanoseconds
     }
 
@@ -23,7 +29,7 @@ extension Image {
     private static var quietNanoseconds: UInt64 { UInt64(ImageLimits.leaseMilliseconds) * 1_000_000 }
 
     /// Whether the header must be asked for other possible writers. Only clients that would be told about changes need this.
-    var asksForWriters: Bool { layering != nil && snapshot == nil && follower.ownership.state != .free }
+    var asksForWriters: Bool { layering?.hasWholeObjects == false && snapshot == nil && follower.ownership.state != .free }
 
     /// Asks the header once for other possible writers. After that, the header is read whenever it changes.
     func findWriters(_ layering: Layering) {

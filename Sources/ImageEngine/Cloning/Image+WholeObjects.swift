@@ -2,8 +2,9 @@ import Protocol
 import RADOS
 import Wire
 
-/// Writing to clones as `rbd` makes them. An object is the parent's as long as it is not there. The first change brings all that the
-/// parent has of it, in the request that makes it: so Ceph's clients never find one that lacks something.
+/// Writing to clones as `rbd` makes them. An object is the parent's as long as it is not there. The first change brings
+/// all that the parent has of it, in the request that makes it: so Ceph's clients never find one that lacks something.
+/// If the image has snapshots, that is a request of its own, so that they get the data, too.
 extension Image {
     /// Does what a part changes, if its object is there.
     func change(_ part: RequestPart, _ layering: Layering) {
@@ -21,9 +22,38 @@ extension Image {
         submit([.create(exclusive: true)] + steps, part, layering)
     }
 
+    /// Makes the object with what the parent has, if snapshots need that before the change. Other parts on it wait.
+    func copyUp(_ pieces: [(offset: UInt64, data: Bytes)], for part: RequestPart, _ layering: Layering) -> Bool {
+        let (index, object, _) = place(of: part)
+        let context = placeOfChange(index).context
+        guard !context.snaps.isEmpty else { return false }
+        let parent = pieces.map { (offset: layout.place(of: $0.offset).offset, data: $0.data) }
+        let writes = LayerPieces.writes(parent, in: 0..<layout.objectSize)
+        // Snapshots read zeros without an object, too.
+        guard !writes.isEmpty else { return false }
+        let older = layout.copyUpContext(of: object, context, overlap: layering.layers[0].overlap, overlaps: overlaps)
+        submit(
+            [.create(exclusive: true)] + writes, on: object, index, .copyUp(part, object: object), layering,
+            in: SnapshotScope(context: older))
+        return true
+    }
+
+    /// The object has its parent's data, from this client or another, or that has failed.
+    func copiedUp(_ part: RequestPart, _ object: UInt64, _ reply: OperationReply, _ errno: Int32, _ layering: Layering) {
+        layering.endChange(of: object)
+        layering.queues[object]?.isFetching = false
+        if !reply.isAnswer || errno != 0 && errno != Errno.exists {
+            answered(part, reply)
+        } else {
+            isRemoved ? fail(part, Errno.noEntry) : change(part, layering)
+        }
+        continueQueue(of: object, layering)
+    }
+
     private func submit(_ first: [ObjectOperation], _ part: RequestPart, _ layering: Layering) {
         let (index, object, _) = place(of: part)
-        var steps = first + steps(of: requests[index], object)
+        // The object must stay, or the parent would show through again.
+        var steps = first + steps(of: requests[index], object).map { $0 == .remove ? .truncate(size: 0) : $0 }
         if case .discard = requests[index].kind { steps.insert(.tryWhenFull, at: 0) }
         submit(steps, on: object, index, .change(part, object: object), layering)
     }
@@ -34,7 +64,7 @@ extension Image {
         guard reply.isAnswer, !isRemoved else { return answered(part, reply) }
         switch errno {
         case 0:
-            layering.note(.whole, isAll: false, 0, object)
+            note(.whole, isAll: false, of: object, layering)
             answered(part, reply)
         case Errno.noEntry: bring(object, for: part, layering)
         case Errno.exists: change(part, layering)

@@ -12,4 +12,6 @@ public struct ImageLayer: Hashable, Sendable {
     package var snap: SnapID
     /// Bytes of the next layer that show through this one; 0 for the last.
     package var overlap: UInt64
+    /// Its image has `deep-flatten`: the snapshot may get all its data, and the next layer may then be removed.
+    package var flattensDeeply = false
 }

@@ -87,7 +87,8 @@ extension Images {
                 ImageLayer(
                     pool: header.dataPool ?? parent.pool, namespace: parent.namespace,
                     prefix: Array(header.objectPrefix.utf8),
-                    layout: header.layout, snap: parent.snap, overlap: snapshot.parent?.overlap.rawValue ?? 0))
+                    layout: header.layout, snap: parent.snap, overlap: snapshot.parent?.overlap.rawValue ?? 0,
+                    flattensDeeply: header.flattensDeeply))
             next = snapshot.parent
         }
         return layers

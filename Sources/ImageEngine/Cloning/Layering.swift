@@ -19,6 +19,8 @@ final class Layering {
         let scope: SnapshotScope?
         /// How many bytes of the next layer show through; 0 for none.
         var overlap: UInt64
+        /// It may be flattened, and the next layer removed, before this client hears of it.
+        let mayLoseParent: Bool
         var known: [UInt64: Known] = [:]
     }
 
@@ -51,6 +53,8 @@ final class Layering {
         case take(RequestPart, object: UInt64, range: Range<UInt64>?)
         /// A change of an object that is whole if it is there, or comes with it.
         case change(RequestPart, object: UInt64)
+        /// The request that gives such an object its parent's data, before the change of this part.
+        case copyUp(RequestPart, object: UInt64)
     }
     private var questions = Slots<Question>()
     /// How many queries to layers are in progress, and those that wait for one of them to end.
@@ -82,11 +86,11 @@ final class Layering {
         self.hasWholeObjects = hasWholeObjects
         isUniform = below.allSatisfy { $0.layout == layout }
         layers =
-            [Layer(prefix: prefix, layout: layout, scope: nil, overlap: overlap)]
+            [Layer(prefix: prefix, layout: layout, scope: nil, overlap: overlap, mayLoseParent: hasWholeObjects)]
             + below.map {
                 Layer(
                     prefix: $0.prefix, layout: $0.layout, scope: SnapshotScope(snap: $0.snap),
-                    overlap: $0.overlap)
+                    overlap: $0.overlap, mayLoseParent: $0.flattensDeeply)
             }
     }
 
@@ -156,6 +160,13 @@ final class Layering {
         layers[0].known.removeAll()
     }
 
+    /// A layer may have got objects that were known to be missing.
+    func forgetAll() {
+        forget()
+        for index in layers.indices { layers[index].known.removeAll() }
+        homes.removeAll()
+    }
+
     /// True when an object of the image certainly has these blocks.
     func owns(_ range: Range<UInt64>, _ object: UInt64) -> Bool {
         layers[0].known[object]?.own.contains(range) ?? false
@@ -173,6 +184,9 @@ struct LayerLook {
     let ranges: [Range<UInt64>]
     /// True when the object also has to say which blocks are its own. Otherwise it has all of these ranges.
     let asksOwn: Bool
+    /// How much of the next layer showed through when the query was made. An object that is missing in the answer may
+    /// have been copied since.
+    let overlap: UInt64
     /// The value of `Layering.era` when the query was made.
     let era: Int
 }

@@ -20,6 +20,8 @@ struct HeaderFollower<Change> {
     private let isWritable: Bool
     /// The client instance that owns the image, as far as it is known; nil for none.
     private(set) var knownOwner: UInt64?
+    /// False if others may change the image, whoever owns it.
+    private(set) var hasExclusiveLock: Bool
     /// Changes that wait until the image is taken over.
     private(set) var held: [Change] = []
     /// Another image is taking its place. While this one is held, only the holder decides when it continues.
@@ -35,7 +37,8 @@ struct HeaderFollower<Change> {
         ownership = Ownership(ImageOwner(client: client, name: "", seat: ""), isFree: true)
         self.isWritable = isWritable
         mayChange = isWritable
-        knownOwner = header.owner?.client
+        knownOwner = header.knownOwner
+        hasExclusiveLock = header.hasExclusiveLock
         isBeingMoved = header.move != nil
     }
 
@@ -226,11 +229,15 @@ struct HeaderFollower<Change> {
     /// The takeover has failed: another client owns the image, or it could not be done.
     mutating func notTakenOver(_ owner: ImageOwner?) { ownership.notTaken(owner) }
 
-    /// The header that is used names this owner.
-    mutating func follow(owner: ImageOwner?) -> Ownership.News? {
-        knownOwner = owner?.client
-        return ownership.looked(looks.used, owner)
+    /// Follows what the header that is used says of the owner and the lock.
+    mutating func followOwner(in header: ImageHeader) -> Ownership.News? {
+        (knownOwner, hasExclusiveLock) = (header.knownOwner, header.hasExclusiveLock)
+        ownership.follow(hasLock: hasExclusiveLock)
+        return ownership.looked(looks.used, header.owner)
     }
+
+    /// The image is not ours any more, and the next change takes it over again.
+    mutating func release() { ownership.release() }
 
     /// A change waits until the image is taken over.
     mutating func wait(_ change: Change) { held.append(change) }

@@ -24,7 +24,7 @@ extension Image {
         guard !isOver(header) else { return removed() }
         follower.follow(isBeingMoved: header.move != nil)
         if snapshot == nil {
-            let news = changeOwnership { $0.follow(owner: header.owner) }
+            let news = changeOwnership { $0.followOwner(in: header) }
             let context = header.context
             let showsOther = followParent(header)
             if context != scope.context || header.size.rawValue < size || showsOther || news?.isLoss ?? false {
@@ -41,6 +41,8 @@ extension Image {
             // This must come before the changes that waited for the image.
             follow(hold: header.hold, before: before)
             heard(news)
+        } else if followParent(header) {
+            leaveBehind()
         }
         answerNotices()
     }

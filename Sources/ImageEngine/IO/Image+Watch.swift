@@ -75,6 +75,7 @@ extension Image {
         case .keep: kept(errno, reply.outputs.last)
         // A client that does not receive this asks again.
         case .acknowledge: break
+        case .release: renew()
         case .unwatch:
             // The record that this client instance has the image open must not remain, because a rollback would shut
             // out the instance.

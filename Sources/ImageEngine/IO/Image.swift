@@ -73,7 +73,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         headerName = ImageNaming.header(info.id)
         self.cookie = cookie
         lastRollback = info.header.lastRollback
-        overlaps = Self.overlaps(of: info.header)
+        overlaps = info.header.overlaps
         layering = Self.layering(of: info, at: snapshot)
         if snapshot == nil { follow(hold: info.header.hold) }
     }
@@ -414,7 +414,9 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
     /// A submitted request was answered.
     public func received(_ reply: OperationReply, token: UInt64) {
         switch PartToken(token) {
-        case .part(let part): answered(part, reply)
+        case .part(let part):
+            if let layering, reply.outcome == .done(errno: Errno.stale) { return readAgain(part, reply, layering) }
+            answered(part, reply)
         case .header(let request): receivedForHeader(reply, request)
         case .layer(let question): receivedFromLayers(reply, question)
         case .comparison(let number): receivedChanges(reply, number)

@@ -175,6 +175,9 @@ public struct LayoutWish: Hashable, Sendable {
     public var stripeCount: UInt64?
     /// Another pool for its data.
     public var dataPool: Name?
+    /// See `ImageOptions`.
+    public var features: Set<ImageFeature>?
+    public var isShared = false
 
     /// By default, nothing is requested.
     public init(order: UInt8? = nil, stripeUnit: UInt64? = nil, stripeCount: UInt64? = nil) {
@@ -183,7 +186,9 @@ public struct LayoutWish: Hashable, Sendable {
 
     /// The requested layout, with the rest from `model`. Throws EINVAL when that is not possible.
     public func options(like model: ImageLayout = ImageLayout()) throws(RBDError) -> ImageOptions {
-        ImageOptions(layout: try layout(like: model), dataPool: dataPool)
+        var options = ImageOptions(layout: try layout(like: model), dataPool: dataPool)
+        (options.features, options.isShared) = (features, isShared)
+        return options
     }
 
     private func layout(like model: ImageLayout) throws(RBDError) -> ImageLayout {

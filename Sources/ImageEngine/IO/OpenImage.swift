@@ -63,6 +63,11 @@ public final class OpenImage<Reply: ImageReply>: ImageObjects, ReplyReceiver, @u
     private var leftAt: UInt64 = 0
     /// Called on the loop whenever a notification says that something about the image has changed.
     public var onNews: (() -> Void)?
+    /// Called on the loop to carry out a command of librbd's while this opening owns the image. Without it, such
+    /// commands are refused.
+    package var onCommand: ((DelegatedCommand) -> Void)?
+    /// The client of Ceph's that has last said that it took the image.
+    private var announcedOwner: UInt64?
 
     /// Opens an image of `pool`, or a snapshot of it, and watches it. Throws ENOENT when it does not exist or is being
     /// removed. Throws EBUSY while it is being rolled back, or if it belongs to another client and `user` does not take
@@ -314,7 +319,7 @@ public final class OpenImage<Reply: ImageReply>: ImageObjects, ReplyReceiver, @u
     public func ownership(_ news: OwnershipNews) {
         guard news == .shutOut else { return report(news) }
         // Only another client instance can ask who has the image now.
-        let (images, info, own) = (Images(pool: connection), info, owner)
+        let (images, info, own) = (Images(pool: connection), info, image.follower.ownership.mine)
         let found = loop.makeFutureWithTask { (try? await images.header(of: info.id, info.name))?.owner }
         replacement = found.map { [self] owner in
             wasReplaced = owner != nil && owner != own
@@ -325,10 +330,12 @@ public final class OpenImage<Reply: ImageReply>: ImageObjects, ReplyReceiver, @u
     }
 
     public func takeOver() {
-        let (known, peers) = (user.yields ? home.info.header.owner?.client : image.knownOwner, users.now)
+        // Ceph's clients do not wait until we have read the header.
+        let known = user.yields ? [home.info.header.knownOwner] : [image.knownOwner, announcedOwner]
+        let (peers, isOpen) = (users.now, !image.follower.hasExclusiveLock)
         let takeover = Takeover(
-            owner, cookie: cookie, peers: peers, client: cookie, now: Self.now, hasEnded: user.hasEnded,
-            isNews: { $0.client != known })
+            image.follower.ownership.mine, cookie: cookie, peers: peers, client: cookie, now: Self.now,
+            hasEnded: user.hasEnded, isNews: { !isOpen && !known.contains($0.client) })
         let (images, id, loop) = (Images(pool: pool), info.id, loop)
         Task { [weak self] in
             var former: ImageOwner?
@@ -388,81 +395,16 @@ public final class OpenImage<Reply: ImageReply>: ImageObjects, ReplyReceiver, @u
             image.statisticsWanted(notification: number)
         case .told(.notification(let number, _, ImageNaming.slowRequestsWanted)):
             image.slowRequestsWanted(notification: number)
-        case .told(.notification(let number, _, let payload)):
-            if case .lockRequested? = CephNotice(payload) { return wanted(notification: number) }
+        case .told(.notification(let number, let notifier, let payload)):
+            switch CephNotice(payload) {
+            case .lockRequested?: return wanted(notification: number)
+            case .operation?: return commanded(payload, notification: number)
+            case .lockAcquired?: announcedOwner = notifier
+            default: break
+            }
             image.headerChanged(notification: number)
             onNews?()
         case .told(.disconnected), .forgotten: image.renew()
         }
-    }
-
-    /// A client of Ceph's wants to change the image.
-    private func wanted(notification: UInt64) {
-        guard image.isKept(notification: notification) else { return }
-        let time = TimeAmount.milliseconds(ImageLimits.handoverMilliseconds)
-        loop.assumeIsolated().scheduleTask(in: time) { [weak self] in self?.image.refuse(notification: notification) }
-    }
-}
-
-extension Images {
-    /// The image that can be opened under this name now, and its snapshot if one is named. Throws ENOENT when either
-    /// does not exist, EBUSY while the image is being rolled back.
-    public func info(_ name: Name, at snapshot: Name?) async throws(RBDError) -> (ImageInfo, ImageSnapshot?) {
-        let info = try await info(name)
-        if info.header.rollingBack != nil {
-            throw RBDError(
-                errno: Errno.busy,
-                "image '\(shown(name))' is being rolled back: wait for its end, or repeat it if it was interrupted")
-        }
-        guard let snapshot else { return (info, nil) }
-        let there = info.header.snapshots.first { $0.name == snapshot && !$0.isBeingRemoved }
-        if let there { return (info, there) }
-        throw RBDError(errno: Errno.noEntry, "snapshot '\(shown(name))@\(ImageSpec.shown(snapshot))' does not exist")
-    }
-
-    /// Registers a watch on the image's header under `cookie`, and returns the state of the image after that.
-    ///
-    /// The request that creates the watch also checks that the header has no marks of a removal or a rollback. The
-    /// requests that set these marks check that there are no watches. The request for the watch also names this client
-    /// as a possible writer. A failed opening leaves neither behind: the watch would prevent others from removing the
-    /// image until it expires, and because of the name, a rollback would shut out this client.
-    package func watch(
-        _ name: Name, at snapshot: Name? = nil, cookie: UInt64, as opener: Bytes? = nil
-    ) async throws(RBDError) -> (ImageInfo, ImageSnapshot?) {
-        let (found, _) = try await info(name, at: snapshot)
-        let client: UInt64
-        do { client = try await pool.client() } catch { throw RBDError(error, shown(name)) }
-        var steps: [ObjectOperation] = [
-            .assertExists, .compareOmap(key: ImageNaming.removing, expected: nil),
-            .compareOmap(key: ImageNaming.rollingBack, expected: nil),
-            .compareOmap(key: ImageNaming.trashed, expected: nil),
-            .watch(cookie: cookie, timeoutMilliseconds: ImageLimits.watchTimeoutMilliseconds),
-        ]
-        // Snapshots are not written to.
-        if snapshot == nil {
-            steps.append(
-                .setOmap(entries: [KeyValue(ImageNaming.openerKey(cookie), opener ?? ImageNaming.number(client))]))
-        }
-        do throws(RBDError) {
-            // Without an answer, the request may still be carried out. The one that undoes it comes after it.
-            guard try await performGuarded(steps, on: ImageNaming.header(found.id), name) else {
-                throw .notFound(shown(name))
-            }
-            // The image may have been resized or got a snapshot in between. From now on, renewals notice that.
-            var (info, there) = try await info(name, at: snapshot)
-            info.layers = try await layers(from: there == nil ? info.header.parent : there?.parent, name)
-            // If this fails, the next client that opens the image does it.
-            if snapshot == nil { try? await boundOpeners(of: info, by: client) }
-            return (info, there)
-        } catch {
-            await unwatch(found, cookie: cookie)
-            throw error
-        }
-    }
-
-    func unwatch(_ info: ImageInfo, cookie: UInt64) async {
-        _ = try? await pool.perform(
-            [.assertExists, .unwatch(cookie: cookie), .removeOmap(keys: [ImageNaming.openerKey(cookie)])],
-            on: ImageNaming.header(info.id))
     }
 }

@@ -57,4 +57,6 @@ enum HeaderRequest: UInt32 {
     case keep
     /// Answers a client that has told us about a change, once we follow the change.
     case acknowledge
+    /// Gives up the ownership, and keeps the watch.
+    case release
 }

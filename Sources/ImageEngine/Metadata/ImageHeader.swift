@@ -29,6 +29,10 @@ public struct ImageHeader: Hashable, Sendable {
     package var lastRollback: UInt64?
     /// The client that changes the image; nil before the first change, and after its owner has closed it.
     public internal(set) var owner: ImageOwner?
+    /// The client of Ceph's that owned the image last and has only paused, if no other has taken it since.
+    var pausedOwner: ImageOwner?
+    /// It has the mark `ImageNaming.trashed`, which may be outdated.
+    var hasTrashMark = false
     /// It belongs to a group of images.
     public internal(set) var isInGroup = false
     /// Who delays changes of it for a moment.
@@ -56,6 +60,30 @@ public struct ImageHeader: Hashable, Sendable {
     /// True for a clone as `rbd` makes them: what an object does not have is the parent's only where there is no object.
     package var hasWholeObjects: Bool { features & ImageFeature.ownBlocks == 0 }
 
+    /// False if several clients may write at once: the feature `exclusive-lock` is off.
+    public var hasExclusiveLock: Bool { features & ImageFeature.withoutLock == 0 }
+    /// True if flattening also frees the snapshots from the parent: the feature `deep-flatten` is on.
+    package var flattensDeeply: Bool { features & ImageFeature.deepFlatten.rawValue != 0 }
+    /// True while librbd fills it from outside the cluster.
+    package var isImporting: Bool { features & ImageFeature.importing != 0 }
+
+    /// The client that others are told is the owner.
+    var knownOwner: UInt64? { (owner ?? pausedOwner)?.client }
+
+    /// Succeeds unless a command is moving the image to the trash, or has done so since the header was read.
+    package var trashGuard: ObjectOperation {
+        .compareOmap(key: hasTrashMark ? ImageNaming.changing : ImageNaming.trashed, expected: nil)
+    }
+
+    /// How much of a parent each snapshot shows, if it has one.
+    package var overlaps: [SnapID: UInt64] {
+        var overlaps: [SnapID: UInt64] = [:]
+        for snapshot in snapshots {
+            if let parent = snapshot.parent { overlaps[snapshot.id] = parent.overlap.rawValue }
+        }
+        return overlaps
+    }
+
     /// What the image shows of its parent once it has `size` bytes: what is cut off never comes back.
     package func parent(within size: ByteCount) -> ImageParent? {
         guard hasWholeObjects, var parent else { return parent?.cut(to: size) }
@@ -81,7 +109,7 @@ public struct ImageHeader: Hashable, Sendable {
         ImageNaming.snapshotSequence, ImageNaming.created, ImageNaming.removing, ImageNaming.rollingBack,
         ImageNaming.lastRollback, ImageNaming.shrinking, ImageNaming.owner, ImageNaming.parent, ImageNaming.flattened,
         ImageNaming.snapshotLimit, ImageNaming.group, ImageNaming.hold, ImageNaming.stripeUnit, ImageNaming.stripeCount,
-        ImageNaming.move, ImageNaming.origin, ImageNaming.dataPool,
+        ImageNaming.move, ImageNaming.origin, ImageNaming.dataPool, ImageNaming.pausedOwner, ImageNaming.trashed,
     ]
 
     /// The requests that read the header, for `init(decoding:)`.
@@ -149,6 +177,10 @@ public struct ImageHeader: Hashable, Sendable {
         owner = try entries.first { $0.key == ImageNaming.owner }.map { entry throws(WireError) in
             try ImageOwner(decoding: entry.value)
         }
+        pausedOwner = try entries.first { $0.key == ImageNaming.pausedOwner }.map { entry throws(WireError) in
+            try ImageOwner(decoding: entry.value)
+        }
+        hasTrashMark = value(ImageNaming.trashed) != nil
         isInGroup = value(ImageNaming.group) != nil
         hold = entries.first { $0.key == ImageNaming.hold }?.value
         move = try entries.first { $0.key == ImageNaming.move }.map { entry throws(WireError) in

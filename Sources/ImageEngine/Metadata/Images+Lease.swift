@@ -115,7 +115,9 @@ extension Images {
                 .assertExists, .compareOmap(key: ImageNaming.removing, expected: nil),
                 .compareOmap(key: ImageNaming.changing, expected: holder),
                 .compareOmap(key: ImageNaming.move, expected: info.header.move?.encoded),
-                .setOmap(entries: [KeyValue(ImageNaming.changing, lease.value)]), lease.watchStep,
+                .setOmap(entries: [KeyValue(ImageNaming.changing, lease.value)]),
+                // Unless its command has died, the mark is outdated.
+                .removeOmap(keys: holder == nil ? [ImageNaming.trashed] : []), lease.watchStep,
             ]
             let isUnlocked = ObjectOperation.compareOmap(key: ImageNaming.lock, expected: nil)
             let all = pausing ? steps : [isUnlocked] + steps

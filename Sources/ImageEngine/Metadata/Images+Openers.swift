@@ -12,10 +12,15 @@ extension Images {
         package var client: UInt64
         /// It may have sent changes, see `OpenerRecord`.
         package var mayHaveWritten: Bool
+        /// See `OpenerRecord.isOfCeph`.
+        var isOfCeph = false
         /// The users of the image through this opening.
         var peers: [String] = []
         /// The watch under which it opened the image, while that is valid.
         package var watcher: Watcher?
+
+        /// False for a client of Ceph's that would first have to own the image. An owner is shut out as such.
+        func needsShuttingOut(of header: ImageHeader) -> Bool { !isOfCeph || !header.hasExclusiveLock }
     }
 
     // MARK: Telling them
@@ -90,9 +95,10 @@ extension Images {
     // MARK: Shutting them out
 
     /// Has the cluster refuse all requests of these clients. Requests that have arrived by then are done before
-    /// anything that this command does afterwards.
+    /// anything that this command does afterwards. Clients of Ceph's that only read are left alone, because they would
+    /// lose all their other images, too.
     package func shutOut(_ openers: [Opener], of info: ImageInfo, for lease: ChangeLease) async throws(RBDError) {
-        for client in Set(openers.map(\.client)).sorted() {
+        for client in Set(openers.filter { $0.needsShuttingOut(of: info.header) }.map(\.client)).sorted() {
             try await keep(lease, info.name)
             try await shutOut(client, by: lease.client, info.name)
         }
@@ -105,7 +111,9 @@ extension Images {
         let silent = try await openers(of: info).filter { $0.watcher == nil && $0.client != client }
         let excess = silent.dropFirst(ImageLimits.silentOpeners)
         guard !excess.isEmpty else { return }
-        for opener in excess { try await shutOut(opener.client, by: client, info.name) }
+        for opener in excess where opener.needsShuttingOut(of: info.header) {
+            try await shutOut(opener.client, by: client, info.name)
+        }
         _ = try await performGuarded(
             [.assertExists, .removeOmap(keys: excess.map(\.key))], on: ImageNaming.header(info.id), info.name)
     }
@@ -121,6 +129,12 @@ extension Images {
         var openers: [Opener] = []
         while try await addOpeners(ofHeader: id, name, to: &openers) {}
         return openers
+    }
+
+    /// Of the gateways that share an image, one speaks for all. True if that is the opening with this watch.
+    package func speaksForSharers(_ cookie: UInt64, of info: ImageInfo) async throws(RBDError) -> Bool {
+        let sharers = try await openers(of: info).filter { $0.mayHaveWritten && !$0.isOfCeph }
+        return sharers.compactMap(\.watcher).first?.cookie == cookie
     }
 
     /// Adds the openings that follow; true when there may be more.
@@ -153,8 +167,7 @@ extension Images {
                 openers.append(
                     Opener(
                         key: entry.key, client: record.client, mayHaveWritten: record.mayHaveWritten,
-                        peers: record.peers,
-                        watcher: watcher))
+                        isOfCeph: record.isOfCeph, peers: record.isOfCeph ? [] : record.peers, watcher: watcher))
             }
             return mayFollow
         } catch let error as RADOSError {

@@ -38,6 +38,15 @@ public struct ImageOptions: Hashable, Sendable {
     public var dataPool: Name?
     /// The number of that pool, if no name was given.
     package var knownDataPool: PoolID?
+    /// The features that were requested; nil for the standard ones. Only `exclusive-lock` and `deep-flatten` make a
+    /// difference, and only from the third format level on.
+    public var features: Set<ImageFeature>?
+    /// Several clients may write at once: it has no `exclusive-lock`, whatever `features` says.
+    public var isShared = false
+    /// Whether a clone copies whole objects, which Ceph's clients need, or blocks; nil leaves that to the pool.
+    public var clonesWholeObjects: Bool?
+    /// The same where the pool does not say.
+    package var prefersWholeObjects = false
     /// Bytes of a data object, as a power of two within `ImageLimits.order`.
     public var order: UInt8 { layout.order }
 

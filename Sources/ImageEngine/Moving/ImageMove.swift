@@ -108,11 +108,21 @@ extension Images {
 
     /// Throws EBUSY for an image that is being moved. Its clients continue, but commands must not change it.
     package func refuseMoving(_ header: ImageHeader, _ name: Name) throws(RBDError) {
+        try refuseImporting(header, name)
         guard header.move != nil, !Self.isMoving else { return }
         throw RBDError(
             errno: Errno.busy,
             "image '\(shown(name))' is being moved: end that with 'rbd migration commit' or 'rbd migration abort' first"
         )
+    }
+
+    /// Throws EBUSY while librbd fills an image from outside the cluster, because only librbd finds its data.
+    package func refuseImporting(_ header: ImageHeader, _ name: Name) throws(RBDError) {
+        guard header.isImporting else { return }
+        throw RBDError(
+            errno: Errno.busy,
+            "image '\(shown(name))' is being imported by Ceph's rbd: run its 'migration execute' and 'migration commit' "
+                + "first")
     }
 
     /// The image at a place; nil when there is none any more.

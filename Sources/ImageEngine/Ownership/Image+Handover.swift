@@ -17,6 +17,14 @@ extension Image {
         return isOurs
     }
 
+    /// A client of Ceph's asks the owner of the image to carry out a command. True if that is this opening; otherwise
+    /// the client is told that it is not.
+    func isAskedForCommand(notification: UInt64) -> Bool {
+        let isOwner = snapshot == nil && follower.ownership.state == .owner && !follower.watch.isClosing
+        if !isOwner, isKept(notification: notification) { acknowledge(notification, .empty) }
+        return isOwner
+    }
+
     public func refuse(notification: UInt64) {
         guard !follower.watch.isClosing, isKept(notification: notification) else { return }
         acknowledge(notification, ImageNaming.headerChanged)

@@ -31,7 +31,7 @@ extension Image {
     }
 
     /// True while no other client changes the image: from when all clients follow our takeover until we hear of another one.
-    public var isOnlyWriter: Bool { follower.ownership.isOnlyWriter }
+    public var isOnlyWriter: Bool { follower.ownership.isOnlyWriter && follower.hasExclusiveLock }
 
     /// True once another client has taken over the image.
     public var isDisplaced: Bool { follower.ownership.state == .lost && !isShutOut }
@@ -42,7 +42,9 @@ extension Image {
     /// From now on, the first change takes over the image for `mine`. Must be called before any operation.
     package func asks(as mine: ImageOwner) {
         guard snapshot == nil else { return }
-        changeOwnership { $0.own(by: Ownership(mine)) }
+        var ownership = Ownership(mine)
+        ownership.follow(hasLock: follower.hasExclusiveLock)
+        changeOwnership { $0.own(by: ownership) }
     }
 
     /// Declares that no other client changes the image, although none is asked.
@@ -128,6 +130,23 @@ extension Image {
         guard changeOwnership({ $0.shutOut() }) else { return }
         failHeld(Errno.blocklisted)
         objects.ownership(.shutOut)
+    }
+
+    /// Gives the image up as closing would, for an opening whose remaining users have only read.
+    func release(recording opener: OpenerRecord) {
+        let mine = follower.ownership.mine
+        guard follower.ownership.state == .owner, !mine.isShared, follower.departure == nil, !follower.watch.isClosing,
+            !requests.contains(where: { $0.reply != nil && $0.kind.isChange })
+        else { return }
+        changeOwnership { $0.release() }
+        submit(
+            .release,
+            [
+                .tryWhenFull, .assertExists, .compareOmap(key: ImageNaming.owner, expected: mine.encoded),
+                .removeOmap(keys: [ImageNaming.owner]),
+                .removeOmapRange(from: ImageNaming.displacedPrefix, to: ImageNaming.displacedEnd),
+                .setOmap(entries: [KeyValue(ImageNaming.openerKey(cookie), opener.encoded)]),
+            ])
     }
 
     // MARK: Closing

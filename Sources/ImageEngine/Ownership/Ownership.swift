@@ -43,14 +43,16 @@ package struct Ownership {
 
     package private(set) var state: State
     /// The header's entry while the image is ours.
-    package let mine: ImageOwner
+    package private(set) var mine: ImageOwner
+    /// The same if the image has `exclusive-lock`. Without it, all clients share the image.
+    private let wanted: ImageOwner
 
     /// Something else ensures that no other client changes the image.
     private let isAlone: Bool
 
     package init(_ mine: ImageOwner, isFree: Bool = false, isAlone: Bool = false) {
         self.isAlone = isAlone
-        self.mine = mine
+        (self.mine, wanted) = (mine, mine)
         state = isFree ? .free : .none
     }
 
@@ -73,6 +75,14 @@ package struct Ownership {
         case .free, .none, .taking, .confirming, .owner: false
         }
     }
+
+    /// The image has the feature `exclusive-lock`, or not. That decides how the next takeover is done.
+    package mutating func follow(hasLock: Bool) {
+        if state == .none { mine = hasLock ? wanted : .shared }
+    }
+
+    /// The owner gives the image up, although it keeps it open.
+    package mutating func release() { if state == .owner { state = .none } }
 
     /// A change arrives while `mayChange` is false.
     package mutating func changeWanted() -> Verdict {
@@ -121,6 +131,7 @@ package struct Ownership {
         case .none, .taking, .confirming: state = .none
         case .refused(let other): state = owner == other ? old.state : .none
         case .owner:
+            mine = old.mine
             state = owner == mine ? .owner : .lost
             return state == .lost ? .lost(to: owner) : nil
         }

@@ -258,7 +258,7 @@ package struct Takeover: Sendable {
                 // watchers would wait for them.
                 ended.append(opener.client)
                 gone.append(entry.key)
-            } else if opener.mayHaveWritten {
+            } else if opener.mayHaveWritten, !opener.isOfCeph {
                 silent.append(opener.client)
             }
         }

@@ -45,6 +45,9 @@ public protocol Export: AnyObject, Sendable {
     func joined(by client: String)
     /// The client no longer uses the export.
     func left(by client: String)
+    /// A connection sends its first change. Followed by one `writerLeft`, when it has ended.
+    func writerJoined()
+    func writerLeft()
 
     /// The connection ended without a disconnect request. Its pending operations continue and must still be answered;
     /// the answers are dropped. No more requests will come from it. `hasAsked` is false if it never sent any. Not
@@ -56,6 +59,8 @@ extension Export {
     public var loop: (any EventLoop)? { nil }
     public func joined(by client: String) {}
     public func left(by client: String) {}
+    public func writerJoined() {}
+    public func writerLeft() {}
 }
 
 /// A part of a read's result.

@@ -100,6 +100,10 @@ extension Transmission {
         if header.type == Command.blockStatus { return giveStatus(header, to: export) }
         let reply = admit(header)
         let isDurable = header.flags.contains(.fua)
+        if !isWriter, header.type != Command.read {
+            isWriter = true
+            export.writerJoined()
+        }
         switch header.type {
         case Command.read:
             export.read(offset: header.offset, length: Int(header.length), reply: reply)

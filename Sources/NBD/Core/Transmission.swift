@@ -67,6 +67,8 @@ package final class Transmission {
     /// True while input is being processed: the caller checks the result, so no turn needs to be requested.
     private var isProcessing = false
     private(set) var isGone = false
+    /// True once the client has sent a change.
+    var isWriter = false
     /// The client has gone without a disconnect request: it may repeat its requests elsewhere.
     package var isAbandoned: Bool { isGone && end != .disconnected }
     private var isSocketFull = false
@@ -209,6 +211,7 @@ package final class Transmission {
         replies = ReplyQueue(terms.form)
         forgetReplies()
         if !tookLeave { export.connectionLost(connection, hasAsked: !slots.isEmpty) }
+        if isWriter { export.writerLeft() }
     }
 
     // MARK: For the other files

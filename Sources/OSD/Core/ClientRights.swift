@@ -1,7 +1,9 @@
 import Authentication
 import CephClasses
 import ClusterMap
+import ImageFormat
 import Protocol
+import Storage
 import Wire
 
 /// What authenticated peers may do at this OSD. A peer that was let in without authentication is not in here, and may
@@ -55,7 +57,8 @@ struct ClientRights {
         }
         let needed = request.neededRights
         if rights.everywhere.isSuperset(of: needed) { return nil }
-        let missing = rights.missing(needed, on: request.rightsName)
+        let isEverywhere = request.dialect?.spansNamespaces == true
+        let missing = isEverywhere ? needed.subtracting(rights.everywhere) : rights.missing(needed, on: request.rightsName)
         guard !missing.isEmpty else { return nil }
         return "\(client.peer.entity) lacks osd 'allow \(missing) pool=\(map?.pools[id]?.name ?? "")'"
     }
@@ -94,18 +97,25 @@ private struct KnownRuns {
 extension OperationRequest {
     /// The rights that a client needs for this request.
     fileprivate var neededRights: OSDRights {
-        steps.reduce(into: []) { rights, step in
+        var rights: OSDRights = []
+        for (index, step) in steps.enumerated() {
             switch step {
             case .administer: rights.insert(.administer)
-            case .call(let call):
-                rights.insert(CephClasses.needed(for: call) ?? (call.changes ? .classWrite : .classRead))
+            case .call(let call): rights.formUnion(CephClasses.rights(for: call))
             // Who reads an image watches it, and says there that it does.
             case .watch, .unwatch: rights.insert(.read)
-            case .setOmap(let entries): rights.insert(Self.areRegisters(entries.lazy.map(\.key)) ? .register : .write)
-            case .removeOmap(let keys): rights.insert(Self.areRegisters(keys) ? .register : .write)
+            case .setOmap(let entries):
+                rights.insert(mayRegister(at: index) && entries.allSatisfy(isRegistration) ? .register : .write)
+            case .removeOmap(let keys):
+                rights.insert(mayRegister(at: index) && keys.allSatisfy(isRegistered) ? .register : .write)
+            // The owner of an image would change it with its own key.
+            case .notify(let payload, _): rights.insert(isOnHeader && ImageNotices.changesImage(payload) ? .write : .read)
             default: rights.insert(step.isWrite ? .write : .read)
             }
         }
+        // Any change with snapshots decides which version of the object they show.
+        if !context.isNone, isWrite { rights.insert(.write) }
+        return rights
     }
 
     /// The name that rights are checked against: the object's name, or for a listing the requested prefix.
@@ -115,12 +125,31 @@ extension OperationRequest {
         return prefix.array
     }
 
-    /// Prefixes of the keys with which an image's header records who has it open, and which clones it has.
-    private static let registers = [Bytes("nacre_opener_"), Bytes("nacre_child")]
+    private var isOnHeader: Bool {
+        let name = object.name.bytes
+        let start = name.firstIndex(of: ObjectName.namespaceSeparator).map { $0 + 1 } ?? 0
+        return name[start...].starts(with: ImageNaming.headerPrefix.utf8)
+    }
 
-    private static func areRegisters(_ keys: some Collection<Bytes>) -> Bool {
-        keys.allSatisfy { key in
-            registers.contains { key.count >= $0.count && key[0..<$0.count] == $0 }
+    /// True for a step of one of our own clients on a header that is known to exist. Ceph's clients register through
+    /// object classes.
+    private func mayRegister(at step: Int) -> Bool {
+        dialect == nil && isOnHeader && steps[..<step].contains(.assertExists)
+    }
+
+    /// True for a valid record that the caller has the image open, or that the image has a clone.
+    private func isRegistration(_ entry: KeyValue) -> Bool {
+        if entry.key == ImageNaming.openerKey(id.client) {
+            return entry.value.count <= OperationLimits.sizeWhenFull
+                && (try? OpenerRecord(decoding: entry.value))?.client == id.client
         }
+        if entry.key == ImageNaming.childrenChanged { return entry.value.count == 8 }
+        guard let child = try? ImageChild(decoding: entry.value) else { return false }
+        return entry.key == ImageNaming.childKey(child) && entry.value == child.encoded
+    }
+
+    /// True for the key of the caller's own opening, or of a clone.
+    private func isRegistered(_ key: Bytes) -> Bool {
+        key == ImageNaming.openerKey(id.client) || key.array.starts(with: ImageNaming.children(of: nil).array)
     }
 }

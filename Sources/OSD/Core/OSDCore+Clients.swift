@@ -6,6 +6,11 @@ import Wire
 /// sessions: later requests then wait at the client, which limits them. It always reads from other OSDs, because
 /// waiting clients depend on them.
 extension OSDCore {
+    /// Whether the key of a session's client allows a request.
+    func allows(_ request: OperationRequest, on session: SessionID) -> Bool {
+        rights.objection(to: request, on: session, in: map) == nil
+    }
+
     // MARK: For an epoch
 
     /// Later requests on the session were sent under the same epoch or a newer one, so they may as well wait at the

@@ -15,14 +15,17 @@ import Wire
 final class CephFront {
     private unowned let messenger: Messenger<OSDShell>
     private let gatekeeper: TicketGatekeeper
+    private let lookups: (any CephLookups)?
     private let logger: Logger
     private var door: CephDoor!
     private(set) var guests: CephGuests<OSDShell>!
 
     /// Opens the door.
     init(
-        _ core: OSDCore<OSDShell>, _ messenger: Messenger<OSDShell>, gatekeeper: TicketGatekeeper, logger: Logger
+        _ core: OSDCore<OSDShell>, _ messenger: Messenger<OSDShell>, gatekeeper: TicketGatekeeper,
+        lookups: (any CephLookups)?, logger: Logger
     ) {
+        self.lookups = lookups
         (self.messenger, self.gatekeeper, self.logger) = (messenger, gatekeeper, logger)
         guests = CephGuests(core, self)
         door = CephDoor(
@@ -54,6 +57,17 @@ extension CephFront: CephConnections {
     func send(_ message: CephMessage, to session: SessionID) { door.send(message, to: session) }
 
     func close(_ session: SessionID) { door.close(session) }
+
+    func lookUp(_ lookup: CephLookup, _ ticket: CephRequests.Ticket) {
+        let result = messenger.loop.makeFutureWithTask { [lookups] in
+            await lookups?.result(of: lookup) ?? .failed(Errno.notSupported)
+        }
+        result.assumeIsolated().whenSuccess { [weak self] result in
+            guard let self, messenger.guest != nil else { return }
+            messenger.requestTurnEnd()
+            guests.lookedUp(ticket, result)
+        }
+    }
 
     func report(_ line: String) { logger.notice("\(line)") }
 }

@@ -32,6 +32,8 @@ final class OSDShell {
     private(set) var core: OSDCore<OSDShell>!
     /// Nil while Ceph's clients are not let in.
     private var ceph: CephFront?
+    /// Reads other objects for Ceph's clients.
+    private(set) var lookups: (any CephLookups)?
     /// Called once, when a map has shown this OSD up.
     var whenServing: (() -> Void)?
     /// Called when the OSD cannot continue.
@@ -51,6 +53,9 @@ final class OSDShell {
     /// Listens, then begins to look for a monitor. Returns the address where it listens.
     func start(incarnation: UInt64, _ configuration: OSDConfiguration) -> EventLoopFuture<Endpoint> {
         let identity = store.identity
+        lookups = configuration.makeLookups?(identity.osd) { [keyring] in
+            try? keyring.entry(of: .osd(identity.osd.rawValue))
+        }
         messenger = Messenger(
             identity: Identity(cluster: identity.cluster, entity: .osd(identity.osd), incarnation: incarnation),
             gatekeeper: gatekeeper, encryption: configuration.encryption, handler: self, on: loop, logger: logger)
@@ -269,7 +274,7 @@ extension OSDShell: MonitorClientEnvironment {
         core.follow(settings)
         let letsCephIn = settings.given(.cephClients) == "true"
         if letsCephIn, ceph == nil, !isStopped {
-            ceph = CephFront(core, messenger, gatekeeper: gatekeeper, logger: logger)
+            ceph = CephFront(core, messenger, gatekeeper: gatekeeper, lookups: lookups, logger: logger)
         } else if !letsCephIn {
             ceph?.close()
             ceph = nil

@@ -8,10 +8,6 @@ import Wire
 /// holders that give the same tag. A lock may expire, measured by the primary's time of day. If two holders at once
 /// would do harm, take the lock without an expiry, and break it after its holder was blocklisted.
 enum LockClass {
-    static let prefix = "lock."
-
-    private static func attribute(_ lock: Name) -> Name { Name(prefix + lock.text) }
-
     static func register(in classes: inout ObjectClasses) {
         classes.register(ObjectLock.className, "lock", changes: true) { context, input throws(ClassFailure) in
             try lock(context, decode(input) { r throws(WireError) in try ObjectLock.Request(from: &r) })
@@ -67,7 +63,7 @@ enum LockClass {
             ObjectLock.Holder(
                 client: context.client, cookie: call.cookie, expires: call.duration == 0 ? 0 : isOver ? .max : end,
                 name: context.clientName, description: call.description))
-        try context.perform(.setAttribute(name: attribute(call.name), value: state.encoded))
+        try context.perform(.setAttribute(name: ObjectLock.attribute(of: call.name), value: state.encoded))
         return .empty
     }
 
@@ -82,7 +78,7 @@ enum LockClass {
         if state.kind == .ephemeral, state.holders.isEmpty {
             return try context.perform(.remove)
         }
-        try context.perform(.setAttribute(name: attribute(lock), value: state.encoded))
+        try context.perform(.setAttribute(name: ObjectLock.attribute(of: lock), value: state.encoded))
         return .empty
     }
 
@@ -91,7 +87,7 @@ enum LockClass {
         let attributes = try decode(output) { r throws(WireError) in
             try r.readArray(atMost: OperationLimits.attributes + 2) { r throws(WireError) in try Attribute(from: &r) }
         }
-        let names = attributes.compactMap { $0.name.dropping(prefix) }
+        let names = attributes.compactMap { $0.name.dropping(ObjectLock.attributePrefix) }
         return .encoding { $0.writeArray(names) { $0.writeName($1) } }
     }
 
@@ -101,7 +97,7 @@ enum LockClass {
     private static func state(_ context: any ObjectContext, _ lock: Name) throws(ClassFailure) -> ObjectLock.State {
         let stored: Bytes
         do throws(ClassFailure) {
-            stored = try context.perform(.getAttribute(name: attribute(lock)))
+            stored = try context.perform(.getAttribute(name: ObjectLock.attribute(of: lock)))
         } catch .errno(Errno.noData), .errno(Errno.noEntry) {
             return ObjectLock.State()
         }

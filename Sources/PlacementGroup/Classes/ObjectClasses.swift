@@ -1,4 +1,6 @@
+import ClusterMap
 import Protocol
+import Storage
 import Wire
 
 /// The classes whose methods requests can call. A method runs at the primary, as a step of its request: its changes are
@@ -62,12 +64,16 @@ public protocol ObjectContext: AnyObject {
     var clientName: String { get }
     /// The time of day at the primary, in nanoseconds since 1970.
     var wallNanoseconds: UInt64 { get }
+    /// The newest formats that may be stored in the cluster.
+    var level: FormatLevel { get }
     /// Does a step on the object and returns its output. Any step of a request is allowed, except calls, watches and
     /// notifications. Let the failure through, or handle it by its errno if it has one.
     @discardableResult
     func perform(_ step: ObjectOperation) throws(ClassFailure) -> Bytes
     /// The parts of a range that hold data, in order; the rest reads as zeros. ENOENT when there is no object.
     func extents(offset: UInt64, length: UInt64) throws(ClassFailure) -> [Range<UInt64>]
+    /// Whether the stored object, or one of its older versions, has this attribute.
+    func anyVersionHas(attribute name: Name) -> Bool
 }
 
 /// Why a method stops.
@@ -119,6 +125,13 @@ private final class DraftContext<Host: GroupHost>: ObjectContext {
     var client: UInt64 { execution.request.id.client }
     var clientName: String { group.host.name(of: execution.client) ?? "unknown" }
     var wallNanoseconds: UInt64 { group.host.wallNanoseconds }
+    var level: FormatLevel { group.host.flags.level }
+
+    func anyVersionHas(attribute name: Name) -> Bool {
+        let head = execution.draft.object.head
+        let versions = [head] + group.snapSet(of: head).clones.map { head.at($0) }
+        return versions.contains { group.host.attribute(name, of: $0) != nil }
+    }
 
     func perform(_ step: ObjectOperation) throws(ClassFailure) -> Bytes {
         switch step {

@@ -8,6 +8,11 @@ public enum ObjectLock {
     /// Holders of one lock.
     public static let holders = 128
 
+    /// The prefix of the attributes that store locks.
+    package static let attributePrefix = "lock."
+
+    package static func attribute(of lock: Name) -> Name { Name(attributePrefix + lock.text) }
+
     /// How a lock is shared; the numbers are those of RADOS.
     public enum Kind: UInt8, Sendable, Hashable {
         case exclusive = 1

@@ -45,6 +45,8 @@ public struct OperationRequest: Sendable {
     /// For a request that changes something: the snapshots that its writer knows.
     public var context: SnapContext
     public var steps: [ObjectOperation]
+    /// Nil for a request of one of our own clients.
+    package var dialect: RequestDialect?
 
     public init(
         id: RequestID, epoch: Epoch, group: PGID, object: ObjectID, steps: [ObjectOperation], snap: SnapID = .head,
@@ -60,6 +62,20 @@ public struct OperationRequest: Sendable {
     }
 
     public var isWrite: Bool { steps.contains { $0.isWrite } }
+
+    /// How many bytes are in those steps that can carry much data.
+    package var carried: Int {
+        steps.reduce(0) { sum, step in
+            switch step {
+            case .write(_, let data), .writeFull(let data), .append(let data), .compareExtent(_, let data),
+                .writeSame(_, _, let data), .setAttribute(_, let data):
+                sum + data.count
+            case .setOmap(let entries): sum + entries.reduce(0) { $0 + $1.key.count + $1.value.count }
+            case .call(let call): sum + call.input.count
+            default: sum
+            }
+        }
+    }
 
     public init(from reader: inout ByteReader) throws(WireError) {
         id = try RequestID(from: &reader)

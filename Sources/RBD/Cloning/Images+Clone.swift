@@ -32,10 +32,17 @@ extension Images {
             if error.errno == Errno.noEntry { _ = try await expect(snapshot, of: info) }
             throw error
         }
+        var options = options ?? ImageOptions(order: info.header.order)
+        // As in Ceph, a clone has the lock of its parent unless the options say otherwise.
+        if options.features == nil, options.clonesWholeObjects != false, !info.header.hasExclusiveLock {
+            options.isShared = true
+        }
+        // Ceph's clients could open a clone of whole objects, and would then fail to read its parent.
+        if !info.header.hasWholeObjects { options.prefersWholeObjects = false }
         var made: String?
         do throws(RBDError) {
             return try await target.create(
-                child, size: snapshot.size, options: options ?? ImageOptions(order: info.header.order), parent: parent
+                child, size: snapshot.size, options: options, parent: parent
             ) { id throws(RBDError) in
                 made = id
                 if !metadata.isEmpty {

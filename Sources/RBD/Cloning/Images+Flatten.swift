@@ -14,7 +14,7 @@ extension Images {
     ///    the image's own, so the others continue to mark what they write. Clients whose watches have expired are shut
     ///    out.
     /// 3. The header does not mention it any more, and the parent forgets the image, unless older snapshots still show
-    ///    it.
+    ///    it. With `deep-flatten`, none does: they got their data when the image did, or before it was made smaller.
     ///
     /// During the copy, the command lends its `ChangeLease` from time to time, so that the image can get snapshots,
     /// another size or another name. After a crash, the repeated command continues.
@@ -40,6 +40,7 @@ extension Images {
                 }
                 info.header.parent = nil
             }
+            if info.header.flattensDeeply { try await detachSnapshots(of: info, lease) }
             let silent = try await tellOpeners(
                 of: info, for: lease, nil,
                 undone: "image '\(shown(name))' has all its data, but still keeps its parent: repeat the command")
@@ -51,6 +52,40 @@ extension Images {
         } catch {
             try? await end(lease, name)
             throw error
+        }
+    }
+
+    /// Removes the parent from the entries of all snapshots. Other commands may protect or remove one meanwhile.
+    private func detachSnapshots(of info: ImageInfo, _ lease: ChangeLease) async throws(RBDError) {
+        for _ in 0..<ImageLimits.attempts {
+            let attached = try await again(info).header.snapshots.filter { $0.parent != nil && !$0.isBeingRemoved }
+            if attached.isEmpty { return }
+            for snapshot in attached {
+                var detached = snapshot
+                detached.parent = nil
+                let key = ImageNaming.snapshotKey(snapshot.id)
+                let steps: [ObjectOperation] = [
+                    lease.guardStep, .compareOmap(key: key, expected: snapshot.encoded),
+                    .setOmap(entries: [KeyValue(key, detached.encoded)]),
+                ]
+                try await keep(lease, info.name)
+                _ = try await performGuarded(steps, on: ImageNaming.header(info.id), info.name)
+            }
+        }
+        throw .contended(shown(info.name))
+    }
+
+    /// Before an image with `deep-flatten` becomes smaller, its snapshots get what only they will show of the parent.
+    /// A later flatten would not reach it.
+    func copyUp(beyond size: ByteCount, of info: ImageInfo, _ lease: ChangeLease) async throws(RBDError) {
+        guard info.header.flattensDeeply, let overlap = info.header.parent?.overlap.rawValue, size.rawValue < overlap,
+            !info.header.overlaps.isEmpty, let copy = try await copyUp(of: info)
+        else { return }
+        let (layout, images) = (info.header.layout, try await reaching(info.header, info.name))
+        let cut = copy.numbers.filter { layout.bytes(of: $0, before: size.rawValue) < layout.bytes(of: $0, before: overlap) }
+        _ = try await sideBySide(cut) { number throws(RBDError) in
+            try await keep(lease, info.name)
+            try await images.copyUp(number, upTo: overlap, from: copy.reader, info, lease)
         }
     }
 
@@ -219,7 +254,8 @@ extension Images {
         guard steps.count > 1 else { return }
         try await keep(lease, info.name)
         _ = try await performGuarded(
-            steps, on: object, info.name, failing: Errno.exists, in: SnapshotScope(context: info.header.context))
+            steps, on: object, info.name, failing: Errno.exists,
+            in: SnapshotScope(context: info.header.copyUpContext(of: number)))
     }
 
     /// What an object of an image has of its own.

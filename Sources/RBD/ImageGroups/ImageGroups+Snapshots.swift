@@ -49,14 +49,6 @@ public struct GroupSnapshot: Hashable, Sendable {
     }
 }
 
-extension ImageSnapshot {
-    /// The prefix of the names of image snapshots that belong to a snapshot of a group.
-    static let groupPrefix = ".group."
-    /// True if it belongs to a snapshot of a group, and is removed together with that.
-    public var isOfGroup: Bool { Self.isOfGroup(name) }
-    static func isOfGroup(_ name: Name) -> Bool { name.utf8.starts(with: groupPrefix.utf8) }
-}
-
 extension ImageGroups {
     private func key(_ snapshot: GroupSnapshot) -> Bytes { Bytes("snapshot_" + snapshot.id) }
     /// The key that prevents two snapshots with the same name.

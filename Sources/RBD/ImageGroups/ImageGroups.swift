@@ -157,7 +157,7 @@ public struct ImageGroups: Sendable {
         for expected in [nil, membership(group)] as [Bytes?] {
             let steps: [ObjectOperation] = [
                 .assertExists, .compareOmap(key: ImageNaming.removing, expected: nil),
-                .compareOmap(key: ImageNaming.trashed, expected: nil),
+                info.header.trashGuard,
                 .compareOmap(key: ImageNaming.move, expected: nil),
                 .compareOmap(key: ImageNaming.group, expected: expected),
                 .setOmap(entries: [KeyValue(ImageNaming.group, membership(group))]),

@@ -38,6 +38,7 @@ extension Images {
                 "object size of 2^\(options.order) bytes is not possible: give a power of two from 4K to 32M")
         }
         let data = try await dataPool(options)
+        let features = try await storedFeatures(options, isClone: parent != nil)
         let id = ImageNaming.hexadecimal(drawID())
         let replaced = try await reserve(name, for: id)
         try await enterDirectory(name, id, replacing: replaced)
@@ -47,10 +48,7 @@ extension Images {
         header.dataPool = data
         if data != nil { header.features |= ImageFeature.dataPool.rawValue }
         header.parent = parent
-        if parent != nil {
-            header.features |=
-                try await clonesWholeObjects() ? ImageFeature.ofWholeClones : ImageFeature.ofClones
-        }
+        header.features |= features
         try await perform(
             [.create(exclusive: true), .setOmap(entries: header.entries)], on: ImageNaming.header(id), name)
         try await enter(id)

@@ -28,9 +28,9 @@ extension Images {
         progress?(1, 1)
     }
 
-    /// Steps 1 to 3. The first is done only if `guards` hold for the header.
+    /// Steps 1 to 3. If `confirm` throws after the first, the image is left as it was.
     func removeContent(
-        of claim: Claim, _ name: Name, _ progress: Progress?, if guards: [ObjectOperation] = []
+        of claim: Claim, _ name: Name, _ progress: Progress?, confirm: () async throws(RBDError) -> Void = {}
     ) async throws(RBDError) {
         if let header = try await header(of: claim.id, name) {
             let info = ImageInfo(name: name, id: claim.id, header: header)
@@ -39,7 +39,12 @@ extension Images {
             // Nobody has ever seen the snapshots of an image that was never complete.
             if !claim.isCreating { try await refuseSnapshots(of: info) }
             if !claim.isCreating { try await awaitReturn(to: info) }
-            try await mark(claim.id, name, ImageNaming.number(header.snapshotSequence), guards)
+            try await mark(claim.id, name, ImageNaming.number(header.snapshotSequence))
+            do throws(RBDError) { if !header.isBeingRemoved { try await confirm() } } catch {
+                let unmark: [ObjectOperation] = [.assertExists, .removeOmap(keys: [ImageNaming.removing])]
+                if error.errno == Errno.busy { _ = try await performGuarded(unmark, on: ImageNaming.header(claim.id), name) }
+                throw error
+            }
             if !claim.isCreating { try await refuseRenamed(claim.id, name, ImageNaming.removing) }
             if claim.isCreating { try await forget(header.snapshots, of: header, name) }
             try await removeData(of: header, name, progress)
@@ -75,9 +80,7 @@ extension Images {
     }
 
     /// Step 1.
-    private func mark(
-        _ id: String, _ name: Name, _ sequence: Bytes, _ guards: [ObjectOperation]
-    ) async throws(RBDError) {
+    private func mark(_ id: String, _ name: Name, _ sequence: Bytes) async throws(RBDError) {
         let steps: [ObjectOperation] = [
             .tryWhenFull, .assertExists, .assertUnwatched, .compareOmap(key: ImageNaming.group, expected: nil),
             .compareOmap(key: ImageNaming.snapshotSequence, expected: sequence),
@@ -85,7 +88,7 @@ extension Images {
         ]
         for _ in 0..<ImageLimits.attempts {
             do {
-                try await pool.perform(guards + steps, on: ImageNaming.header(id))
+                try await pool.perform(steps, on: ImageNaming.header(id))
                 return
             } catch {
                 // Another removal is further ahead.

@@ -55,7 +55,10 @@ extension Images {
         let (old, parent) = (info.header.size, info.header.parent)
         guard info.id == lease.id else { throw .contended(shown(name)) }
         try refuseShrink(info, to: size, allowShrink)
-        if size < old { try await setSize(size, isShrinking: true, &info, lease) }
+        if size < old {
+            try await copyUp(beyond: size, of: info, lease)
+            try await setSize(size, isShrinking: true, &info, lease)
+        }
         do throws(RBDError) {
             let silent = try await tellOpeners(
                 of: info, for: lease, nil, undone: "image '\(shown(name))' was not resized")

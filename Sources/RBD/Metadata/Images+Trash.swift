@@ -5,7 +5,7 @@ import Wire
 
 /// The trash of a pool: images without a name, which can be restored or permanently removed by their ids.
 ///
-/// `rbd_trash` has an entry for each. While an image is in the trash, its header has a mark, so that it cannot be
+/// `rbd_trash` has an entry for each. While an image is moved there, its header has a mark, so that it cannot be
 /// opened. Its name is removed and restored in the same way as in a rename (`Images+Rename.swift`).
 extension Images {
     /// Moves an image to the trash, where it must not be removed before `keptUntil` unless this is forced. Throws
@@ -105,13 +105,15 @@ extension Images {
         let entry = try await trashEntry(id)
         let name = other ?? entry.name
         try ImageSpec.checkName(name)
-        guard let header = try await header(of: id, name), !header.isBeingRemoved else {
+        guard !entry.isBeingRemoved, let header = try await header(of: id, name), !header.isBeingRemoved else {
             throw RBDError(
                 errno: Errno.noEntry, "image '\(shown(name))' was being removed from the trash: repeat the removal")
         }
         let info = ImageInfo(name: name, id: id, header: header)
         let lease = try await takeLease(on: info)
         do throws(RBDError) {
+            // Ceph's `rbd` does not ask for the lease before it removes an image.
+            try await setTrashState(.restoring, of: id, entry)
             // A name that an interrupted command has given to the image.
             let old = try await self.name(of: id)
             if let old, old != name { try await markName(old, of: id) }
@@ -121,6 +123,9 @@ extension Images {
             if let old, old != name { try await removeName(old, of: id) }
             try await end(lease, name, after: [.removeOmap(keys: [ImageNaming.trashed])])
         } catch {
+            var restoring = entry
+            restoring.state = .restoring
+            try? await setTrashState(.normal, of: id, restoring)
             try? await end(lease, name)
             throw error
         }
@@ -148,11 +153,12 @@ extension Images {
             throw RBDError(
                 errno: Errno.busy, "image '\(shown(named))' is half in the trash: repeat its moving or restoring first")
         }
-        // A command that restores the image has the lease, and removes the mark at the end.
         do throws(RBDError) {
-            try await removeContent(
-                of: Claim(id: id, isCreating: false), entry.name, progress,
-                if: [.compareOmap(key: ImageNaming.trashed, expected: Bytes("1"))])
+            // A command that restores the image watches it, and changes the entry first.
+            try await removeContent(of: Claim(id: id, isCreating: false), entry.name, progress) { () throws(RBDError) in
+                guard try await name(of: id) == nil else { throw .contended(shown(entry.name)) }
+                try await setTrashState(.removing, of: id, entry)
+            }
         } catch {
             guard error.errno == Errno.notEmpty else { throw error }
             throw RBDError(
@@ -160,6 +166,20 @@ extension Images {
         }
         try await forgetTrash(id, entry.name)
         progress?(1, 1)
+    }
+
+    /// Throws EBUSY when the entry has changed since it was read.
+    private func setTrashState(_ state: TrashEntry.State, of id: String, _ entry: TrashEntry) async throws(RBDError) {
+        var changed = entry
+        changed.state = state
+        let key = ImageNaming.idKey(id)
+        for expected in [entry, changed] {
+            let steps: [ObjectOperation] = [
+                .compareOmap(key: key, expected: expected.encoded), .setOmap(entries: [KeyValue(key, changed.encoded)]),
+            ]
+            if try await performGuarded(steps, on: ImageNaming.trash, entry.name) { return }
+        }
+        throw .contended(shown(entry.name))
     }
 
     private func forgetTrash(_ id: String, _ name: Name) async throws(RBDError) {

@@ -130,6 +130,10 @@ public struct ImageMover: Sendable {
         }
         let other = final ?? Name(ImageSnapshot.movePrefix + info.id)
         var options = options
+        if options.features == nil {
+            options.features = info.header.flattensDeeply ? [.exclusiveLock, .deepFlatten] : [.exclusiveLock]
+            options.isShared = options.isShared || !info.header.hasExclusiveLock
+        }
         // Within a pool, the data stays in the same data pool.
         if target.pool.id == images.pool.id { options.knownDataPool = info.header.dataPool }
         let old = ImagePlace(pool: images.pool.id, namespace: images.pool.namespace, id: info.id)

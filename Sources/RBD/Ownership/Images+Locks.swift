@@ -2,7 +2,7 @@ import Protocol
 import RADOS
 import Wire
 
-/// A lock on an image: that of the opening that changes it, or one that somebody took by a command, which prevents nothing.
+/// A lock on an image: that of the opening that changes it, or an advisory one that somebody took by a command.
 public struct ImageLock: Hashable, Sendable {
     /// Its id: `auto NUMBER` for the opening that changes the image.
     public var id: String
@@ -24,7 +24,7 @@ extension Images {
     public func locks(of name: Name) async throws(RBDError) -> [ImageLock] {
         let info = try await info(name)
         var locks: [ImageLock] = []
-        if let owner = info.header.owner {
+        if let owner = info.header.owner, info.header.hasExclusiveLock {
             locks.append(
                 ImageLock(
                     id: Self.id(of: owner), client: owner.client, address: owner.name,
@@ -49,11 +49,11 @@ extension Images {
         return locks
     }
 
-    /// Takes a lock that others can see, but that prevents nothing. With a tag, it is shared with those that give the
-    /// same tag. Throws EBUSY, naming the client that changes the image, because a lock says that its holder is alone.
+    /// Takes an advisory lock. With `exclusive-lock`, Ceph's clients cannot write while it exists; ours can. With a tag,
+    /// it is shared with those that give the same tag. Throws EBUSY, naming the client that changes the image, because a lock says that its holder is alone.
     public func addLock(_ id: Name, sharing tag: Name?, on name: Name) async throws(RBDError) {
         let info = try await info(name)
-        if let owner = info.header.owner {
+        if let owner = info.header.owner, info.header.hasExclusiveLock {
             let writers = try await openers(of: info).filter {
                 $0.mayHaveWritten && (owner.isShared || $0.client == owner.client)
             }.compactMap(\.watcher)

@@ -38,9 +38,9 @@ extension Images {
         return time
     }
 
-    /// Whether the pool's clones come by whole objects.
-    func clonesWholeObjects() async throws(RBDError) -> Bool {
-        try await poolSettings()[ImageSetting.clonesWholeObjects.name].flatMap(ImageSetting.isOn) ?? false
+    /// Whether the pool's clones come by whole objects; nil if it does not say.
+    func clonesWholeObjects() async throws(RBDError) -> Bool? {
+        try await poolSettings()[ImageSetting.clonesWholeObjects.name].flatMap(ImageSetting.isOn)
     }
 
     /// Sets something for an image, or with nil no longer.

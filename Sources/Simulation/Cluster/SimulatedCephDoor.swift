@@ -66,5 +66,9 @@ final class SimulatedCephDoor: CephConnections {
         notice(of: connection, at: client)
     }
 
+    func lookUp(_ lookup: CephLookup, _ ticket: CephRequests.Ticket) {
+        preconditionFailure("no simulated client copies an object or uses an image")
+    }
+
     func report(_ line: String) { osd.note(line) }
 }

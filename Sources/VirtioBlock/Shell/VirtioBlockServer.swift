@@ -80,6 +80,7 @@ public final class VirtioBlockServer: Sendable {
         let loop = disk.loop ?? loop
         let frontEnd = try loop.submit {
             disk.joined(by: peer)
+            disk.writerJoined()
             let frontEnd = FrontEnd(connection, access(disk), budget, on: loop) {
                 report("\(path), \(peer): \($0)")
             }
@@ -98,6 +99,7 @@ public final class VirtioBlockServer: Sendable {
         // Another machine may connect before all requests of this one are answered.
         loop.execute {
             frontEnd.value.end {
+                disk.writerLeft()
                 disk.left(by: peer)
                 loop.makeFutureWithTask { await directory.close(disk) }.cascade(to: closed)
             }

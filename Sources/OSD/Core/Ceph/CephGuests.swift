@@ -9,6 +9,8 @@ package protocol CephConnections: AnyObject {
     func send(_ message: CephMessage, to session: SessionID)
     /// Ends a connection. Nothing more is heard of it.
     func close(_ session: SessionID)
+    /// Begins a lookup, which ends in `CephGuests.lookedUp` after this has returned.
+    func lookUp(_ lookup: CephLookup, _ ticket: CephRequests.Ticket)
     /// A line for the log.
     func report(_ line: String)
 }
@@ -69,10 +71,52 @@ package final class CephGuests<Environment: OSDEnvironment> {
 
     /// To be called several times a second.
     package func tick() {
-        for (request, session) in requests.takePutOff() { core.received(.operation(request), from: session) }
+        requests.boundWaiting()
+        continueWaiting(of: nil)
         for session in requests.overdue(now: core.nowMicroseconds, since: { core.interval(ofLed: $0) }) {
             end(session, because: "it has not sent a request again")
         }
+    }
+
+    // MARK: Requests that wait
+
+    /// Continues what can go on now: for one session, or for all.
+    private func continueWaiting(of session: SessionID?) {
+        let due = requests.takeDue(of: session, now: core.nowMicroseconds, epoch: core.epoch) { [core] group in
+            core.hosted[group]?.hasSpace ?? true
+        }
+        for (request, session) in due.requests { core.received(.operation(request), from: session) }
+        for (lookup, request, ticket) in due.lookups {
+            if let errno = objection(to: lookup, for: request, on: ticket.session) {
+                lookedUp(ticket, .failed(errno))
+            } else {
+                connections.lookUp(lookup, ticket)
+            }
+        }
+        for session in due.resends { end(session, because: "there is space now for writes that it must send again") }
+    }
+
+    /// Why a lookup is not made. The OSD makes it with its own key, so the client's rights are checked here.
+    private func objection(to lookup: CephLookup, for request: OperationRequest, on session: SessionID) -> Int32? {
+        guard core.allows(request, on: session) else { return Errno.notPermitted }
+        guard !core.isBlocklisted(request.id.client) else { return Errno.blocklisted }
+        guard case .source(let place, let snap, _) = lookup else { return nil }
+        guard let object = place.object, object != request.object || snap != .head else { return Errno.invalid }
+        guard core.map?.pools[place.pool] != nil else { return Errno.noEntry }
+        let group = PGID(pool: place.pool, seed: 0)
+        let read = OperationRequest(id: request.id, epoch: request.epoch, group: group, object: object, steps: [.stat])
+        return core.allows(read, on: session) ? nil : Errno.notPermitted
+    }
+
+    /// A lookup has ended.
+    package func lookedUp(_ ticket: CephRequests.Ticket, _ result: CephLookup.Result) {
+        let refusal = requests.lookedUp(ticket, result, epoch: core.epoch) { [core] in
+            core.allows($0, on: ticket.session)
+        }
+        if let refusal { connections.send(refusal, to: ticket.session) }
+        // The next tick is soon enough for a cluster that does not answer.
+        if case .retry = result { return }
+        continueWaiting(of: ticket.session)
     }
 
     /// See `CephRequests.imageUse`.
@@ -98,10 +142,13 @@ package final class CephGuests<Environment: OSDEnvironment> {
         do throws(WireError) {
             let request = try CephObjectRequest(message)
             if request.epoch < maps.lastMove { tellMap(session) }
-            switch try requests.translate(request, from: session, epoch: core.epoch, now: core.nowMicroseconds) {
+            let outcome = try requests.translate(request, from: session, epoch: core.epoch, now: core.nowMicroseconds) {
+                [core] in core.allows($0, on: session)
+            }
+            switch outcome {
             case .perform(let operation): core.received(.operation(operation), from: session)
             case .answer(let answer): connections.send(answer, to: session)
-            case .putOff: break
+            case .putOff: if request.mayNeedLookup { continueWaiting(of: session) }
             }
         } catch { end(session, because: "\(error)") }
     }
@@ -117,5 +164,13 @@ package final class CephGuests<Environment: OSDEnvironment> {
         connections.report("ended the connection of a client of Ceph's: \(reason)")
         connections.close(session)
         closed(session)
+    }
+}
+
+extension CephObjectRequest {
+    /// False for plain reads and writes. If many of these wait, each new one must not cost a look at all of them.
+    fileprivate var mayNeedLookup: Bool {
+        let codes: [CephOperation.Code] = [.call, .rollBack, .copyFrom, .copyFromWithTruncation]
+        return operations.contains { operation in codes.contains { $0.rawValue == operation.code } }
     }
 }

@@ -30,6 +30,8 @@ struct CephObjectListing {
         step = position.step(in: group, prefix: prefix, limit: limit)
     }
 
+    var spansNamespaces: Bool { namespace == Self.all }
+
     /// An object of the group, which says where the request belongs.
     var object: ObjectID { ObjectID(pool: group.pool, hash: group.seed, name: ObjectName("group")) }
 

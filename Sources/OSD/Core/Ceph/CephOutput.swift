@@ -13,6 +13,8 @@ struct CephOutput {
         case asItIs
         /// A comparison that holds gives 1.
         case holds
+        /// A sparse read of nothing.
+        case noExtents
         case status
         case omapKeys
         case watchers
@@ -21,20 +23,37 @@ struct CephOutput {
         case told(UInt64)
     }
 
-    /// Which of the request's steps has it; nil for none.
-    let step: Int?
+    /// The steps of the operation; the last has its output.
+    let steps: Range<Int>
     let form: Form
+    /// The request goes on if the operation fails.
+    let isOptional: Bool
 
-    static let nothing = CephOutput(step: nil, .none)
+    /// The result of the operation and its output, from the outputs of all steps up to its last.
+    func outcome(_ outputs: [Bytes], by names: CephNames) throws(WireError) -> (result: Int32, output: Bytes) {
+        let (errno, output) = lastStep(outputs)
+        return errno == 0 ? (success, try told(output, by: names)) : (-errno, .empty)
+    }
 
-    init(step: Int?, _ form: Form) { (self.step, self.form) = (step, form) }
+    /// The result alone, for a write whose outputs are not wanted.
+    func result(_ outputs: [Bytes]) -> Int32 {
+        let errno = lastStep(outputs).errno
+        return errno == 0 ? success : -errno
+    }
 
-    /// The output of the operation, from those of all steps.
-    func told(_ outputs: [Bytes], by names: CephNames) throws(WireError) -> Bytes {
-        guard let step, step < outputs.count else { return .empty }
-        let output = outputs[step]
+    private var success: Int32 { if case .holds = form { 1 } else { 0 } }
+
+    private func lastStep(_ outputs: [Bytes]) -> (errno: Int32, output: Bytes) {
+        guard let last = steps.last, last < outputs.count else { return (0, .empty) }
+        return isOptional ? RequestDialect.outcome(of: outputs[last]) : (0, outputs[last])
+    }
+
+    private func told(_ output: Bytes, by names: CephNames) throws(WireError) -> Bytes {
+        if case .noExtents = form { return SparseData(extents: [], data: .empty).encoded }
+        // The outputs of a write that was repeated are lost.
+        guard !output.isEmpty else { return .empty }
         switch form {
-        case .none, .holds, .told: return .empty
+        case .none, .holds, .told, .noExtents: return .empty
         case .asItIs: return output
         case .status:
             let status = try ObjectStatus(decoding: output)

@@ -6,57 +6,117 @@ import Wire
 
 /// A request of one of Ceph's clients as a group does it: the steps for its operations, and how their outputs are told.
 struct CephPlan {
-    /// Why a request cannot be done, whatever the object is like: a positive errno.
-    struct Refusal: Error { var errno: Int32 }
+    /// Why a request is refused before any of it is done: a positive errno, and the operation that it is about.
+    struct Refusal: Error {
+        var errno: Int32
+        var operation: Int?
+    }
 
     private(set) var steps: [ObjectOperation] = []
     /// Of each operation.
     private(set) var outputs: [CephOutput] = []
+    /// The object that an operation copies, while it has not been read.
+    private(set) var source: CephCopySource?
+    /// True if an operation copies another object.
+    private(set) var hasCopy = false
     /// The run of the client, with which its cookies are told from those of others.
     private let run: UInt64
     /// True when the object has data of an image, which may be a clone.
     private let isOfImage: Bool
+    /// What has become of reading the source of a copy.
+    private let found: CephLookup.Result?
+
+    /// Bytes that the reads of one request may ask for together.
+    private static let readBytes = 4 * Int(OperationLimits.readSize)
 
     /// The run of a client asks for this.
-    init(_ request: CephObjectRequest, run: UInt64) throws(Refusal) {
-        self.run = run
+    init(_ request: CephObjectRequest, run: UInt64, found: CephLookup.Result?) throws(Refusal) {
+        (self.run, self.found) = (run, found)
         isOfImage = ImageRequests.isData(request.name)
-        if request.flags.contains(.triesWhenFull), request.flags.contains(.write) { steps.append(.tryWhenFull) }
-        let isAlone = request.operations.count == 1
-        for operation in request.operations {
-            guard let code = CephOperation.Code(rawValue: operation.code) else {
-                throw Refusal(errno: Errno.notSupported)
-            }
-            do throws(WireError) {
-                let output = try add(code, operation, isAlone: isAlone)
-                outputs.append(output)
-            } catch {
-                throw Refusal(errno: Errno.invalid)
-            }
+        let operations = request.operations
+        for index in operations.indices {
+            guard let code = CephOperation.Code(rawValue: operations[index].code),
+                Self.isSupported(code, at: index, in: operations)
+            else { throw Refusal(errno: Errno.notSupported, operation: index) }
+            add(code, operations[index], before: index + 1 < operations.count ? operations[index + 1] : nil)
         }
-        // Calls are bounded by how many operations there may be, and by what one gives.
-        let data = steps.filter { if case .call = $0 { false } else { true } }
-        let size = request.operations.reduce(0) { $0 + $1.input.count }
-        guard OperationRequest.excess(of: data) == nil, size <= StorageLimits.writeSize + OperationLimits.classData
-        else {
-            throw Refusal(errno: Errno.tooLarge)
-        }
-        if steps.isEmpty { steps.append(.assertExists) }
+        try checkSize(inputs: operations.reduce(0) { $0 + $1.input.count })
     }
 
-    private mutating func step(_ step: ObjectOperation, _ form: CephOutput.Form = .none) -> CephOutput {
-        steps.append(step)
-        return CephOutput(step: steps.count - 1, form)
-    }
-
-    private mutating func add(
-        _ code: CephOperation.Code, _ operation: CephOperation, isAlone: Bool
-    ) throws(WireError) -> CephOutput {
+    /// False for an operation that is known, but not in this form or company.
+    private static func isSupported(_ code: CephOperation.Code, at index: Int, in all: [CephOperation]) -> Bool {
         switch code {
-        case .read, .sparseRead, .stat, .compareExtent, .listSnaps, .assertVersion, .listWatchers:
-            return try addReading(code, operation)
-        case .write, .writeFull, .append, .writeSame, .zero, .truncate, .remove, .create, .setAllocationHint, .rollBack:
-            return try addWriting(code, operation, isAlone: isAlone)
+        case .listObjects: false
+        case .rollBack, .notify, .acknowledge: all.count == 1
+        case .read, .sparseRead, .write, .truncate, .zero, .compareExtent: !all[index].hasTruncation
+        case .setOmapHeader: all[index].input.isEmpty
+        case .copyFrom, .copyFromWithTruncation:
+            (try? all[index].source)?.isPlain != false && !all[..<index].contains(where: \.copies)
+        default: true
+        }
+    }
+
+    private func checkSize(inputs: Int) throws(Refusal) {
+        var asked = 0
+        // Calls are bounded by how many operations there may be, and by what one gives.
+        let others = steps.filter { step in
+            switch step {
+            case .read(_, let length), .sparseRead(_, let length): asked += Int(length)
+            case .call: break
+            default: return true
+            }
+            return false
+        }
+        guard OperationRequest.excess(of: others) == nil, asked <= Self.readBytes,
+            inputs <= StorageLimits.writeSize + OperationLimits.classData
+        else { throw Refusal(errno: Errno.tooLarge) }
+    }
+
+    /// Adds the steps of an operation. One with bad arguments fails in its turn, after the operations before it.
+    private mutating func add(_ code: CephOperation.Code, _ operation: CephOperation, before next: CephOperation?) {
+        let first = steps.count
+        let form: CephOutput.Form
+        do throws(WireError) { form = try addSteps(code, operation, before: next) } catch {
+            steps.removeLast(steps.count - first)
+            form = fail(Errno.invalid, operation)
+        }
+        let isOptional = operation.flags & CephOperation.mayFail != 0 && steps.count > first && !code.isAlone
+        outputs.append(CephOutput(steps: first..<steps.count, form: form, isOptional: isOptional))
+    }
+
+    /// Adds the last step of an operation, which has its output.
+    private mutating func step(_ step: ObjectOperation, _ form: CephOutput.Form = .none) -> CephOutput.Form {
+        steps.append(step)
+        return form
+    }
+
+    private mutating func fail(_ errno: Int32, _ operation: CephOperation) -> CephOutput.Form {
+        step(CephSteps.fail(errno, changes: operation.changes))
+    }
+
+    private mutating func addSteps(
+        _ code: CephOperation.Code, _ operation: CephOperation, before next: CephOperation?
+    ) throws(WireError) -> CephOutput.Form {
+        switch code {
+        case .read, .sparseRead: return addRead(code, operation)
+        case .stat: return step(.stat, .status)
+        case .listSnaps:
+            if isOfImage { steps.append(CephSteps.assertWhole) }
+            return step(.listSnaps, .snaps)
+        case .listWatchers: return step(.listWatchers, .watchers)
+        case .assertVersion: return step(CephSteps.assertCounter(operation.values.1))
+        case .compareExtent:
+            try StorageLimits.check(offset: operation.offset, length: UInt64(operation.input.count))
+            return step(.compareExtent(offset: operation.offset, data: operation.input))
+        case .write, .writeSame, .zero, .truncate: return try addChangeOfRange(code, operation)
+        case .writeFull: return step(.writeFull(data: operation.input))
+        case .append: return step(operation.input.isEmpty ? .create(exclusive: false) : .append(data: operation.input))
+        case .remove: return step(.remove)
+        case .create: return step(.create(exclusive: operation.flags & CephOperation.exclusive != 0))
+        case .rollBack: return step(.rollback(to: SnapID(operation.values.0)))
+        // How large an object will be is of no use here, but the hint makes one, as a write after it does anyway.
+        case .setAllocationHint: return next?.makesObject == true ? .none : step(.create(exclusive: false))
+        case .copyFrom, .copyFromWithTruncation: return try addCopy(operation)
         case .getAttribute, .getAttributes, .compareAttribute, .setAttribute, .removeAttribute:
             return try addAttribute(code, operation)
         case .getOmapKeys, .getOmapValues, .getOmapHeader, .getOmapValuesByKeys, .compareOmap, .setOmapValues,
@@ -64,64 +124,62 @@ struct CephPlan {
             return try addOmap(code, operation)
         case .watch, .notify, .acknowledge: return try addWatch(code, operation)
         case .call: return try addCall(operation)
-        // Listings are asked for in requests of their own.
         case .listObjects: throw WireError("a listing beside other operations")
         }
     }
 
     // MARK: Data
 
-    private mutating func addReading(
-        _ code: CephOperation.Code, _ operation: CephOperation
-    ) throws(WireError) -> CephOutput {
-        switch code {
-        case .stat: return step(.stat, .status)
-        case .listSnaps: return step(.listSnaps, .snaps)
-        case .listWatchers: return step(.listWatchers, .watchers)
-        case .assertVersion: return step(CephObjectClass.assertCounter(operation.values.1))
-        case .compareExtent:
-            try StorageLimits.check(offset: operation.offset, length: UInt64(operation.input.count))
-            return step(.compareExtent(offset: operation.offset, data: operation.input))
-        default: break
-        }
+    private mutating func addRead(_ code: CephOperation.Code, _ operation: CephOperation) -> CephOutput.Form {
         // What is behind the largest object is the end of every object.
-        guard operation.offset < StorageLimits.objectSize else { return step(.assertExists) }
-        let rest = StorageLimits.objectSize - operation.offset
+        guard operation.offset < StorageLimits.objectSize else {
+            return step(.assertExists, code == .read ? .none : .noExtents)
+        }
+        let (offset, rest) = (operation.offset, StorageLimits.objectSize - operation.offset)
         // Nothing said is all that there is.
-        let length = operation.length == 0 ? rest : min(rest, operation.length)
-        let most = UInt64(OperationLimits.readSize)
-        guard operation.length <= most else { throw WireError("a read of \(length) bytes") }
-        let offset = operation.offset, count = UInt32(min(length, most))
-        if isOfImage { steps.append(CephObjectClass.assertOwn(offset: offset, length: count)) }
+        let wanted = operation.length == 0 ? rest : min(rest, operation.length)
+        let count = UInt32(min(wanted, UInt64(OperationLimits.readSize)))
+        if wanted > count { steps.append(CephSteps.assertEnds(by: offset + UInt64(count))) }
+        if isOfImage { steps.append(CephSteps.assertOwn(offset: offset, length: count)) }
         return step(
             code == .read ? .read(offset: offset, length: count) : .sparseRead(offset: offset, length: count), .asItIs)
     }
 
-    private mutating func addWriting(
-        _ code: CephOperation.Code, _ operation: CephOperation, isAlone: Bool
-    ) throws(WireError) -> CephOutput {
-        let (offset, data) = (operation.offset, operation.input)
+    private mutating func addChangeOfRange(
+        _ code: CephOperation.Code, _ operation: CephOperation
+    ) throws(WireError) -> CephOutput.Form {
+        let (offset, length, data) = (operation.offset, code == .truncate ? 0 : operation.length, operation.input)
+        guard (try? StorageLimits.check(offset: offset, length: length)) != nil else {
+            return fail(Errno.tooLarge, operation)
+        }
         switch code {
+        case .truncate: return step(.truncate(size: offset))
         case .write:
-            guard UInt64(data.count) == operation.length else { throw WireError("a write without its data") }
-            try StorageLimits.check(offset: offset, length: operation.length)
-            return step(data.isEmpty ? .create(exclusive: false) : .write(offset: offset, data: data))
-        case .writeFull: return step(.writeFull(data: data))
-        case .append: return step(.append(data: data))
-        case .writeSame:
-            try StorageLimits.check(offset: offset, length: operation.length)
-            return step(.writeSame(offset: offset, length: operation.length, data: data))
-        case .zero:
-            try StorageLimits.check(offset: offset, length: operation.length)
-            return step(.zero(offset: offset, length: operation.length))
-        case .truncate:
-            try StorageLimits.check(offset: offset, length: 0)
-            return step(.truncate(size: offset))
-        case .remove: return step(.remove)
-        case .create: return step(.create(exclusive: operation.flags & CephOperation.exclusive != 0))
-        case .rollBack: return step(.rollback(to: SnapID(operation.values.0)))
-        // How large an object will be is of no use here, but it makes one.
-        default: return isAlone ? step(.create(exclusive: false)) : .nothing
+            guard UInt64(data.count) == length else { throw WireError("a write without its data") }
+            guard data.isEmpty else { return step(.write(offset: offset, data: data)) }
+            steps.append(.create(exclusive: false))
+            return offset == 0 ? .none : step(CephSteps.extend(to: offset))
+        // It changes nothing, but is a write all the same.
+        case _ where length == 0: return step(CephSteps.extend(to: 0))
+        case .writeSame: return step(.writeSame(offset: offset, length: length, data: data))
+        default:
+            steps.append(.zero(offset: offset, length: length))
+            return step(CephSteps.cutTail(offset..<offset + length))
+        }
+    }
+
+    /// A copy replaces all that clients can see of the object.
+    private mutating func addCopy(_ operation: CephOperation) throws(WireError) -> CephOutput.Form {
+        hasCopy = true
+        switch found {
+        case .copy(let copy)?:
+            steps += [.writeFull(data: copy.data), CephSteps.clearAttributes, .clearOmap]
+            steps += copy.attributes.map { .setAttribute(name: $0.name, value: $0.value) }
+            return copy.omap.isEmpty ? .none : step(.setOmap(entries: copy.omap))
+        case .failed(let errno)?: return fail(errno, operation)
+        default:
+            source = try operation.source
+            return fail(Errno.inputOutput, operation)
         }
     }
 
@@ -129,7 +187,7 @@ struct CephPlan {
 
     private mutating func addAttribute(
         _ code: CephOperation.Code, _ operation: CephOperation
-    ) throws(WireError) -> CephOutput {
+    ) throws(WireError) -> CephOutput.Form {
         if code == .getAttributes { return step(.getAttributes, .asItIs) }
         var reader = ByteReader(operation.input)
         let raw = try reader.readRaw(operation.nameCount)
@@ -137,9 +195,7 @@ struct CephPlan {
         guard let text = raw.withUnsafeBytes({ String(validating: $0.bindMemory(to: UInt8.self), as: UTF8.self) })
         else { throw WireError("the name of an attribute is no text") }
         let name = Name(text)
-        guard name.utf8.count <= StorageLimits.attributeName else {
-            throw WireError("an attribute with a name of \(name.utf8.count) bytes")
-        }
+        guard name.utf8.count <= StorageLimits.attributeName else { return fail(Errno.nameTooLong, operation) }
         switch code {
         case .getAttribute: return step(.getAttribute(name: name), .asItIs)
         case .setAttribute: return step(.setAttribute(name: name, value: value))
@@ -150,15 +206,17 @@ struct CephPlan {
             guard let comparison = Comparison(rawValue: operation.comparison) else {
                 throw WireError("an unknown comparison \(operation.comparison)")
             }
+            guard operation.comparesNumbers else {
+                return step(.compareAttribute(name: name, comparison, value: .bytes(value)), .holds)
+            }
             var number = ByteReader(value)
-            let operand = try operation.comparesNumbers ? .number(number.readU64()) : AttributeOperand.bytes(value)
-            return step(.compareAttribute(name: name, comparison, value: operand), .holds)
+            return step(CephSteps.compare(try number.readU64(), comparison, attribute: name), .holds)
         }
     }
 
     private mutating func addOmap(
         _ code: CephOperation.Code, _ operation: CephOperation
-    ) throws(WireError) -> CephOutput {
+    ) throws(WireError) -> CephOutput.Form {
         var reader = ByteReader(operation.input)
         switch code {
         case .getOmapKeys, .getOmapValues:
@@ -170,18 +228,7 @@ struct CephPlan {
             let list = ObjectOperation.listOmap(after: after, prefix: prefix, limit: limit)
             return step(list, code == .getOmapKeys ? .omapKeys : .asItIs)
         case .getOmapValuesByKeys: return step(.getOmap(keys: try Self.keys(&reader)), .asItIs)
-        case .compareOmap:
-            let all = try reader.readArray(atMost: CephLimits.entries) { r throws(WireError) in
-                (
-                    try r.readBytes(atMost: StorageLimits.omapKey), try r.readBytes(atMost: StorageLimits.omapValue),
-                    try r.readI32()
-                )
-            }
-            for (key, value, comparison) in all {
-                guard comparison == 1 else { throw WireError("an unknown comparison \(comparison)") }
-                steps.append(.compareOmap(key: key, expected: value))
-            }
-            return .nothing
+        case .compareOmap: return step(CephSteps.compareOmap(operation.input))
         case .setOmapValues:
             let entries = try reader.readArray(atMost: CephLimits.entries) { r throws(WireError) in
                 KeyValue(
@@ -200,9 +247,7 @@ struct CephPlan {
             return step(.removeOmapRange(from: from, to: try reader.readBytes(atMost: StorageLimits.omapKey)))
         // There are no headers: each reads as an empty one.
         case .getOmapHeader: return step(.assertExists)
-        default:
-            guard operation.input.isEmpty else { throw WireError("a header of an omap") }
-            return step(.create(exclusive: false))
+        default: return step(.create(exclusive: false))
         }
     }
 
@@ -216,7 +261,7 @@ struct CephPlan {
 
     private mutating func addWatch(
         _ code: CephOperation.Code, _ operation: CephOperation
-    ) throws(WireError) -> CephOutput {
+    ) throws(WireError) -> CephOutput.Form {
         var reader = ByteReader(operation.input)
         switch code {
         case .notify:
@@ -239,7 +284,7 @@ struct CephPlan {
             case .begin, .beginLegacy: return step(.watch(cookie: cookie, timeoutMilliseconds: milliseconds))
             case .renew, .ping:
                 // What was over meanwhile must not begin again: the client would not learn that it was alone.
-                steps.append(CephObjectClass.assertWatched(cookie))
+                steps.append(CephSteps.assertWatched(cookie))
                 return step(.watch(cookie: cookie, timeoutMilliseconds: milliseconds))
             case .end: return step(.unwatch(cookie: cookie))
             case nil: throw WireError("an unknown kind of watch \(operation.watchAction)")
@@ -247,7 +292,7 @@ struct CephPlan {
         }
     }
 
-    private mutating func addCall(_ operation: CephOperation) throws(WireError) -> CephOutput {
+    private mutating func addCall(_ operation: CephOperation) throws(WireError) -> CephOutput.Form {
         var reader = ByteReader(operation.input)
         let className = String(try reader.readRaw(operation.classCount))
         let method = String(try reader.readRaw(operation.methodCount))
@@ -257,6 +302,20 @@ struct CephPlan {
             throw WireError("a call with \(input.count) bytes")
         }
         return step(CephClasses.call(className, method, input), .asItIs)
+    }
+}
+
+extension CephOperation.Code {
+    /// True for those that a group takes only as the one step of a request.
+    var isAlone: Bool { self == .rollBack || self == .notify || self == .acknowledge }
+}
+
+extension CephOperation {
+    fileprivate var copies: Bool { code == Code.copyFrom.rawValue || code == Code.copyFromWithTruncation.rawValue }
+
+    /// True for a write that creates a missing object, or fails the whole request.
+    fileprivate var makesObject: Bool {
+        (code == Code.write.rawValue || code == Code.writeFull.rawValue) && flags & Self.mayFail == 0
     }
 }
 

@@ -1,4 +1,3 @@
-import CRUSH
 import CephClasses
 import CephSession
 import CephWire
@@ -19,29 +18,24 @@ package struct CephRequests {
         case perform(OperationRequest)
         /// Nothing: this is the answer.
         case answer(CephMessage)
-        /// Nothing yet: an earlier request on the object has to wait. See `takePutOff`.
+        /// Nothing yet: it needs a lookup, or an earlier request on the object has to wait. See `takeDue`.
         case putOff
     }
 
-    /// How the answer to a request is made.
-    private enum Form {
-        case outputs([CephOutput])
-        case listing(CephObjectListing)
+    /// Identifies a lookup in progress.
+    package struct Ticket: Sendable {
+        package let session: SessionID
+        fileprivate let number: UInt64
+        fileprivate let serial: UInt64
     }
 
-    private struct Pending {
-        /// Of the newest attempt.
-        var echo: CephObjectAnswer.Echo
-        let form: Form
-        /// Kept to be done again when the group cannot do it yet.
-        let request: OperationRequest
-        /// What it asks of an image; nil for a request of another kind.
-        let data: CephDataRequest?
-        /// When it came first.
-        let since: UInt64
-        /// Since when the client has to send it again; nil while a group has it.
-        var droppedAt: UInt64?
-        var isPutOff = false
+    /// What has waited and can go on now.
+    package struct Due {
+        package var requests: [(request: OperationRequest, session: SessionID)] = []
+        /// With the requests that they are for.
+        package var lookups: [(lookup: CephLookup, request: OperationRequest, ticket: Ticket)] = []
+        /// Sessions to end, so that their clients send all again.
+        package var resends: [SessionID] = []
     }
 
     private struct Client {
@@ -51,7 +45,7 @@ package struct CephRequests {
         /// What the numbers of its requests begin with. Clients count from 1 with each start, and may get an earlier
         /// address again.
         let mark: UInt64
-        var pending: [UInt64: Pending] = [:]
+        var queue = CephQueue()
         /// The newest map that it was sent here.
         var told = Epoch.none
     }
@@ -62,8 +56,8 @@ package struct CephRequests {
 
     /// Bits of a request's number that count; those above them are the client's.
     private static let counterBits: UInt64 = 40
-    /// Microseconds after which a client that does not send a request again has not understood that it should.
-    private static let patience: UInt64 = 5_000_000
+    /// Bytes of all requests that wait for space. Clients send the others again when there is space.
+    package static let waitingBytes = 256 << 20
 
     /// Nobody is connected. All times are in microseconds.
     package init() {}
@@ -87,7 +81,7 @@ package struct CephRequests {
     }
 
     /// Those that wait for an answer, in order.
-    package var waiting: [SessionID] { clients.filter { !$0.value.pending.isEmpty }.keys.sorted() }
+    package var waiting: [SessionID] { clients.filter { !$0.value.queue.pending.isEmpty }.keys.sorted() }
 
     /// Notes that a client is sent the map of an epoch; false when it was before.
     package mutating func tells(_ epoch: Epoch, _ session: SessionID) -> Bool {
@@ -98,109 +92,92 @@ package struct CephRequests {
 
     // MARK: Requests
 
-    /// A client's request, under this OSD's map of `epoch`.
+    /// A client's request, under this OSD's map of `epoch`. `allows` says whether its key allows a request.
     package mutating func translate(
-        _ request: CephObjectRequest, from session: SessionID, epoch: Epoch, now: UInt64
+        _ request: CephObjectRequest, from session: SessionID, epoch: Epoch, now: UInt64,
+        allows: (OperationRequest) -> Bool
     ) throws(WireError) -> Outcome {
-        guard let client = clients[session] else { throw WireError("a request of a client that is gone") }
-        let echo = CephObjectAnswer.Echo(request)
-        func refusal(_ errno: Int32) -> Outcome {
-            .answer(CephObjectAnswer(to: echo, result: -errno, epoch: epoch).message)
+        guard let (run, mark) = clients[session].map({ ($0.run, $0.mark) }) else {
+            throw WireError("a request of a client that is gone")
         }
-        guard request.locator.isEmpty else { return refusal(Errno.notSupported) }
-        let number = client.mark | request.tid & (1 << Self.counterBits - 1)
-        let id = RequestID(client: client.run, number: number)
-        var made: OperationRequest
-        let form: Form
-        // What makes no sense is refused: on another connection the client would ask for it again, without end.
-        let listing: CephObjectListing?
-        do throws(WireError) { listing = try CephObjectListing(request) } catch { return refusal(Errno.invalid) }
-        if let listing {
-            form = .listing(listing)
-            made = OperationRequest(
-                id: id, epoch: request.epoch, group: request.group, object: listing.object, steps: [listing.step])
-        } else {
-            let plan: CephPlan
-            do throws(CephPlan.Refusal) { plan = try CephPlan(request, run: client.run) } catch {
-                return refusal(error.errno)
-            }
-            guard let object = request.object else { return refusal(Errno.nameTooLong) }
-            form = .outputs(plan.outputs)
-            let more: [ObjectOperation]
-            do throws(WireError) {
-                more = try ImageRequests.additions(to: plan.steps, on: request.name, by: client.run)
-            } catch { return refusal(Errno.invalid) }
-            made = OperationRequest(
-                id: id, epoch: request.epoch, group: request.group, object: object, steps: plan.steps + more)
-            // All versions belong to the object as it is.
-            if request.snap <= .last { made.snap = request.snap }
-            if made.isWrite, request.sequence > .none {
-                guard let context = SnapContext(sequence: request.sequence, snaps: request.snaps) else {
-                    return refusal(Errno.invalid)
-                }
-                made.context = context
-            }
-            guard made.snap == .head || !made.isWrite else { return refusal(Errno.invalid) }
+        let id = RequestID(client: run, number: mark | request.tid & (1 << Self.counterBits - 1))
+        let translation: CephTranslation
+        do throws(CephPlan.Refusal) {
+            translation = try CephTranslation(request, id: id, found: nil, allows: allows)
+        } catch {
+            return .answer(Self.answer(to: request, error, epoch: epoch))
         }
-        var pending = Pending(
-            echo: echo, form: form, request: made, data: CephDataRequest(request, made.steps),
-            since: client.pending[number]?.since ?? now)
-        pending.isPutOff = client.pending.contains { $0.value.isPutOff && $0.value.request.object == made.object }
-        clients[session]?.pending[number] = pending
-        return pending.isPutOff ? .putOff : .perform(made)
+        let since = clients[session]?.queue.pending[id.number]?.since ?? now
+        let isDue = clients[session]?.queue.add(CephQueue.Pending(request, translation, since: since), now: now)
+        return isDue == true ? .perform(translation.request) : .putOff
     }
 
-    /// What a client is told when a group has answered. Nothing where it has to send the request again.
+    private static func answer(to request: CephObjectRequest, _ refusal: CephPlan.Refusal, epoch: Epoch) -> CephMessage {
+        var answer = CephObjectAnswer(to: CephObjectAnswer.Echo(request), result: -refusal.errno, epoch: epoch)
+        answer.results = Array(repeating: 0, count: refusal.operation ?? 0) + [answer.result]
+        return answer.message
+    }
+
+    /// A lookup has ended. Returns the answer if the request is refused now; otherwise see `takeDue`.
+    package mutating func lookedUp(
+        _ ticket: Ticket, _ result: CephLookup.Result, epoch: Epoch, allows: (OperationRequest) -> Bool
+    ) -> CephMessage? {
+        guard let pending = clients[ticket.session]?.queue.pending[ticket.number],
+            pending.state == .lookingUp(serial: ticket.serial), let original = pending.original
+        else { return nil }
+        do throws(CephPlan.Refusal) {
+            let translation: CephTranslation? =
+                if case .retry = result { nil } else {
+                    try CephTranslation(original, id: pending.request.id, found: result, allows: allows)
+                }
+            clients[ticket.session]?.queue.lookedUp(ticket.number, translation)
+            return nil
+        } catch {
+            clients[ticket.session]?.queue.remove(ticket.number)
+            return Self.answer(to: original, error, epoch: epoch)
+        }
+    }
+
+    /// What a client is told when a group has answered. Nothing where the request is tried again.
     package mutating func answers(
         to reply: OperationReply, on session: SessionID, epoch: Epoch, now: UInt64
     ) throws(WireError) -> [CephMessage] {
         // Of several attempts only the first answer is told.
-        guard var pending = clients[session]?.pending[reply.number] else { return [] }
-        let errno: Int32
+        guard let pending = clients[session]?.queue.pending[reply.number] else { return [] }
+        var errno: Int32
         switch reply.outcome {
-        case .misdirected:
-            if pending.echo.mayBeReadElsewhere {
-                clients[session]?.pending[reply.number] = nil
-                // The client asks the OSD that leads.
-                return [CephObjectAnswer(to: pending.echo, result: -Errno.tryAgain, epoch: epoch).message]
-            }
-            pending.droppedAt = now
-            clients[session]?.pending[reply.number] = pending
-            return []
-        case .done(Errno.tryAgain):
-            // Told that, a client would send it under another number, and a write might be done twice.
-            clients[session]?.pending[reply.number]?.isPutOff = true
-            return []
+        case .misdirected where pending.echo.mayBeReadElsewhere:
+            clients[session]?.queue.remove(reply.number)
+            // The client asks the OSD that leads.
+            return [CephObjectAnswer(to: pending.echo, result: -Errno.tryAgain, epoch: epoch).message]
+        case .misdirected: return tryAgain(reply, on: session, .dropped(at: now))
+        // Told that, a client would send it under another number, and a write might be done twice.
+        case .done(Errno.tryAgain): return tryAgain(reply, on: session, .postponed)
+        case .done(Errno.awaitsSpace): return tryAgain(reply, on: session, .awaitsSpace(since: now))
         case .done(let code): errno = code
         }
-        clients[session]?.pending[reply.number] = nil
+        // A clone of a clone does not learn that its parent was flattened. It goes on reading the parent's parent where
+        // that had no data, even after its snapshot was removed.
+        if errno == Errno.stale, pending.request.snap != .head { errno = Errno.noEntry }
+        clients[session]?.queue.remove(reply.number)
         if let data = pending.data, let run = clients[session]?.run {
             images.ended(data, by: run, errno: errno, after: now - pending.since, reply.times, now: now)
         }
-        guard errno == 0 else {
-            return [CephObjectAnswer(to: pending.echo, result: -errno, epoch: epoch, version: reply.version).message]
+        var answer = CephObjectAnswer(to: pending.echo, result: -errno, epoch: epoch, version: reply.version)
+        if errno == 0, case .outputs(let outputs) = pending.translation.form, case .told(let cookie) = outputs[0].form,
+            case .notify(let payload, _)? = pending.request.steps.first, let output = reply.outputs.last
+        {
+            return try notified(&answer, cookie, payload, reply.number, NotifyResult(decoding: output))
         }
-        return try answers(to: pending, reply, epoch)
+        try pending.translation.complete(&answer, from: reply, errno: errno, by: names)
+        return [answer.message]
     }
 
-    private func answers(
-        to pending: Pending, _ reply: OperationReply, _ epoch: Epoch
-    ) throws(WireError) -> [CephMessage] {
-        var answer = CephObjectAnswer(to: pending.echo, result: 0, epoch: epoch, version: reply.version)
-        switch pending.form {
-        case .listing(let listing):
-            let (result, output) = try listing.answer(reply.outputs.first ?? .empty)
-            (answer.result, answer.outputs) = (result, [output])
-        case .outputs(let outputs):
-            if case .told(let cookie)? = outputs.first?.form, let output = reply.outputs.last {
-                guard case .notify(let payload, _)? = pending.request.steps.first else { return [answer.message] }
-                return try notified(&answer, cookie, payload, reply.number, NotifyResult(decoding: output))
-            }
-            if pending.request.isWrite, !pending.echo.flags.contains(.wantsOutputs) { break }
-            if case .holds? = outputs.last?.form { answer.result = 1 }
-            answer.outputs = try outputs.map { output throws(WireError) in try output.told(reply.outputs, by: names) }
-        }
-        return [answer.message]
+    private mutating func tryAgain(
+        _ reply: OperationReply, on session: SessionID, _ state: CephQueue.State
+    ) -> [CephMessage] {
+        clients[session]?.queue.set(state, of: reply.number)
+        return []
     }
 
     // MARK: Watches
@@ -215,9 +192,11 @@ package struct CephRequests {
         // have been heard.
         let hasOwner = result.answers.contains { names.isKnown($0.client) && !$0.payload.isEmpty }
         let speaker = result.answers.firstIndex { !names.isKnown($0.client) }
-        let isForOwner = ImageNotices.asksOwner(payload), isSilent = hasOwner || !result.missed.isEmpty
         let ours = result.answers.lazy.filter { !names.isKnown($0.client) }.map(\.payload)
-        let spoken = ImageNotices.answer(to: payload, from: ours) ?? .empty
+        let agreement = ImageNotices.agreement(among: ours)
+        let isForOwner = ImageNotices.asksOwner(payload)
+        let isSilent = hasOwner || !result.missed.isEmpty && agreement == nil
+        let spoken = agreement ?? ImageNotices.answer(to: payload, from: ours) ?? .empty
         let answers = Bytes.encoding { w in
             w.writeArray(result.answers.indices) { w, index in
                 let answer = result.answers[index]
@@ -258,7 +237,7 @@ package struct CephRequests {
     /// What clients do with images, for those who ask the monitors.
     package mutating func imageUse(at osd: OSDID, now: UInt64) -> Bytes {
         let waiting = clients.values.flatMap { client in
-            client.pending.values.compactMap { pending in
+            client.queue.pending.values.compactMap { pending in
                 pending.data.map { (data: $0, client: client.run, time: now - pending.since) }
             }
         }
@@ -267,44 +246,34 @@ package struct CephRequests {
 
     // MARK: Time
 
-    /// Requests that a group could not do yet, to be done now: of those of a client on an object only the first, since
-    /// a later write must not be done before it.
-    package mutating func takePutOff() -> [(request: OperationRequest, session: SessionID)] {
-        var due: [(request: OperationRequest, session: SessionID)] = []
-        for (session, client) in clients.sorted(by: { $0.key < $1.key }) {
-            guard client.pending.contains(where: \.value.isPutOff) else { continue }
-            var seen: Set<ObjectID> = []
-            for (number, pending) in client.pending.sorted(by: { $0.key < $1.key }) {
-                guard seen.insert(pending.request.object).inserted, pending.isPutOff else { continue }
-                clients[session]?.pending[number]?.isPutOff = false
-                due.append((pending.request, session))
+    /// What has waited and can go on now: for one session, or for all. `hasSpace` is asked about groups.
+    package mutating func takeDue(
+        of only: SessionID? = nil, now: UInt64, epoch: Epoch, hasSpace: (PGID) -> Bool
+    ) -> Due {
+        var all = Due()
+        for session in only.map({ [$0] }) ?? clients.keys.sorted() {
+            guard let due = clients[session]?.queue.takeDue(now: now, epoch: epoch, hasSpace: hasSpace) else { continue }
+            if due.needsResend { all.resends.append(session) }
+            all.requests += due.requests.map { ($0, session) }
+            for (number, serial, lookup) in due.lookups {
+                guard let request = clients[session]?.queue.pending[number]?.request else { continue }
+                all.lookups.append((lookup, request, Ticket(session: session, number: number, serial: serial)))
             }
         }
-        return due
+        return all
+    }
+
+    /// Bounds the memory of requests that wait for space: each client keeps its share.
+    package mutating func boundWaiting(to limit: Int = waitingBytes) {
+        let waiting = clients.mapValues(\.queue.waitingBytes).filter { $0.value > 0 }
+        guard waiting.values.reduce(0, +) > limit else { return }
+        for session in waiting.keys { clients[session]?.queue.evict(downTo: limit / waiting.count) }
     }
 
     /// Sessions of clients that should have sent a request again and have not: on another connection they send all
-    /// again. What belongs to another OSD by now is sent there. `since` says in which epoch a group has begun anew that
-    /// is led here: it has forgotten what was asked before.
+    /// again. See `CephQueue.isOverdue`.
     package mutating func overdue(now: UInt64, since: (PGID) -> Epoch?) -> [SessionID] {
-        var overdue: [SessionID] = []
-        func leads(_ group: PGID) -> Bool { since(group) != nil }
-        for (session, before) in clients.sorted(by: { $0.key < $1.key }) {
-            var client = before
-            for (number, pending) in client.pending where pending.droppedAt == nil {
-                guard pending.request.epoch < since(pending.request.group) ?? Epoch(.max) else { continue }
-                client.pending[number]?.droppedAt = now
-                clients[session]?.pending[number]?.droppedAt = now
-            }
-            let late = client.pending.filter { now - ($0.value.droppedAt ?? now) >= Self.patience }
-            for (number, pending) in late where !leads(pending.request.group) || pending.request.renewsWatch {
-                clients[session]?.pending[number] = nil
-            }
-            if late.contains(where: { leads($0.value.request.group) && !$0.value.request.renewsWatch }) {
-                overdue.append(session)
-            }
-        }
-        return overdue
+        clients.keys.sorted().filter { clients[$0]?.queue.isOverdue(now: now, since: since) == true }
     }
 }
 
@@ -313,18 +282,4 @@ extension CephObjectAnswer.Echo {
     fileprivate var mayBeReadElsewhere: Bool {
         !flags.contains(.write) && !flags.isDisjoint(with: [.balancesReads, .readsNearby])
     }
-}
-
-extension CephObjectRequest {
-    /// The object; nil when its name is empty or too long.
-    fileprivate var object: ObjectID? {
-        let full = namespace.isEmpty ? name.array : namespace.array + [ObjectName.namespaceSeparator] + name.array
-        guard !name.isEmpty, let name = ObjectName(full) else { return nil }
-        return ObjectID(pool: group.pool, hash: StringHash.rjenkins(name.bytes), name: name)
-    }
-}
-
-extension OperationRequest {
-    /// True for one that its client does not send again but begins anew with.
-    fileprivate var renewsWatch: Bool { steps.contains { if case .watch = $0 { true } else { false } } }
 }

@@ -1,0 +1,206 @@
+import CephWire
+import PlacementGroup
+import Protocol
+import Storage
+import Wire
+
+/// Steps that requests of Ceph's clients need, and ours do without. They are methods of a class that these clients
+/// cannot call themselves.
+public enum CephSteps {
+    static let className = "front"
+
+    static func call(
+        _ method: String, changes: Bool = false, _ input: (inout ByteWriter) -> Void = { _ in }
+    ) -> ObjectOperation {
+        .call(ClassCall(className, method, input: .encoding { input(&$0) }, changes: changes))
+    }
+
+    static func register(in classes: inout ObjectClasses) {
+        registerGuards(in: &classes)
+        registerComparisons(in: &classes)
+        registerSizes(in: &classes)
+        registerBlockGuards(in: &classes)
+    }
+
+    private static func number(_ input: Bytes) throws(ClassFailure) -> UInt64 {
+        try given(input) { r throws(WireError) in try r.readU64() }
+    }
+
+    // MARK: Guards
+
+    /// Fails with this errno, after the steps before it. With `changes`, the failure is logged like a write.
+    public static func fail(_ errno: Int32, changes: Bool) -> ObjectOperation {
+        call("fail", changes: changes) { $0.writeI32(errno) }
+    }
+
+    /// ENOTCONN unless the caller watches the object under this cookie.
+    public static func assertWatched(_ cookie: UInt64) -> ObjectOperation { call("watched") { $0.writeU64(cookie) } }
+
+    /// ERANGE when the object is newer than its version with this counter, EOVERFLOW when it is older or missing.
+    public static func assertCounter(_ counter: UInt64) -> ObjectOperation { call("counted") { $0.writeU64(counter) } }
+
+    /// ERESTART when a write to the object has known of a newer snapshot than this one.
+    public static func assertNewest(_ sequence: SnapID) -> ObjectOperation {
+        call("newest") { $0.writeU64(sequence.rawValue) }
+    }
+
+    private static func registerGuards(in classes: inout ObjectClasses) {
+        classes.register(className, "fail", changes: false) { _, input throws(ClassFailure) in
+            let errno = try given(input) { r throws(WireError) in try r.readI32() }
+            // The other numbers would have the request tried again, or look like a mismatch.
+            let isPlain = (1..<OperationLimits.mismatch).contains(errno) && errno != Errno.awaitsSpace
+            throw .errno(isPlain && errno != Errno.tryAgain ? errno : Errno.inputOutput)
+        }
+        classes.register(className, "watched", changes: false) { context, input throws(ClassFailure) in
+            let cookie = try number(input)
+            guard try context.watchers().contains(where: { $0.client == context.client && $0.cookie == cookie }) else {
+                throw .errno(Errno.notConnected)
+            }
+            return .empty
+        }
+        classes.register(className, "counted", changes: false) { context, input throws(ClassFailure) in
+            let (expected, counter) = (try number(input), try context.status()?.version.counter ?? 0)
+            guard expected != 0 else { throw .errno(Errno.invalid) }
+            guard counter == expected else { throw .errno(counter > expected ? Errno.range : Errno.overflow) }
+            return .empty
+        }
+        classes.register(className, "newest", changes: false) { context, input throws(ClassFailure) in
+            guard try SnapID(number(input)) >= context.snapshotSequence() ?? .none else {
+                throw .errno(Errno.oldSnapshots)
+            }
+            return .empty
+        }
+    }
+
+    // MARK: Comparisons
+
+    /// ECANCELED unless `number` compares in this way to the decimal number at the start of the attribute; EINVAL if
+    /// there is none. A missing or empty attribute counts as 0.
+    public static func compare(_ number: UInt64, _ comparison: Comparison, attribute name: Name) -> ObjectOperation {
+        call("compare_number") { w in
+            w.writeU64(number)
+            w.writeU8(comparison.rawValue)
+            w.writeName(name)
+        }
+    }
+
+    /// ECANCELED unless the omap's values compare to those of a client's assertions. A missing key counts as empty.
+    public static func compareOmap(_ assertions: Bytes) -> ObjectOperation {
+        call("compare_omap") { $0.writeRaw(assertions) }
+    }
+
+    private static func registerComparisons(in classes: inout ObjectClasses) {
+        classes.register(className, "compare_number", changes: false) { context, input throws(ClassFailure) in
+            let (number, raw, name) = try given(input) { r throws(WireError) in
+                (try r.readU64(), try r.readU8(), try r.readName(atMost: StorageLimits.attributeName))
+            }
+            let value = try context.attribute(name)?.array ?? []
+            let digits = value.prefix { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0) }
+            guard let comparison = Comparison(rawValue: raw),
+                let stored = value.isEmpty ? 0 : UInt64(String(decoding: digits, as: UTF8.self))
+            else { throw .errno(Errno.invalid) }
+            guard comparison.holds(number, stored) else { throw .errno(Errno.canceled) }
+            return .empty
+        }
+        classes.register(className, "compare_omap", changes: false) { context, input throws(ClassFailure) in
+            try context.perform(.assertExists)
+            let assertions = try given(input) { r throws(WireError) in
+                try r.readArray(atMost: CephLimits.entries) { r throws(WireError) in
+                    (
+                        try r.readBytes(atMost: StorageLimits.omapKey),
+                        try r.readBytes(atMost: StorageLimits.omapValue), try r.readI32()
+                    )
+                }
+            }
+            for (key, operand, raw) in assertions {
+                guard let comparison = UInt8(exactly: raw).flatMap(Comparison.init),
+                    [.equal, .less, .greater].contains(comparison)
+                else { throw .errno(Errno.invalid) }
+                guard comparison.holds(try context.value(key) ?? .empty, operand) else { throw .errno(Errno.canceled) }
+            }
+            return .empty
+        }
+    }
+
+    // MARK: Sizes and contents
+
+    /// EFBIG if the object has bytes from this offset on, which a read that ends there would leave out.
+    public static func assertEnds(by offset: UInt64) -> ObjectOperation { call("ends") { $0.writeU64(offset) } }
+
+    /// Makes the object end at `offset` if it ends before.
+    public static func extend(to offset: UInt64) -> ObjectOperation {
+        call("extend", changes: true) { $0.writeU64(offset) }
+    }
+
+    /// Cuts a range off the object if it reaches the object's end.
+    public static func cutTail(_ range: Range<UInt64>) -> ObjectOperation {
+        call("cut_tail", changes: true) { w in
+            w.writeU64(range.lowerBound)
+            w.writeU64(range.upperBound)
+        }
+    }
+
+    /// Removes the attributes that clients can see.
+    public static let clearAttributes = call("clear_attributes", changes: true)
+
+    private static func registerSizes(in classes: inout ObjectClasses) {
+        classes.register(className, "ends", changes: false) { context, input throws(ClassFailure) in
+            guard try context.status()?.size ?? 0 <= number(input) else { throw .errno(Errno.tooLarge) }
+            return .empty
+        }
+        classes.register(className, "extend", changes: true) { context, input throws(ClassFailure) in
+            let end = try number(input)
+            guard end <= StorageLimits.objectSize else { throw .errno(Errno.tooLarge) }
+            if try context.status()?.size ?? 0 < end { try context.perform(.truncate(size: end)) }
+            return .empty
+        }
+        classes.register(className, "cut_tail", changes: true) { context, input throws(ClassFailure) in
+            let (start, end) = try given(input) { r throws(WireError) in (try r.readU64(), try r.readU64()) }
+            if let size = try context.status()?.size, start < size, size <= end {
+                try context.perform(.truncate(size: start))
+            }
+            return .empty
+        }
+        classes.register(className, "clear_attributes", changes: true) { context, _ throws(ClassFailure) in
+            let attributes = try stored(try context.perform(.getAttributes)) { r throws(WireError) in
+                try r.readArray(atMost: OperationLimits.attributes) { r throws(WireError) in try Attribute(from: &r) }
+            }
+            for attribute in attributes { try context.perform(.removeAttribute(name: attribute.name)) }
+            return .empty
+        }
+    }
+
+    // MARK: Clones by blocks
+
+    /// ENOENT where the object has nothing of a range itself, as for an object that is not there, and EOPNOTSUPP where
+    /// a part is its own. Ceph's clients would take the rest for zeros.
+    public static func assertOwn(offset: UInt64, length: UInt32) -> ObjectOperation {
+        call("own") { w in
+            w.writeU64(offset)
+            w.writeU32(length)
+        }
+    }
+
+    /// EOPNOTSUPP if any version of the object has only some blocks. Ceph's clients would take the list of versions for
+    /// all that there is, and leave the parent's data out of differences and copies.
+    public static let assertWhole = call("whole")
+
+    private static func registerBlockGuards(in classes: inout ObjectClasses) {
+        classes.register(className, "own", changes: false) { context, input throws(ClassFailure) in
+            let range = try given(input) { r throws(WireError) in
+                let offset = try r.readU64(), length = UInt64(try r.readU32())
+                try StorageLimits.check(offset: offset, length: length)
+                return offset..<offset + length
+            }
+            guard let value = try context.attribute(OwnBlocks.attribute) else { return .empty }
+            guard let runs = try? OwnBlocks(attribute: value).runs(in: range) else { throw .errno(Errno.inputOutput) }
+            guard runs.contains(where: \.isOwn) else { throw .errno(Errno.noEntry) }
+            guard runs.count == 1 else { throw .errno(Errno.notSupported) }
+            return .empty
+        }
+        classes.register(className, "whole", changes: false) { context, _ throws(ClassFailure) in
+            guard !context.anyVersionHas(attribute: OwnBlocks.attribute) else { throw .errno(Errno.notSupported) }
+            return .empty
+        }
+    }
+}

@@ -1,0 +1,95 @@
+import ImageFormat
+import PlacementGroup
+import Protocol
+import Storage
+import Wire
+
+/// Images that librbd fills from a file or a server while they are in use: `rbd migration prepare --import-only`. Until
+/// that is committed, only librbd finds their data. It does not migrate between images of this cluster.
+extension ImageClass {
+    mutating func registerImports() {
+        changes("migration_set") { context, input throws(ClassFailure) in
+            let source = try given(input) { r throws(WireError) in try ImportSource(from: &r) }
+            let header = try StoredHeader(context)
+            guard source.isOutside, context.level >= ImageFeature.level else { throw .errno(Errno.notSupported) }
+            guard try !header.isImporting else { throw .errno(Errno.exists) }
+            try header.refuseOthers(context)
+            try context.set([
+                KeyValue(ImageNaming.migration, source.encoded),
+                KeyValue(ImageNaming.features, ImageNaming.number(try header.features | ImageFeature.importing)),
+            ])
+            return .empty
+        }
+        reads("migration_get") { context, _ throws(ClassFailure) in try Self.source(context).encoded }
+        changes("migration_set_state") { context, input throws(ClassFailure) in
+            var source = try Self.source(context)
+            (source.state, source.remark) = try given(input) { r throws(WireError) in
+                (try r.readU8(), try r.readBytes(atMost: ImportSource.textBytes))
+            }
+            try context.set(ImageNaming.migration, source.encoded)
+            return .empty
+        }
+        changes("migration_remove") { context, _ throws(ClassFailure) in
+            let features = try StoredHeader(context).features & ~ImageFeature.importing
+            try context.remove([ImageNaming.migration])
+            try context.set(ImageNaming.features, ImageNaming.number(features))
+            return .empty
+        }
+        // By this, a writer finds out whether the older versions of an object have been imported.
+        reads("assert_snapc_seq") { context, input throws(ClassFailure) in
+            let (sequence, state) = try given(input) { r throws(WireError) in (SnapID(try r.readU64()), try r.readU8()) }
+            guard state <= 1 else { throw .errno(Errno.notSupported) }
+            let isNewer = try context.snapshotSequence().map { sequence > $0 } ?? true
+            guard isNewer == (state == 0) else { throw .errno(Errno.range) }
+            return .empty
+        }
+    }
+
+    /// EINVAL for an image that is not being imported.
+    private static func source(_ context: any ObjectContext) throws(ClassFailure) -> ImportSource {
+        guard try StoredHeader(context).isImporting, let value = try context.value(ImageNaming.migration) else {
+            throw .errno(Errno.invalid)
+        }
+        return try stored(value) { r throws(WireError) in try ImportSource(from: &r) }
+    }
+}
+
+/// librbd's record of a migration. Only its state changes here; the fields before and after it are kept as they came.
+private struct ImportSource {
+    /// True if this is the destination, and the source is no image of this cluster.
+    let isOutside: Bool
+    private let before: Bytes
+    var state: UInt8
+    var remark: Bytes
+    private let after: Bytes
+
+    static let textBytes = 64 << 10
+    private static let destination: UInt8 = 2
+
+    init(from reader: inout ByteReader) throws(WireError) {
+        let fields = try reader.versioned("migration", supported: 3) { r, _ throws(WireError) in
+            try r.readRaw(r.remaining)
+        }
+        var r = ByteReader(fields)
+        let (side, pool) = (try r.readU8(), try r.readI64())
+        isOutside = side == Self.destination && pool < 0
+        // The namespace, name and id of the other image; pairs of snapshots; the overlap and two flags.
+        for _ in 0..<3 { _ = try r.readBytes(atMost: Self.textBytes) }
+        _ = try r.readArray(atMost: SnapLimits.contextSnaps + 1) { r throws(WireError) in try r.readRaw(16) }
+        _ = try r.readRaw(8 + 2)
+        before = fields[0..<fields.count - r.remaining]
+        (state, remark) = (try r.readU8(), try r.readBytes(atMost: Self.textBytes))
+        after = try r.readRaw(r.remaining)
+    }
+
+    var encoded: Bytes {
+        .encoding { writer in
+            writer.versioned(3, compatible: 3) { w in
+                w.writeRaw(before)
+                w.writeU8(state)
+                w.writeBytes(remark)
+                w.writeRaw(after)
+            }
+        }
+    }
+}

@@ -1,0 +1,34 @@
+import PlacementGroup
+import Protocol
+import Wire
+
+/// What the classes for Ceph's clients ask of an object, apart from its omap.
+extension ObjectContext {
+    /// Nil when there is no object.
+    func status() throws(ClassFailure) -> ObjectStatus? {
+        let output: Bytes
+        do throws(ClassFailure) { output = try perform(.stat) } catch .errno(Errno.noEntry) { return nil }
+        do throws(WireError) { return try ObjectStatus(decoding: output) } catch { throw .errno(Errno.inputOutput) }
+    }
+
+    /// Nil where there is no such attribute. ENOENT when there is no object.
+    func attribute(_ name: Name) throws(ClassFailure) -> Bytes? {
+        do throws(ClassFailure) { return try perform(.getAttribute(name: name)) } catch .errno(Errno.noData) {
+            return nil
+        }
+    }
+
+    /// The clients whose watches have not expired.
+    func watchers() throws(ClassFailure) -> [Watcher] {
+        try stored(try perform(.listWatchers)) { r throws(WireError) in
+            try r.readArray(atMost: OperationLimits.watchers) { r throws(WireError) in try Watcher(from: &r) }
+        }
+    }
+
+    /// The newest snapshot that a write to the object knew of; nil when it has no version at all.
+    func snapshotSequence() throws(ClassFailure) -> SnapID? {
+        let output: Bytes
+        do throws(ClassFailure) { output = try perform(.listSnaps) } catch .errno(Errno.noEntry) { return nil }
+        return try stored(output) { r throws(WireError) in try ObjectSnapshots(from: &r).sequence }
+    }
+}

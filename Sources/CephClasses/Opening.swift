@@ -1,0 +1,31 @@
+import ImageFormat
+import PlacementGroup
+import Protocol
+import Wire
+
+/// A client that has opened an image and not closed it, according to the header.
+struct Opening {
+    let cookie: UInt64
+    var record: OpenerRecord
+    /// Nil if its watch has expired.
+    let watcher: Watcher?
+
+    var key: Bytes { ImageNaming.openerKey(cookie) }
+    /// True for a client of Ceph's whose watch has expired.
+    var isSilentOfCeph: Bool { record.isOfCeph && watcher == nil }
+}
+
+extension ObjectContext {
+    /// The openings of the image whose header this is.
+    func openings() throws(ClassFailure) -> [Opening] {
+        let watchers = try watchers()
+        var openings: [Opening] = []
+        for entry in try entries(prefix: ImageNaming.openerPrefix) {
+            guard let cookie = UInt64(String(entry.key), radix: 16) else { continue }
+            guard let record = try? OpenerRecord(decoding: entry.value) else { throw .errno(Errno.inputOutput) }
+            let watcher = watchers.first { $0.client == record.client }
+            openings.append(Opening(cookie: cookie, record: record, watcher: watcher))
+        }
+        return openings
+    }
+}

@@ -1,0 +1,131 @@
+import Authentication
+import ClusterMap
+import OSD
+import Protocol
+import RADOS
+import RBD
+import Storage
+import Wire
+
+/// An OSD as a client of its cluster, for those requests of Ceph's clients that concern a second object. It connects
+/// with the first such request.
+actor OSDLookups: CephLookups {
+    private let name: String
+    private let monitors: [Endpoint]
+    private let key: @Sendable () -> Keyring.Entry?
+    private var connection: Task<Cluster?, Never>?
+    private var hasEnded = false
+
+    init(for osd: OSDID, monitors: [Endpoint], key: @escaping @Sendable () -> Keyring.Entry?) {
+        (name, self.monitors, self.key) = (ClientName.own("\(osd)"), monitors, key)
+    }
+
+    func shutdown() async {
+        hasEnded = true
+        await connection?.value?.shutdown()
+    }
+
+    private func cluster() async -> Cluster? {
+        guard !hasEnded else { return nil }
+        let attempt =
+            connection
+            ?? Task { [monitors, name, key] in
+                try? await Cluster.connect(monitors: monitors, name: name, key: key(), keyAgain: key)
+            }
+        connection = attempt
+        let cluster = await attempt.value
+        if cluster == nil, connection == attempt { connection = nil }
+        return cluster
+    }
+
+    func result(of lookup: CephLookup) async -> CephLookup.Result {
+        guard let cluster = await cluster() else { return .retry }
+        do {
+            switch lookup {
+            case .source(let place, let snap, let version):
+                guard let name = ObjectName(place.name.array) else { return .failed(Errno.nameTooLong) }
+                return try await Self.copy(name, in: try await Self.pool(of: place, cluster), at: snap, version)
+            case .copyUp(let place):
+                guard let (images, id, number) = try await Self.image(of: place, cluster) else { return .proceed }
+                return .context(try await images.copyUpContext(ofObject: number, inImage: id))
+            case .rollback(let place, let snap):
+                guard let (images, id, number) = try await Self.image(of: place, cluster) else { return .proceed }
+                try await images.restoreParent(forObject: number, inImage: id, rolledBackTo: snap)
+                return .proceed
+            }
+        } catch let error as RADOSError {
+            // The pool may be newer than this client's map. If it is gone, the OSD refuses the next attempt itself.
+            guard error.isAnswer else { return .retry }
+            return Self.result(error.errno == Errno.stale ? Errno.noEntry : error.errno)
+        } catch let error as RBDError {
+            return Self.result(error.errno)
+        } catch {
+            return .failed(Errno.inputOutput)
+        }
+    }
+
+    private static func result(_ errno: Int32) -> CephLookup.Result {
+        [Errno.timedOut, Errno.tryAgain].contains(errno) ? .retry : .failed(errno)
+    }
+
+    private static func pool(of place: CephLookup.Place, _ cluster: Cluster, _ id: PoolID? = nil) async throws
+        -> RADOSPool
+    {
+        guard let name = try await cluster.map().pools[id ?? place.pool]?.name else {
+            throw RADOSError(errno: Errno.noEntry, "the pool is not known")
+        }
+        guard let namespace = String(validating: place.namespace.array, as: UTF8.self) else {
+            throw RADOSError(errno: Errno.invalid, "the namespace is no text", isAnswer: true)
+        }
+        return try await cluster.pool(named: name, namespace: Name(namespace))
+    }
+
+    /// The image that an object has data of; nil if its name says none, or names a pool that does not exist.
+    private static func image(
+        of place: CephLookup.Place, _ cluster: Cluster
+    ) async throws -> (images: Images, id: String, number: UInt64)? {
+        guard let found = ImageNaming.image(ofData: place.name) else { return nil }
+        let pools = try await cluster.map().pools
+        if let home = found.pool, pools[home] == nil, pools[place.pool] != nil { return nil }
+        return (Images(pool: try await pool(of: place, cluster, found.pool)), found.id, found.number)
+    }
+
+    // MARK: Copies
+
+    /// Reads one version of an object.
+    private static func copy(
+        _ name: ObjectName, in pool: RADOSPool, at snap: SnapID, _ version: UInt64
+    ) async throws -> CephLookup.Result {
+        let scope = SnapshotScope(snap: snap <= .last ? snap : .head)
+        let read = ObjectOperation.read(offset: 0, length: OperationLimits.readSize)
+        let outputs = try await pool.perform([.stat, .getAttributes, read], on: name, in: scope)
+        guard outputs.count == 3 else { throw WireError("an answer is missing") }
+        let status = try ObjectStatus(decoding: outputs[0])
+        if version != 0, version != status.version.counter {
+            return .failed(version < status.version.counter ? Errno.range : Errno.overflow)
+        }
+        guard status.size == outputs[2].count else { return .failed(Errno.tooLarge) }
+        var reader = ByteReader(outputs[1])
+        let attributes = try reader.readArray(atMost: OperationLimits.attributes) { r throws(WireError) in
+            try Attribute(from: &r)
+        }
+        var (omap, bytes): ([KeyValue], Int) = ([], 0)
+        repeat {
+            let list = ObjectOperation.listOmap(after: omap.last?.key ?? .empty, prefix: .empty, limit: OperationLimits.listing)
+            do throws(RADOSError) {
+                reader = ByteReader(try await pool.perform([.assertVersion(status.version), list], on: name, in: scope).last ?? .empty)
+            } catch {
+                // It has changed meanwhile.
+                guard error.isAnswer, [Errno.range, Errno.overflow].contains(error.errno) else { throw error }
+                return .retry
+            }
+            let page = try reader.readArray(atMost: Int(OperationLimits.listing)) { r throws(WireError) in
+                try KeyValue(from: &r)
+            }
+            omap += page
+            bytes += page.reduce(0) { $0 + $1.key.count + $1.value.count }
+            guard bytes <= OperationLimits.metadataSize else { return .failed(Errno.tooLarge) }
+        } while try reader.readBool()
+        return .copy(CephLookup.Copy(data: outputs[2], attributes: attributes, omap: omap))
+    }
+}

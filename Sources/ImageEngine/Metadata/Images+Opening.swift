@@ -1,0 +1,68 @@
+import Protocol
+import RADOS
+import Storage
+import Wire
+
+/// How a client registers in the header of an image that it opens.
+extension Images {
+    /// The image that can be opened under this name now, and its snapshot if one is named. Throws ENOENT when either
+    /// does not exist, EBUSY while the image is being rolled back or imported.
+    public func info(_ name: Name, at snapshot: Name?) async throws(RBDError) -> (ImageInfo, ImageSnapshot?) {
+        let info = try await info(name)
+        try refuseImporting(info.header, name)
+        if info.header.rollingBack != nil {
+            throw RBDError(
+                errno: Errno.busy,
+                "image '\(shown(name))' is being rolled back: wait for its end, or repeat it if it was interrupted")
+        }
+        guard let snapshot else { return (info, nil) }
+        let there = info.header.snapshots.first { $0.name == snapshot && !$0.isBeingRemoved }
+        if let there { return (info, there) }
+        throw RBDError(errno: Errno.noEntry, "snapshot '\(shown(name))@\(ImageSpec.shown(snapshot))' does not exist")
+    }
+
+    /// Registers a watch on the image's header under `cookie`, and returns the state of the image after that.
+    ///
+    /// The request that creates the watch also checks that the header has no marks of a removal or a rollback. The
+    /// requests that set these marks check that there are no watches. The request for the watch also names this client
+    /// as a possible writer. A failed opening leaves neither behind: the watch would prevent others from removing the
+    /// image until it expires, and because of the name, a rollback would shut out this client.
+    package func watch(
+        _ name: Name, at snapshot: Name? = nil, cookie: UInt64, as opener: Bytes? = nil
+    ) async throws(RBDError) -> (ImageInfo, ImageSnapshot?) {
+        let (found, _) = try await info(name, at: snapshot)
+        let client: UInt64
+        do { client = try await pool.client() } catch { throw RBDError(error, shown(name)) }
+        var steps: [ObjectOperation] = [
+            .assertExists, .compareOmap(key: ImageNaming.removing, expected: nil),
+            .compareOmap(key: ImageNaming.rollingBack, expected: nil), found.header.trashGuard,
+            .watch(cookie: cookie, timeoutMilliseconds: ImageLimits.watchTimeoutMilliseconds),
+        ]
+        // Snapshots are not written to.
+        if snapshot == nil {
+            steps.append(
+                .setOmap(entries: [KeyValue(ImageNaming.openerKey(cookie), opener ?? ImageNaming.number(client))]))
+        }
+        do throws(RBDError) {
+            // Without an answer, the request may still be carried out. The one that undoes it comes after it.
+            guard try await performGuarded(steps, on: ImageNaming.header(found.id), name) else {
+                throw .notFound(shown(name))
+            }
+            // The image may have been resized or got a snapshot in between. From now on, renewals notice that.
+            var (info, there) = try await info(name, at: snapshot)
+            info.layers = try await layers(from: there == nil ? info.header.parent : there?.parent, name)
+            // If this fails, the next client that opens the image does it.
+            if snapshot == nil { try? await boundOpeners(of: info, by: client) }
+            return (info, there)
+        } catch {
+            await unwatch(found, cookie: cookie)
+            throw error
+        }
+    }
+
+    func unwatch(_ info: ImageInfo, cookie: UInt64) async {
+        _ = try? await pool.perform(
+            [.assertExists, .unwatch(cookie: cookie), .removeOmap(keys: [ImageNaming.openerKey(cookie)])],
+            on: ImageNaming.header(info.id))
+    }
+}

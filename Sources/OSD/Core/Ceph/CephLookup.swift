@@ -1,0 +1,63 @@
+import CRUSH
+import Protocol
+import Storage
+import Wire
+
+/// What a request of one of Ceph's clients needs from another object, which may be on another OSD. The OSD asks for it
+/// as a client of the cluster.
+package enum CephLookup: Sendable {
+    /// An object to copy. Unless `version` is 0, it must have the version with this counter.
+    case source(Place, at: SnapID, version: UInt64)
+    /// The snapshots that must not get the parent's data when this object of a clone gets it.
+    case copyUp(Place)
+    /// This object of an image is about to be rolled back. Ceph's clients never restore the image's parent, so that is
+    /// done now if the snapshot needs it.
+    case rollback(Place, to: SnapID)
+
+    /// An object by its pool, namespace and name.
+    package struct Place: Sendable {
+        package let pool: PoolID
+        package let namespace: Bytes
+        package let name: Bytes
+    }
+
+    /// All that clients can see of an object.
+    package struct Copy: Sendable {
+        package var data: Bytes
+        package var attributes: [Attribute]
+        package var omap: [KeyValue]
+
+        package init(data: Bytes, attributes: [Attribute], omap: [KeyValue]) {
+            (self.data, self.attributes, self.omap) = (data, attributes, omap)
+        }
+    }
+
+    package enum Result: Sendable {
+        case copy(Copy)
+        case context(SnapContext)
+        /// The request goes on as it is.
+        case proceed
+        /// The request fails with this errno.
+        case failed(Int32)
+        /// The cluster has not answered.
+        case retry
+    }
+}
+
+/// Carries out lookups for an OSD.
+package protocol CephLookups: Sendable {
+    func result(of lookup: CephLookup) async -> CephLookup.Result
+    /// Ends the connection to the cluster, if there is one.
+    func shutdown() async
+}
+
+extension CephLookup.Place {
+    /// The object as it is stored; nil when its name is empty, too long, or would reach into a namespace.
+    var object: ObjectID? {
+        let separator = ObjectName.namespaceSeparator
+        guard !name.isEmpty, !(namespace.isEmpty ? name : namespace).withUnsafeBytes({ $0.contains(separator) }),
+            let full = ObjectName(namespace.isEmpty ? name.array : namespace.array + [separator] + name.array)
+        else { return nil }
+        return ObjectID(pool: pool, hash: StringHash.rjenkins(full.bytes), name: full)
+    }
+}

@@ -1,0 +1,212 @@
+import CephWire
+import Protocol
+import Storage
+import Wire
+
+/// The requests of one of Ceph's clients that have not been answered, and which of them a group may have now. A client's
+/// requests on one object are done in order. Only reads and watches overtake a write that waits for space.
+///
+/// All times are in microseconds.
+struct CephQueue {
+    enum State: Equatable {
+        /// A group has it.
+        case submitted
+        /// The group does not know it, so the client has to send it again.
+        case dropped(at: UInt64)
+        /// It is submitted, or its lookup begins, as soon as nothing holds it back.
+        case postponed
+        case lookingUp(serial: UInt64)
+        case awaitsSpace(since: UInt64)
+        /// It waits for space, and its data is gone: the client has to send it again when there is space.
+        case evicted
+    }
+
+    struct Pending {
+        /// Of the newest attempt.
+        let echo: CephObjectAnswer.Echo
+        var translation: CephTranslation
+        /// The request as it came, while it needs a lookup.
+        var original: CephObjectRequest?
+        /// What it asks of an image; nil for a request of another kind.
+        let data: CephDataRequest?
+        /// When it came first.
+        let since: UInt64
+        fileprivate(set) var state = State.submitted
+        /// It must not overtake a write.
+        fileprivate let isOrdered: Bool
+
+        init(_ asked: CephObjectRequest, _ translation: CephTranslation, since: UInt64) {
+            (echo, self.translation, self.since) = (CephObjectAnswer.Echo(asked), translation, since)
+            original = translation.lookup == nil ? nil : asked
+            data = CephDataRequest(asked, translation.request.steps)
+            isOrdered =
+                translation.request.isWrite ? !translation.request.renewsWatch : asked.flags.contains(.isOrdered)
+        }
+
+        var request: OperationRequest { translation.request }
+    }
+
+    /// Which later requests on its object a request holds back.
+    private enum Hold: Comparable { case none, ordered, all }
+
+    /// What can go on now.
+    struct Due {
+        var requests: [OperationRequest] = []
+        /// By the numbers of their requests.
+        var lookups: [(number: UInt64, serial: UInt64, lookup: CephLookup)] = []
+        /// There is space for a request that was evicted.
+        var needsResend = false
+    }
+
+    private(set) var pending: [UInt64: Pending] = [:]
+    /// False if all requests are with their groups, which is the usual case.
+    private var mayHaveWaiting = false
+    private var serial: UInt64 = 0
+
+    /// How long a client may take to send a request again. After that, it has not understood that it should.
+    private static let resendTimeout: UInt64 = 5_000_000
+    /// How often a write is tried while there is no space. It may have become an overwrite, or be refused by now.
+    private static let probeInterval: UInt64 = 1_000_000
+    /// Lookups of one client that are in progress at a time.
+    private static let lookups = 8
+    /// The bytes that a waiting request counts as, apart from its data.
+    private static let overhead = 1024
+
+    private static func hold(of state: State) -> Hold {
+        switch state {
+        case .submitted, .dropped: .none
+        case .awaitsSpace, .evicted: .ordered
+        case .postponed, .lookingUp: .all
+        }
+    }
+
+    // MARK: Requests
+
+    /// Adds a request, or a new attempt of it. True if it is to be submitted now.
+    mutating func add(_ new: Pending, now: UInt64) -> Bool {
+        var (new, hold) = (new, Hold.none)
+        let (number, object) = (new.request.id.number, new.request.object)
+        if mayHaveWaiting {
+            for (other, earlier) in pending where other < number && earlier.request.object == object {
+                hold = max(hold, Self.hold(of: earlier.state))
+            }
+        }
+        if hold == .ordered, new.isOrdered {
+            new.state = .awaitsSpace(since: now)
+        } else if hold == .all || new.translation.lookup != nil {
+            new.state = .postponed
+        }
+        if new.state != .submitted { mayHaveWaiting = true }
+        pending[number] = new
+        return new.state == .submitted
+    }
+
+    mutating func remove(_ number: UInt64) { pending[number] = nil }
+
+    /// The group has not done a request.
+    mutating func set(_ state: State, of number: UInt64) {
+        // Of several attempts, only the newest counts, and its data may be gone.
+        guard pending[number]?.state == .submitted else { return }
+        pending[number]?.state = state
+        mayHaveWaiting = true
+    }
+
+    /// A lookup has ended. Without a new translation, it begins again.
+    mutating func lookedUp(_ number: UInt64, _ translation: CephTranslation?) {
+        pending[number]?.state = .postponed
+        guard let translation else { return }
+        pending[number]?.translation = translation
+        pending[number]?.original = nil
+    }
+
+    // MARK: Time
+
+    /// What waits and can go on, in order. A lookup needs the map under which its request was sent.
+    mutating func takeDue(now: UInt64, epoch: Epoch, hasSpace: (PGID) -> Bool) -> Due {
+        var due = Due()
+        guard mayHaveWaiting else { return due }
+        // A later write that is with the group has to come back before earlier ones go there again.
+        var (lastSubmitted, lookups): ([ObjectID: UInt64], Int) = ([:], 0)
+        for (number, entry) in pending {
+            if case .lookingUp = entry.state { lookups += 1 }
+            guard entry.state == .submitted, entry.isOrdered else { continue }
+            lastSubmitted[entry.request.object] = max(number, lastSubmitted[entry.request.object] ?? 0)
+        }
+        var holds: [ObjectID: Hold] = [:]
+        for (number, entry) in pending.filter({ Self.hold(of: $0.value.state) != .none }).sorted(by: { $0.key < $1.key }) {
+            let (object, hold) = (entry.request.object, holds[entry.request.object] ?? .none)
+            var state = entry.state
+            if hold == .ordered, entry.isOrdered {
+                if state == .postponed { state = .awaitsSpace(since: now) }
+            } else if hold != .all, !entry.isOrdered || number > lastSubmitted[object] ?? 0 {
+                switch state {
+                case .evicted: if hasSpace(entry.request.group) { due.needsResend = true }
+                case .awaitsSpace(let since) where now - since < Self.probeInterval && !hasSpace(entry.request.group):
+                    break
+                case .awaitsSpace, .postponed:
+                    guard let lookup = entry.translation.lookup else {
+                        due.requests.append(entry.request)
+                        // Those behind a mere attempt would only be refused after it.
+                        if state != .postponed, !hasSpace(entry.request.group) { holds[object] = .ordered }
+                        state = .submitted
+                        break
+                    }
+                    state = .postponed
+                    guard lookups < Self.lookups, entry.request.epoch <= epoch else { break }
+                    (lookups, serial) = (lookups + 1, serial + 1)
+                    due.lookups.append((number, serial, lookup))
+                    state = .lookingUp(serial: serial)
+                case .submitted, .dropped, .lookingUp: break
+                }
+            }
+            pending[number]?.state = state
+            holds[object] = max(holds[object] ?? .none, Self.hold(of: state))
+        }
+        mayHaveWaiting = pending.contains { Self.hold(of: $0.value.state) != .none }
+        return due
+    }
+
+    /// The memory that requests take while they wait for space.
+    var waitingBytes: Int {
+        guard mayHaveWaiting else { return 0 }
+        return pending.values.reduce(0) { sum, entry in
+            Self.hold(of: entry.state) == .ordered ? sum + entry.request.carried + Self.overhead : sum
+        }
+    }
+
+    /// Drops the data of the latest requests that wait for space, so that the others have at most `limit` bytes.
+    mutating func evict(downTo limit: Int) {
+        var bytes = 0
+        for (number, entry) in pending.sorted(by: { $0.key < $1.key }) {
+            guard case .awaitsSpace = entry.state else { continue }
+            bytes += entry.request.carried + Self.overhead
+            guard bytes > limit else { continue }
+            pending[number]?.translation.dropSteps()
+            pending[number]?.original = nil
+            pending[number]?.state = .evicted
+        }
+    }
+
+    /// True if the client should have sent a request again and has not. What belongs to another OSD by now is sent
+    /// there. `since` says in which epoch a group has begun anew that is led here: it has forgotten what was asked before.
+    mutating func isOverdue(now: UInt64, since: (PGID) -> Epoch?) -> Bool {
+        var isOverdue = false
+        for (number, entry) in pending {
+            let interval = since(entry.request.group)
+            guard case .dropped(let time) = entry.state else {
+                // A request that waits for the map of its epoch has not been to its group yet.
+                let isForgotten = interval.map { entry.request.epoch < $0 } ?? (entry.original == nil)
+                if isForgotten { pending[number]?.state = .dropped(at: now) }
+                continue
+            }
+            guard now - time >= Self.resendTimeout else { continue }
+            if interval == nil || entry.request.renewsWatch { pending[number] = nil } else { isOverdue = true }
+        }
+        return isOverdue
+    }
+}
+
+extension OperationRequest {
+    /// True for one that its client does not send again but begins anew with.
+    fileprivate var renewsWatch: Bool { steps.contains { if case .watch = $0 { true } else { false } } }
+}

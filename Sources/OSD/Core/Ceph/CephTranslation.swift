@@ -1,0 +1,170 @@
+import CephClasses
+import CephWire
+import Protocol
+import Storage
+import Wire
+
+/// A request of one of Ceph's clients as a request of ours, and how the reply to that becomes an answer.
+struct CephTranslation {
+    enum Form {
+        case outputs([CephOutput])
+        case listing(CephObjectListing)
+    }
+
+    private(set) var request: OperationRequest
+    let form: Form
+    /// What has to be found out before the request can be done; then it is translated again.
+    private(set) var lookup: CephLookup?
+
+    /// `found` is the result of the lookup. `allows` says whether the client's key allows a request.
+    init(
+        _ asked: CephObjectRequest, id: RequestID, found: CephLookup.Result?, allows: (OperationRequest) -> Bool
+    ) throws(CephPlan.Refusal) {
+        guard asked.locator.isEmpty, asked.flags.isDisjoint(with: .ofCacheTiers) else {
+            throw CephPlan.Refusal(errno: Errno.notSupported)
+        }
+        // What makes no sense is refused: on another connection the client would ask for it again, without end.
+        let listing: CephObjectListing?
+        do throws(WireError) { listing = try CephObjectListing(asked) } catch {
+            throw CephPlan.Refusal(errno: Errno.invalid)
+        }
+        var dialect = RequestDialect()
+        if let listing {
+            form = .listing(listing)
+            request = OperationRequest(
+                id: id, epoch: asked.epoch, group: asked.group, object: listing.object, steps: [listing.step])
+            dialect.spansNamespaces = listing.spansNamespaces
+            request.dialect = dialect
+            return
+        }
+        let plan = try CephPlan(asked, run: id.client, found: found)
+        let place = CephLookup.Place(pool: asked.group.pool, namespace: asked.namespace, name: asked.name)
+        guard let object = place.object else {
+            let isLong = asked.namespace.count + asked.name.count >= ObjectName.limit
+            throw CephPlan.Refusal(errno: isLong ? Errno.nameTooLong : Errno.invalid)
+        }
+        request = OperationRequest(id: id, epoch: asked.epoch, group: asked.group, object: object, steps: plan.steps)
+        let guards = Self.guards(for: asked, plan, isWrite: request.isWrite)
+        let outputs = guards.isEmpty ? plan.outputs : plan.outputs.map { $0.moved(by: guards.count) }
+        form = .outputs(outputs)
+        if !guards.isEmpty { request.steps.insert(contentsOf: guards, at: 0) }
+        try addEnd(for: asked, plan, allows: allows)
+        try setSnapshots(of: asked)
+        dialect.optionalSteps = outputs.filter(\.isOptional).map(\.steps)
+        dialect.waitsForSpace = asked.flags.isDisjoint(with: [.triesWhenFull, .insistsWhenFull])
+        // Commands take the time of a header for that of the image's last use, which no client's clock may decide.
+        if asked.modified != 0, !ImageRequests.isHeader(asked.name) { dialect.modified = asked.modified }
+        request.dialect = dialect
+        switch found {
+        case nil: lookup = Self.lookup(for: plan, on: place, request.context)
+        case .context(let context)?: request.context = context
+        case .failed(let errno)? where !plan.hasCopy: request.steps = [CephSteps.fail(errno, changes: true)]
+        default: break
+        }
+    }
+
+    /// The steps that come before those of the operations.
+    private static func guards(for asked: CephObjectRequest, _ plan: CephPlan, isWrite: Bool) -> [ObjectOperation] {
+        // A read of a missing object fails, even if its operations may.
+        guard isWrite else { return plan.outputs.contains(where: \.isOptional) ? [.assertExists] : [] }
+        return asked.flags.contains(.ordersSnapshots) && !asked.isAlone ? [CephSteps.assertNewest(asked.sequence)] : []
+    }
+
+    private mutating func addEnd(
+        for asked: CephObjectRequest, _ plan: CephPlan, allows: (OperationRequest) -> Bool
+    ) throws(CephPlan.Refusal) {
+        guard !asked.isAlone else { return }
+        let (id, group, object) = (request.id, request.group, request.object)
+        do throws(WireError) {
+            request.steps += try ImageRequests.additions(to: plan.steps, on: asked.name) {
+                allows(OperationRequest(id: id, epoch: asked.epoch, group: group, object: object, steps: [.remove]))
+            }
+        } catch { throw CephPlan.Refusal(errno: Errno.invalid) }
+        if !asked.flags.isDisjoint(with: [.triesWhenFull, .insistsWhenFull]), request.isWrite {
+            request.steps.append(.tryWhenFull)
+        }
+    }
+
+    private mutating func setSnapshots(of asked: CephObjectRequest) throws(CephPlan.Refusal) {
+        // All versions belong to the object as it is.
+        if asked.snap <= .last { request.snap = asked.snap }
+        guard request.isWrite else { return }
+        guard request.snap == .head else { throw CephPlan.Refusal(errno: Errno.invalid) }
+        // A watch changes nothing that a snapshot would have to keep.
+        guard asked.sequence > .none, asked.operations.contains(where: { $0.code != CephOperation.Code.watch.rawValue })
+        else { return }
+        guard let context = SnapContext(sequence: asked.sequence, snaps: asked.snaps) else {
+            throw CephPlan.Refusal(errno: Errno.invalid)
+        }
+        request.context = context
+    }
+
+    private static func lookup(for plan: CephPlan, on place: CephLookup.Place, _ context: SnapContext) -> CephLookup? {
+        if let source = plan.source {
+            let place = CephLookup.Place(pool: source.pool, namespace: source.namespace, name: source.name)
+            return .source(place, at: source.snap, version: source.version)
+        }
+        guard ImageRequests.isData(place.name) else { return nil }
+        if case .rollback(let snap)? = plan.steps.first { return .rollback(place, to: snap) }
+        return context.isNone && ImageRequests.onlyCopyUp(plan.steps) ? .copyUp(place) : nil
+    }
+
+    /// Frees the data of a request that the client will send again.
+    mutating func dropSteps() { request.steps = [] }
+
+    // MARK: Answers
+
+    /// Fills in the results of the operations and their outputs. For a request that has failed, these are the results
+    /// up to the operation that failed.
+    func complete(
+        _ answer: inout CephObjectAnswer, from reply: OperationReply, errno: Int32, by names: CephNames
+    ) throws(WireError) {
+        switch form {
+        case .listing(let listing):
+            guard errno == 0 else { return }
+            let (result, output) = try listing.answer(reply.outputs.first ?? .empty)
+            (answer.result, answer.outputs) = (result, [output])
+        case .outputs(let outputs):
+            let failed = errno == 0 ? nil : failedOperation(of: outputs, reply, errno: errno)
+            let hasOutputs = !request.isWrite || answer.request.flags.contains(.wantsOutputs)
+            for output in outputs[..<(failed ?? outputs.count)] {
+                guard hasOutputs else {
+                    answer.results.append(output.result(reply.outputs))
+                    continue
+                }
+                let outcome = try output.outcome(reply.outputs, by: names)
+                answer.results.append(outcome.result)
+                answer.outputs.append(outcome.output)
+            }
+            if failed != nil {
+                answer.results.append(answer.result)
+            } else if hasOutputs {
+                answer.result = max(0, answer.results.last ?? 0)
+            }
+        }
+    }
+
+    private func failedOperation(of outputs: [CephOutput], _ reply: OperationReply, errno: Int32) -> Int {
+        var step = reply.outputs.count
+        // A refusal for lack of rights has its reason there.
+        if errno == Errno.notPermitted { return 0 }
+        if step >= request.steps.count {
+            // The log does not say where a repeated write has failed, but only a comparison has a mismatch.
+            let comparison = request.steps.firstIndex { if case .compareExtent = $0 { true } else { false } }
+            step = errno >= OperationLimits.mismatch ? comparison ?? 0 : 0
+        }
+        // The steps after those of the operations belong to the last.
+        return outputs.firstIndex { step < $0.steps.upperBound } ?? outputs.count - 1
+    }
+}
+
+extension CephOutput {
+    fileprivate func moved(by count: Int) -> CephOutput {
+        CephOutput(steps: steps.lowerBound + count..<steps.upperBound + count, form: form, isOptional: isOptional)
+    }
+}
+
+extension CephObjectRequest {
+    /// True for a request to which no step may be added.
+    fileprivate var isAlone: Bool { CephOperation.Code(rawValue: operations[0].code)?.isAlone == true }
+}

@@ -1,0 +1,41 @@
+import Protocol
+import Storage
+
+/// Writes of Ceph's clients that were refused for now, and that the OSD will submit again. A later write of the same
+/// client to the same object may be on its way already. It is refused, too, so that it does not overtake.
+struct PostponedWrites {
+    private struct Key: Hashable {
+        var object: ObjectID
+        var client: UInt64
+    }
+
+    /// The first postponed write of a client to an object.
+    private struct First {
+        var number: UInt64
+        var errno: Int32
+        var since: UInt64
+    }
+
+    private var firsts: [Key: First] = [:]
+
+    /// After this many milliseconds without a new attempt, the client is gone.
+    private static let lifetime: UInt64 = 30_000
+
+    mutating func add(_ request: OperationRequest, errno: Int32, now: UInt64) {
+        firsts[Key(object: request.object, client: request.id.client)] = First(
+            number: request.id.number, errno: errno, since: now)
+    }
+
+    /// The errno of an earlier write that this one must wait for. If there is none, this one is no longer postponed.
+    mutating func obstacle(to request: OperationRequest) -> Int32? {
+        guard !firsts.isEmpty, request.dialect != nil, request.watch == nil else { return nil }
+        let key = Key(object: request.object, client: request.id.client)
+        if let first = firsts[key], first.number < request.id.number { return first.errno }
+        firsts[key] = nil
+        return nil
+    }
+
+    mutating func expire(now: UInt64) {
+        if !firsts.isEmpty { firsts = firsts.filter { now - $0.value.since < Self.lifetime } }
+    }
+}

@@ -1,0 +1,105 @@
+import Protocol
+import RADOS
+import Storage
+import Wire
+
+/// The features that an image may have or lack: `exclusive-lock` and `deep-flatten`.
+extension Images {
+    /// The bits in the header of a new image, apart from those of its layout and its data pool.
+    func storedFeatures(_ options: ImageOptions, isClone: Bool) async throws(RBDError) -> UInt64 {
+        var wanted = ImageFeature.bits(of: options.features ?? [.exclusiveLock, .deepFlatten])
+        if options.isShared { wanted &= ~ImageFeature.exclusiveLock.rawValue }
+        let stored = ImageFeature.stored(for: wanted, at: await pool.level)
+        guard isClone else { return stored }
+        // Only a clone of whole objects can have what the options ask for.
+        let needsWhole = options.features == nil ? stored & ImageFeature.withoutLock != 0 : stored != 0
+        if options.clonesWholeObjects == false, needsWhole {
+            throw .invalid(
+                "a clone by blocks has 'exclusive-lock' and lacks 'deep-flatten': leave out --image-feature and "
+                    + "--image-shared, or --by-blocks")
+        }
+        var isWhole = options.clonesWholeObjects ?? (needsWhole ? true : nil)
+        if isWhole == nil { isWhole = try await clonesWholeObjects() }
+        return isWhole ?? options.prefersWholeObjects ? stored | ImageFeature.ofWholeClones : ImageFeature.ofClones
+    }
+
+    /// Enables or disables features. Those that are as wanted already are left alone. Throws EINVAL or EOPNOTSUPP for
+    /// one that cannot be changed, and EBUSY if the lock is disabled while a client writes.
+    public func setFeatures(_ features: Set<ImageFeature>, _ isOn: Bool, of name: Name) async throws(RBDError) {
+        let seen = try await info(name)
+        guard try await !changes(features, isOn, of: seen).isEmpty else { return }
+        let lease = try await takeLease(on: seen)
+        do throws(RBDError) {
+            let info = try await info(name)
+            guard info.id == seen.id else { throw .contended(shown(name)) }
+            let changed = try await changes(features, isOn, of: info)
+            var bits = info.header.features
+            var steps: [ObjectOperation] = [
+                lease.guardStep, .compareOmap(key: ImageNaming.features, expected: ImageNaming.number(bits)),
+            ]
+            if changed.contains(.deepFlatten) { bits &= ~ImageFeature.deepFlatten.rawValue }
+            if changed.contains(.exclusiveLock) {
+                bits ^= ImageFeature.withoutLock
+                if isOn { try await shutOutSilent(of: info, lease) } else { steps += try await stepsWithoutLock(of: info) }
+            }
+            steps.append(.setOmap(entries: [KeyValue(ImageNaming.features, ImageNaming.number(bits))]))
+            guard try await performGuarded(steps, on: ImageNaming.header(info.id), name) else {
+                throw .contended(shown(name))
+            }
+            _ = try await tellOpeners(
+                of: info, for: lease, nil, undone: "image '\(shown(name))' has its features, but not for all who use it")
+            try await end(lease, name)
+        } catch {
+            try? await end(lease, name)
+            throw error
+        }
+    }
+
+    /// Those of the features that are not as wanted.
+    private func changes(
+        _ features: Set<ImageFeature>, _ isOn: Bool, of info: ImageInfo
+    ) async throws(RBDError) -> [ImageFeature] {
+        let bits = ImageFeature.shown(for: info.header.features)
+        let changed = ImageFeature.allCases.filter { features.contains($0) && (bits & $0.rawValue != 0) != isOn }
+        let level = await pool.level
+        for feature in changed {
+            let refusal = "feature '\(feature.name)' of image '\(shown(info.name))' cannot be \(isOn ? "en" : "dis")abled"
+            switch feature {
+            case .deepFlatten where !isOn: break
+            case .exclusiveLock where !info.header.hasWholeObjects:
+                throw RBDError(errno: Errno.notSupported, "\(refusal): it is a clone by blocks, flatten it first")
+            case .exclusiveLock where level < ImageFeature.level:
+                throw RBDError(
+                    errno: Errno.notSupported, "\(refusal): wait until the cluster needs \(ImageFeature.level.release)")
+            case .exclusiveLock: break
+            case .objectMap, .fastDiff, .journaling:
+                throw RBDError(errno: Errno.notSupported, "\(refusal): Nacre does without it, leave it out")
+            default: throw .invalid("\(refusal): choose it when you create an image")
+            }
+        }
+        return changed
+    }
+
+    /// Clients of Ceph's that are silent now may have writes in transit, and no later owner would wait for them.
+    private func shutOutSilent(of info: ImageInfo, _ lease: ChangeLease) async throws(RBDError) {
+        let silent = try await openers(of: info).filter { $0.watcher == nil && $0.mayHaveWritten }
+        try await shutOut(silent, of: info, for: lease)
+    }
+
+    /// An owner would go on as if it were alone, so there must be none that still has the image open.
+    private func stepsWithoutLock(of info: ImageInfo) async throws(RBDError) -> [ObjectOperation] {
+        let isSame = ObjectOperation.compareOmap(key: ImageNaming.owner, expected: info.header.owner?.encoded)
+        guard let owner = info.header.owner, !owner.isShared else {
+            return [isSame, .removeOmap(keys: [ImageNaming.pausedOwner])]
+        }
+        guard try await !openers(of: info).contains(where: { $0.client == owner.client }) else {
+            throw RBDError(
+                errno: Errno.busy,
+                "image '\(shown(info.name))' is written to by \(ImageSpec.shown(owner.name)): close it there first")
+        }
+        return [
+            isSame, .removeOmap(keys: [ImageNaming.owner, ImageNaming.pausedOwner]),
+            .removeOmapRange(from: ImageNaming.displacedPrefix, to: ImageNaming.displacedEnd),
+        ]
+    }
+}
