@@ -24,9 +24,16 @@ final class CephPeers {
     static let first = SessionID(1 << 62)
     static let second = SessionID(1 << 62 + 1)
 
+    /// The capability of the second client; nil for all rights.
+    private let capability: String?
+    /// Lookups that have begun.
+    private(set) var lookups: [(lookup: CephLookup, ticket: CephRequests.Ticket)] = []
+
     /// An OSD that serves a pool, and two clients.
-    init() throws {
+    init(level: FormatLevel = .newest, secondMay capability: String? = nil) throws {
+        self.capability = capability
         history = try History(pools: [pool])
+        history.next { $0.flags.level = level }
         history.start()
         osd = try LoneOSD(Disk())
         osd.follow(history)
@@ -36,7 +43,11 @@ final class CephPeers {
             let client = CephClient(number: 4000 + UInt64(nonce), address: address, dialed: address)
             let isKnown = requests.opened(session, by: client)
             #expect(isKnown)
-            osd.open(session, by: .client(client.name))
+            if let capability, session == Self.second {
+                osd.open(session, provenAs: "client.vms", capability, by: .client(client.name))
+            } else {
+                osd.open(session, by: .client(client.name))
+            }
         }
     }
 
@@ -76,14 +87,55 @@ final class CephPeers {
 
     /// Has a client send a request, and time pass before it is answered.
     func send(_ request: CephObjectRequest, from client: SessionID = first, for milliseconds: UInt64 = 0) throws {
-        switch try requests.translate(request, from: client, epoch: history.newest, now: osd.nowMicroseconds, allows: { _ in true }) {
-        case .perform(let operation): osd.receive(operation, from: client)
-        case .answer(let message): try note(message)
-        case .putOff: break
-        }
+        try submit(request, from: client)
         if milliseconds > 0 { osd.standStill(milliseconds) }
         osd.settle()
     }
+
+    /// Has the first client send requests before the disk has done anything.
+    func send(together requests: [CephObjectRequest]) throws {
+        for request in requests { try submit(request, from: Self.first) }
+        osd.settle()
+    }
+
+    private func submit(_ request: CephObjectRequest, from client: SessionID) throws {
+        let mayWrite = capability == nil || client == Self.first
+        switch try requests.translate(request, from: client, epoch: history.newest, now: osd.nowMicroseconds, allows: { _ in mayWrite }) {
+        case .perform(let operation): osd.receive(operation, from: client)
+        case .answer(let message): try note(message)
+        case .putOff: continueWaiting()
+        }
+    }
+
+    /// Continues what has waited. Returns the sessions whose clients have to send all again.
+    @discardableResult
+    func continueWaiting() -> [SessionID] {
+        let hasSpace = history.maps.last?.pools[pool.id]?.quota?.isReached != true
+        let due = requests.takeDue(now: osd.nowMicroseconds, epoch: history.newest) { _ in hasSpace }
+        for (request, session) in due.requests { osd.receive(request, from: session) }
+        lookups += due.lookups.map { ($0.lookup, $0.ticket) }
+        osd.settle()
+        return due.resends
+    }
+
+    /// Ends the oldest lookup.
+    func endLookup(with result: CephLookup.Result) throws {
+        let ticket = try #require(lookups.first?.ticket, "there is no lookup")
+        lookups.removeFirst()
+        if let refusal = requests.lookedUp(ticket, result, epoch: history.newest, allows: { _ in true }) {
+            try note(refusal)
+        }
+        continueWaiting()
+    }
+
+    func setQuota(isReached: Bool) {
+        var quota = PoolQuota()
+        quota.isReached = isReached
+        history.next { [pool] in $0.pools[pool.id]?.quota = quota }
+        osd.follow(history)
+    }
+
+    func boundWaiting(to bytes: Int) { requests.boundWaiting(to: bytes) }
 
     /// Has a client ask something, and returns what it is answered.
     func ask(_ name: String, _ operations: [CephOperation], from client: SessionID = first) throws -> CephReadAnswer {
@@ -97,21 +149,15 @@ final class CephPeers {
         _ object: String, _ className: String, _ method: String, from client: SessionID = first,
         _ input: (inout ByteWriter) -> Void = { _ in }
     ) throws -> CephReadAnswer {
-        let names = Bytes(className + method)
-        let counts = UInt64(className.utf8.count) | UInt64(method.utf8.count) << 8
-        let all = Bytes.encoding { w in
-            w.writeRaw(names)
-            input(&w)
-        }
-        return try ask(object, [CephOperation(.call, (counts, 0, 0, 0), input: all)], from: client)
+        try ask(object, [.call(className, method, input)], from: client)
     }
 
     /// Has a client create an image of 1 GiB, as librbd does.
-    func createImage(_ header: String) throws {
+    func createImage(_ header: String, features: UInt64 = 5) throws {
         let created = try call(header, "rbd", "create") { w in
             w.writeU64(1 << 30)
             w.writeU8(22)
-            w.writeU64(5)
+            w.writeU64(features)
             w.writeString("rbd_data.1")
         }
         #expect(created.result == 0)
@@ -134,4 +180,32 @@ final class CephPeers {
 
     /// A client goes.
     func leave(_ client: SessionID) { requests.closed(client) }
+}
+
+extension CephOperation {
+    static func write(_ text: String, at offset: UInt64 = 0) -> CephOperation {
+        CephOperation(.write, (offset, UInt64(text.utf8.count), 0, 0), input: Bytes(text))
+    }
+
+    static func read(_ length: UInt64 = 100, at offset: UInt64 = 0) -> CephOperation {
+        CephOperation(.read, (offset, length, 0, 0))
+    }
+
+    static func call(_ className: String, _ method: String, _ input: (inout ByteWriter) -> Void) -> CephOperation {
+        let counts = UInt64(className.utf8.count) | UInt64(method.utf8.count) << 8
+        let all = Bytes.encoding { w in
+            w.writeRaw(Bytes(className + method))
+            input(&w)
+        }
+        return CephOperation(.call, (counts, 0, 0, 0), input: all)
+    }
+
+    /// Begins a watch of 30 seconds.
+    static let watch = CephOperation(.watch, (9, 0, 3 | 30 << 40, 0))
+
+    var failing: CephOperation {
+        var copy = self
+        copy.flags |= Self.mayFail
+        return copy
+    }
 }

@@ -122,7 +122,7 @@ import Wire
         }
         #expect(try create(1, 0x3d) == 0)
         let features = try peers.call("rbd_header.1", "rbd", "get_features") { $0.writeU64(SnapID.head.rawValue) }
-        #expect(features.outputs[0][0..<8] == .encoding { $0.writeU64(5) })
+        #expect(features.outputs[0][0..<8] == .encoding { $0.writeU64(0x25) })
         // Journaling.
         #expect(try create(2, 0x45) == -Errno.notImplemented)
     }
@@ -173,6 +173,7 @@ import Wire
         #expect(try read(4096, 4096) == 0)
         #expect(try read(0, 4096) == -Errno.noEntry)
         #expect(try read(0, 8192) == -Errno.notSupported)
+        #expect(try peers.ask(name.description, [CephOperation(.listSnaps)]).result == -Errno.notSupported)
     }
 
     @Test func watchersAreTold() throws {
@@ -244,6 +245,7 @@ import Wire
             let request = peers.request(object, operations)
             // What makes no sense at all ends the connection.
             do { try peers.send(request, from: session) } catch is WireError { continue }
+            if !peers.lookups.isEmpty { try peers.endLookup(with: .failed(Errno.noEntry)) }
             if peers.answers[request.tid] == nil { #expect(peers.osd.passes { peers.answers[request.tid] != nil }) }
             if peers.answers[request.tid]?.last?.result ?? -1 >= 0 { done += 1 }
         }

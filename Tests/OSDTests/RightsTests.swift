@@ -1,4 +1,5 @@
 import ClusterMap
+import ImageFormat
 import OSD
 import Protocol
 import Storage
@@ -8,7 +9,6 @@ import Wire
 /// What clients may do that have proven who they are.
 @Suite struct RightsTests {
     private let session = SessionID(2000)
-    private let key = Bytes("key")
 
     private func serving() throws -> (LoneOSD, Pool, Epoch) {
         let pool = History.pool(1)
@@ -42,15 +42,49 @@ import Wire
         #expect(try end("", write) == Errno.notPermitted)
     }
 
-    @Test func readersMaySayThatTheyRead() throws {
-        let reader = "profile rbd-read-only pool=rbd"
-        func entry(_ key: String) -> ObjectOperation { .setOmap(entries: [KeyValue(Bytes(key), .empty)]) }
-        #expect(try end(reader, [.watch(cookie: 1, timeoutMilliseconds: 30_000), entry("nacre_opener_1")]) == 0)
-        #expect(try end(reader, [entry("nacre_child_1")]) == 0)
-        #expect(try end(reader, [entry("nacre_opener_1"), entry("size")]) == Errno.notPermitted)
-        #expect(
-            try end(reader, [.setOmap(entries: [KeyValue(Bytes("nacre_opener_1"), .empty), KeyValue(key, .empty)])])
-                == Errno.notPermitted)
+    @Test func readersOnlyRegisterInHeaders() throws {
+        let (osd, pool, epoch) = try serving()
+        osd.open(session, provenAs: "client.vms", "profile rbd-read-only pool=rbd")
+        var number: UInt64 = 0
+        func isAllowed(
+            _ steps: [ObjectOperation], on text: String = "rbd_header.1", context: SnapContext = .none,
+            from client: SessionID? = nil
+        ) -> Bool {
+            let name = ObjectName(text)
+            let object = ObjectID(pool: pool.id, hash: pool.hash(of: name), name: name)
+            let refusals = osd.failures.count
+            number += 1
+            osd.receive(
+                OperationRequest(
+                    id: RequestID(client: 5, number: number), epoch: epoch, group: pool.group(ofHash: object.hash),
+                    object: object, steps: steps, context: context), from: client ?? session)
+            osd.settle()
+            return osd.failures.count == refusals
+        }
+        func opener(_ cookie: UInt64, of client: UInt64) -> ObjectOperation {
+            let record = OpenerRecord(client: client, mayHaveWritten: false, peers: [])
+            return .setOmap(entries: [KeyValue(ImageNaming.openerKey(cookie), record.encoded)])
+        }
+        for name in ["rbd_header.1", "rbd_data.1.0"] {
+            #expect(isAllowed([.create(exclusive: true)], on: name, from: LoneOSD.clients[0]))
+        }
+        let child = ImageChild(pool: PoolID(2), namespace: "", id: "c", snap: SnapID(1))
+        let watch = ObjectOperation.watch(cookie: 5, timeoutMilliseconds: 30_000)
+        #expect(isAllowed([.assertExists, watch, opener(5, of: 5)]))
+        #expect(isAllowed([.assertExists, .setOmap(entries: [KeyValue(ImageNaming.childKey(child), child.encoded)])]))
+        #expect(isAllowed([.assertExists, .removeOmap(keys: [ImageNaming.openerKey(5), ImageNaming.childKey(child)])]))
+
+        #expect(!isAllowed([opener(5, of: 5)], on: "rbd_header.2"))
+        #expect(!isAllowed([.assertExists, opener(5, of: 5)], on: "rbd_data.1.0"))
+        #expect(!isAllowed([.assertExists, opener(6, of: 5)]))
+        #expect(!isAllowed([.assertExists, opener(5, of: 6)]))
+        #expect(!isAllowed([.assertExists, .removeOmap(keys: [ImageNaming.openerKey(6)])]))
+        for key in [ImageNaming.openerKey(5), ImageNaming.childKey(child), ImageNaming.size] {
+            #expect(!isAllowed([.assertExists, .setOmap(entries: [KeyValue(key, Bytes("x"))])]))
+        }
+        let context = try #require(SnapContext(sequence: SnapID(9), snaps: [SnapID(9)]))
+        #expect(!isAllowed([watch], on: "rbd_data.1.0", context: context))
+        #expect(!isAllowed([.notify(payload: ImageNaming.imageWanted, timeoutMilliseconds: 1)]))
     }
 
     @Test func groupsAreCommandedByAdministrators() throws {

@@ -83,7 +83,7 @@ def test_snapshots_and_clones_work_with_both_tools(cluster, pool, ceph, disk, wr
 def test_librbd_writes_to_a_clone_by_blocks_only_after_flatten(cluster, pool, ceph, disk):
     clone = f"{pool}/blocks"
     ceph.rbd("snap", "create", "--no-progress", f"{disk}@one")
-    cluster.rbd("clone", f"{disk}@one", clone)
+    cluster.rbd("clone", "--by-blocks", f"{disk}@one", clone)
     ceph.qemu_io("-c", "write 0 512", cluster.uri(clone))
     assert "Function not implemented" in ceph.qemu_io.refused("-c", "write 0 512", f"rbd:{clone}")
     cluster.rbd("flatten", clone)

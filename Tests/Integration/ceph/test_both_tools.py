@@ -1,0 +1,200 @@
+"""Either of `rbd` and `nacre rbd` can follow the other."""
+
+import errno
+import itertools
+
+import pytest
+import rbd
+from harness.disks import KIB, MIB, NBDClient, QemuSession
+from harness.processes import wait_until
+from harness.tools import GOLD, OBJECT, SIZE, patched
+
+TOOLS = ("ours", "theirs")
+both_orders = pytest.mark.parametrize(("first", "second"), list(itertools.permutations(TOOLS)))
+
+
+def test_diff_of_a_clone_by_blocks_is_refused(tools):
+    tools.make_gold()
+    tools.run("ours", "clone", "--by-blocks", "/gold@s", "/kid")
+    with tools.nbd("kid") as disk:
+        disk.pwrite(b"x" * 4096, 0)
+    tools.run("ours", "snap", "create", "/kid@b")
+    with tools.nbd("kid") as disk:
+        disk.trim(OBJECT, 0)
+    tools.refused("theirs", "export-diff", "/kid@b", "diff", status=errno.EOPNOTSUPP)
+    tools.refused("theirs", "diff", "/kid@b", status=errno.EOPNOTSUPP)
+    tools.refused("ours", "feature", "disable", "/kid", "exclusive-lock", status=errno.EOPNOTSUPP)
+
+
+def test_our_clones_work_with_librbd(tools):
+    tools.make_gold()
+    tools.run("ours", "clone", "/gold@s", "/kid")
+    with tools.open("kid") as image:
+        image.write(b"x" * 100, 5000)
+    tools.check("kid", patched(GOLD, 5000, b"x" * 100))
+
+
+@both_orders
+@pytest.mark.parametrize("features", ["layering,exclusive-lock", "layering,exclusive-lock,deep-flatten"])
+def test_rollback_after_flatten_restores_the_snapshot(tools, first, second, features):
+    tools.make_gold()
+    tools.run(second, "clone", "--image-feature", features, "/gold@s", "/c")
+    tools.run(second, "snap", "create", "/c@t")
+    with tools.nbd("c") as disk:
+        disk.pwrite(b"x" * 100, 100)
+        disk.trim(OBJECT, OBJECT)
+    tools.run(first, "resize", "--allow-shrink", "--size", "130K", "/c")
+    tools.run(first, "flatten", "/c")
+    tools.run(second, "snap", "rollback", "/c@t")
+    tools.check("c", GOLD)
+    tools.check("c@t", GOLD)
+
+
+def test_incremental_backup_has_a_discard_over_the_parent(tools):
+    tools.make_gold()
+    tools.run("theirs", "clone", "/gold@s", "/c")
+    tools.run("theirs", "snap", "create", "/c@t")
+    with tools.nbd("c") as disk:
+        disk.trim(OBJECT, OBJECT)
+    tools.run("theirs", "create", "--size", "1M", "/back")
+    for words in (("/c@t",), ("--from-snap", "t", "/c")):
+        tools.run("theirs", "export-diff", *words, f"diff{len(words)}")
+        tools.run("theirs", "import-diff", f"diff{len(words)}", "/back")
+    tools.check("back", patched(GOLD, OBJECT, bytes(OBJECT)))
+
+
+@pytest.mark.parametrize("tool", TOOLS)
+def test_deep_copy_of_a_flattened_clone_is_right_or_refused(tools, tool):
+    tools.make_gold()
+    for name, features in (("deep", "layering,exclusive-lock,deep-flatten"), ("shallow", "layering,exclusive-lock")):
+        tools.run("theirs", "clone", "--image-feature", features, "/gold@s", f"/{name}")
+        with tools.open(name) as image:
+            image.discard(0, OBJECT)
+            image.create_snap("t")
+        tools.run(tool, "flatten", f"/{name}")
+    tools.run("theirs", "deep", "cp", "/deep", "/copy")
+    tools.check("copy@t", patched(GOLD, 0, bytes(OBJECT)))
+    tools.refused("theirs", "deep", "cp", "/shallow", "/refused", status=errno.EINVAL)
+
+
+def test_deep_copy_keeps_the_parent_of_early_snapshots(tools):
+    tools.make_gold()
+    tools.run("theirs", "clone", "/gold@s", "/c")
+    with tools.open("c") as image:
+        image.create_snap("long")
+        image.resize(OBJECT)
+        image.resize(SIZE)
+        image.create_snap("short")
+    tools.run("theirs", "deep", "cp", "/c", "/copy")
+    tools.check("copy@long", GOLD)
+    tools.check("copy@short", GOLD[:OBJECT].ljust(SIZE, b"\0"))
+
+
+@both_orders
+def test_the_trash_is_shared(tools, first, second):
+    tools.make_gold()
+    tools.run("ours", "snap", "purge", "/gold")
+    with tools.open("gold") as image:
+        identity = image.id()
+    tools.run(first, "trash", "mv", "/gold")
+    tools.run(second, "trash", "restore", f"/{identity}")
+    with tools.nbd("gold") as disk:
+        disk.pwrite(b"n", 0)
+    with tools.open("gold") as image:
+        image.write(b"r", 1)
+    tools.check("gold", patched(GOLD, 0, b"nr"))
+    tools.run(first, "trash", "mv", "/gold")
+    tools.run(second, "trash", "rm", f"/{identity}")
+    assert not [found.key for found in tools.ioctx.list_objects() if identity in found.key]
+    assert not list(rbd.RBD().trash_list(tools.ioctx))
+
+
+def test_rbd_leaves_groups_alone(tools):
+    tools.make_gold()
+    tools.run("ours", "group", "create", "/g")
+    tools.run("ours", "group", "image", "add", "/g", "/gold")
+    tools.run("ours", "group", "snap", "create", "/g@s")
+    with tools.open("gold") as image:
+        image.write(b"later", 0)
+    tools.run("theirs", "snap", "purge", "/gold")
+    assert tools.ceph.rbd.json("info", f"{tools.pool}/gold")["group"] == f"{tools.pool}/g"
+    tools.refused("theirs", "trash", "mv", "/gold", status=errno.EMLINK)
+    tools.run("ours", "group", "snap", "rollback", "/g@s")
+    tools.check("gold", GOLD)
+
+
+def test_rbd_does_not_read_the_unfinished_image_of_a_migration(tools):
+    tools.make_gold()
+    tools.run("ours", "migration", "prepare", "/gold", "/moved")
+    tools.refused("theirs", "export", "/moved", "file")
+    tools.run("ours", "migration", "abort", "/gold")
+    tools.refused("theirs", "migration", "prepare", "/gold", "/moved", status=errno.EOPNOTSUPP)
+    tools.check("gold", GOLD)
+
+
+def test_rbd_imports_a_file_by_migration(tools, workspace):
+    (workspace / "source").write_bytes(GOLD)
+    source = f'{{"type":"raw","stream":{{"type":"file","file_path":"{workspace / "source"}"}}}}'
+    tools.run("theirs", "migration", "prepare", "--import-only", "--source-spec", source, "/new")
+    with tools.open("new") as image:
+        image.write(b"early", 70 * KIB)
+    assert "being imported" in tools.refused("ours", "export", "/new", "file", status=errno.EBUSY)
+    tools.run("theirs", "migration", "execute", "/new")
+    tools.run("theirs", "migration", "commit", "/new")
+    tools.check("new", patched(GOLD, 70 * KIB, b"early"))
+
+
+def test_rbd_changes_an_image_that_nbd_writes_to(tools):
+    tools.make_gold()
+    with tools.nbd("gold") as disk:
+        disk.pwrite(b"before", 0)
+        tools.run("theirs", "snap", "create", "/gold@t")
+        tools.refused("theirs", "snap", "create", "/gold@t", status=errno.EEXIST)
+        disk.pwrite(b"after.", 0)
+        tools.run("theirs", "resize", "--size", "1M", "/gold")
+        tools.run("theirs", "image-meta", "set", "/gold", "key", "value")
+        tools.run("theirs", "config", "image", "set", "/gold", "rbd_qos_iops_limit", "5000")
+        tools.run("theirs", "mv", "/gold", "/silver")
+        disk.pwrite(b"!", 6)
+    assert tools.run("ours", "image-meta", "get", "/silver", "key") == "value\n"
+    assert tools.run("ours", "config", "image", "get", "/silver", "rbd_qos_iops_limit") == "5000\n"
+    tools.check("silver@t", patched(GOLD, 0, b"before"))
+    tools.check("silver", patched(GOLD, 0, b"after.!").ljust(MIB, b"\0"))
+
+
+def test_nbd_takes_an_image_from_a_client_that_a_command_has_paused(tools, workspace):
+    uri = tools.cluster.create_image(f"{tools.pool}/disk")
+    tools.ceph.qemu_io("-c", "write 0 512", uri)
+    machine = QemuSession(tools.ceph.qemu_io, f"rbd:{tools.pool}/disk")
+    machine.write(0)
+    tools.run("ours", "snap", "create", "/disk@s")
+    client = NBDClient(workspace, uri)
+    assert client.write(7) == "ok"
+    client.disconnect()
+    machine.close()
+
+
+def test_a_gateway_gives_an_image_up_when_its_last_writer_leaves(tools):
+    tools.make_gold()
+    with tools.nbd("gold") as reader:
+        with tools.nbd("gold") as writer:
+            writer.pwrite(b"n", 0)
+        wait_until("the image has no owner", lambda: not tools.run("ours", "lock", "ls", "/gold"))
+        with tools.open("gold") as image:
+            image.write(b"r", 1)
+        assert reader.pread(2, 0) == b"nr"
+        reader.pwrite(b"!", 2)
+    tools.check("gold", patched(GOLD, 0, b"nr!"))
+
+
+@both_orders
+def test_both_tools_see_the_same_advisory_locks(tools, first, second):
+    tools.make_gold()
+    tools.run(first, "lock", "add", "/gold", "host1")
+    tools.refused(second, "lock", "add", "/gold", "host2", status=errno.EBUSY)
+    program = tools.cluster.rbd if second == "ours" else tools.ceph.rbd
+    (lock,) = program.json("lock", "ls", f"{tools.pool}/gold")
+    assert lock["id"] == "host1"
+    tools.run(second, "lock", "rm", "/gold", "host1", lock["locker"])
+    with tools.open("gold") as image:
+        image.write(b"free", 0)

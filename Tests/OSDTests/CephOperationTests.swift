@@ -1,0 +1,160 @@
+import CephWire
+import OSD
+import Protocol
+import Storage
+import Testing
+import Wire
+
+/// The results of single operations within the requests of Ceph's clients.
+@Suite struct CephOperationTests {
+    private let hint = CephOperation(.setAllocationHint).failing
+    private let stat = CephOperation(.stat)
+
+    private func compare(_ data: Bytes) -> CephOperation {
+        CephOperation(.compareExtent, (0, UInt64(data.count), 0, 0), input: data)
+    }
+
+    private func content(of name: String, _ peers: CephPeers) throws -> String {
+        String(try #require(try peers.ask(name, [.read()]).outputs.first))
+    }
+
+    @Test func aWriteComparesAMissingObjectWithZeros() throws {
+        let peers = try CephPeers()
+        let mismatch = try peers.ask("a", [hint, compare(Bytes([0, 0, 7])), .write("new")])
+        #expect(mismatch.result == -4097 && mismatch.results == [0, -4097, 0])
+        #expect(try peers.ask("a", [stat]).result == -Errno.noEntry)
+        #expect(try peers.ask("a", [hint, compare(Bytes([0, 0, 0])), .write("new")]).result == 0)
+        #expect(try peers.ask("b", [compare(Bytes([0, 0, 0])), .write("new")]).result == 0)
+        #expect(try content(of: "a", peers) == "new" && content(of: "b", peers) == "new")
+        // The guard of a clone, after which librbd copies the parent's data.
+        #expect(try peers.ask("c", [stat, hint, compare(Bytes([0])), .write("x")]).results == [-Errno.noEntry, 0, 0, 0])
+    }
+
+    @Test func aRepeatedMismatchIsStillTheComparisons() throws {
+        let peers = try CephPeers()
+        let request = peers.request("a", [hint, compare(Bytes([1])), .write("new")])
+        try peers.send(request)
+        try peers.send(request)
+        #expect(peers.answers[request.tid]?.map(\.results) == [[0, -4095, 0], [0, -4095, 0]])
+    }
+
+    @Test func aFailedReadKeepsTheOutputsBeforeIt() throws {
+        let peers = try CephPeers()
+        _ = try peers.ask("a", [.write("data")])
+        let answer = try peers.ask("a", [.read(), CephOperation(.getAttribute, (1, 0, 0, 0), input: Bytes("k")), stat])
+        #expect(answer.results == [0, -Errno.noData, 0] && answer.outputs == [Bytes("data"), .empty, .empty])
+    }
+
+    @Test func anOptionalOperationFailsAlone() throws {
+        let peers = try CephPeers()
+        let written = try peers.ask("a", [CephOperation(.remove).failing, .write("data")])
+        #expect(written.result == 0 && written.results == [-Errno.noEntry, 0])
+        let read = try peers.ask("a", [compare(Bytes("dXta")).failing, CephOperation.read().failing])
+        #expect(read.result == 0 && read.results == [-4096, 0] && read.outputs == [.empty, Bytes("data")])
+        #expect(try peers.ask("missing", [stat.failing]).result == -Errno.noEntry)
+    }
+
+    @Test func anUnknownOperationRefusesTheWholeRequest() throws {
+        let peers = try CephPeers()
+        let header = CephOperation(.setOmapHeader, input: Bytes("header")).failing
+        #expect(try peers.ask("a", [.write("data"), header]).results == [0, -Errno.notSupported])
+        #expect(try peers.ask("a", [stat]).result == -Errno.noEntry)
+    }
+
+    @Test func aReadGivesTheVersionOfItsObject() throws {
+        let peers = try CephPeers()
+        let version = try peers.ask("a", [.write("data")]).version
+        _ = try peers.ask("b", [.write("other")])
+        #expect(try peers.ask("a", [.read()]).version == version)
+        let touched = try peers.ask("a", [CephOperation(.create)]).version
+        #expect(try peers.ask("a", [CephOperation(.assertVersion, (0, touched.counter, 0, 0)), stat]).result == 0)
+    }
+
+    @Test func sizesChangeAsInCeph() throws {
+        let peers = try CephPeers()
+        _ = try peers.ask("a", [.write("0123456789"), CephOperation(.zero, (6, 100, 0, 0))])
+        #expect(try content(of: "a", peers) == "012345")
+        _ = try peers.ask("a", [.write("", at: 8)])
+        #expect(try content(of: "a", peers) == "012345\0\0")
+        #expect(try peers.ask("a", [.write("x", at: 1 << 40)]).result == -Errno.tooLarge)
+    }
+
+    @Test func aLongReadIsWholeOrRefused() throws {
+        let peers = try CephPeers()
+        _ = try peers.ask("a", [.write("data")])
+        #expect(try peers.ask("a", [.read(1 << 30)]).outputs == [Bytes("data")])
+        _ = try peers.ask("a", [.write("end", at: 40 << 20)])
+        #expect(try peers.ask("a", [.read(0)]).result == -Errno.tooLarge)
+    }
+
+    @Test(arguments: [(1, "", true), (1, "x", false), (5, "x", true), (3, "x", false)])
+    func aMissingOmapKeyComparesAsEmpty(comparison: Int32, operand: String, holds: Bool) throws {
+        let peers = try CephPeers()
+        let assertions = Bytes.encoding { w in
+            w.writeU32(1)
+            w.writeString("key")
+            w.writeString(operand)
+            w.writeI32(comparison)
+        }
+        let answer = try peers.ask("a", [.write("data"), CephOperation(.compareOmap, input: assertions)])
+        #expect(answer.results == [0, holds ? 0 : -Errno.canceled])
+    }
+
+    @Test func anOrderedWriteFailsUnderOlderSnapshots() throws {
+        let peers = try CephPeers()
+        func write(under snap: UInt64) throws -> Int32? {
+            var request = peers.request("a", [.write("data")])
+            (request.sequence, request.snaps) = (SnapID(snap), [SnapID(snap)])
+            request.flags.insert(.ordersSnapshots)
+            try peers.send(request)
+            return peers.answers[request.tid]?.last?.result
+        }
+        #expect(try [write(under: 2), write(under: 1), write(under: 2)] == [0, -Errno.oldSnapshots, 0])
+    }
+
+    @Test func anObjectGetsTheTimeThatItsWriterGives() throws {
+        let peers = try CephPeers()
+        var request = peers.request("a", [.write("data")])
+        request.modified = 1234_000_000_005
+        try peers.send(request)
+        var status = ByteReader(try peers.ask("a", [stat]).outputs[0])
+        #expect(try status.readU64() == 4 && status.readCephTime() == request.modified)
+    }
+
+    // MARK: Lookups
+
+    private let copy = CephOperation(
+        .copyFrom, (SnapID.head.rawValue, 0, 0, 0),
+        input: .encoding { w in
+            w.writeString("source")
+            w.versioned(6, compatible: 3) { w in
+                w.writeI64(1)
+                w.writeI32(-1)
+                w.writeString("")
+                w.writeString("")
+                w.writeI64(-1)
+            }
+        })
+
+    @Test func laterRequestsWaitForACopy() throws {
+        let peers = try CephPeers()
+        _ = try peers.ask("a", [.write("former content"), CephOperation(.setAttribute, (1, 0, 0, 0), input: Bytes("kv"))])
+        let requests = [[copy], [.write("C")], [.read(), CephOperation(.getAttributes)]].map { peers.request("a", $0) }
+        for request in requests { try peers.send(request) }
+        try peers.endLookup(with: .retry)
+        #expect(requests.allSatisfy { peers.answers[$0.tid] == nil })
+        try peers.endLookup(with: .copy(CephLookup.Copy(data: Bytes("copied"), attributes: [], omap: [])))
+        #expect(peers.answers[requests[2].tid]?.last?.outputs == [Bytes("Copied"), Bytes([0, 0, 0, 0])])
+    }
+
+    @Test func aCopyThatIsSentAgainKeepsItsResult() throws {
+        let peers = try CephPeers()
+        let request = peers.request("a", [copy])
+        try peers.send(request)
+        try peers.endLookup(with: .copy(CephLookup.Copy(data: Bytes("copied"), attributes: [], omap: [])))
+        try peers.send(request)
+        try peers.endLookup(with: .failed(Errno.noEntry))
+        #expect(peers.answers[request.tid]?.map(\.result) == [0, 0])
+        #expect(try content(of: "a", peers) == "copied")
+    }
+}
