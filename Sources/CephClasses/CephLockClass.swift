@@ -86,7 +86,8 @@ enum CephLockClass {
     }
 
     /// The owner of an image, if the lock stands for one, and otherwise the stored lock.
-    private static func shownState(_ name: Name, _ context: any ObjectContext) throws(ClassFailure) -> ObjectLock.State {
+    private static func shownState(_ name: Name, _ context: any ObjectContext) throws(ClassFailure) -> ObjectLock.State
+    {
         if let state = try ImageLock(name, of: context)?.state, !state.holders.isEmpty { return state }
         return try state(name, context)
     }

@@ -37,7 +37,8 @@ extension ImageClass {
         }
         // By this, a writer finds out whether the older versions of an object have been imported.
         reads("assert_snapc_seq") { context, input throws(ClassFailure) in
-            let (sequence, state) = try given(input) { r throws(WireError) in (SnapID(try r.readU64()), try r.readU8()) }
+            let (sequence, state) = try given(input) { r throws(WireError) in (SnapID(try r.readU64()), try r.readU8())
+            }
             guard state <= 1 else { throw .errno(Errno.notSupported) }
             let isNewer = try context.snapshotSequence().map { sequence > $0 } ?? true
             guard isNewer == (state == 0) else { throw .errno(Errno.range) }

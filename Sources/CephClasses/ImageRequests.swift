@@ -13,7 +13,9 @@ public enum ImageRequests {
     public static func additions(
         to steps: [ObjectOperation], on object: Bytes, mayWrite: () -> Bool
     ) throws(WireError) -> [ObjectOperation] {
-        if isData(object) { return steps.contains(where: \.isWrite) && steps.allSatisfy(discards) ? [.tryWhenFull] : [] }
+        if isData(object) {
+            return steps.contains(where: \.isWrite) && steps.allSatisfy(discards) ? [.tryWhenFull] : []
+        }
         if begins(object, with: ImageNaming.idPrefix) {
             var claims: [ObjectOperation] = []
             for step in steps { if let claim = try claim(step) { claims.append(claim) } }

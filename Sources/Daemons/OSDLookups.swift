@@ -111,9 +111,11 @@ actor OSDLookups: CephLookups {
         }
         var (omap, bytes): ([KeyValue], Int) = ([], 0)
         repeat {
-            let list = ObjectOperation.listOmap(after: omap.last?.key ?? .empty, prefix: .empty, limit: OperationLimits.listing)
+            let list = ObjectOperation.listOmap(
+                after: omap.last?.key ?? .empty, prefix: .empty, limit: OperationLimits.listing)
             do throws(RADOSError) {
-                reader = ByteReader(try await pool.perform([.assertVersion(status.version), list], on: name, in: scope).last ?? .empty)
+                reader = ByteReader(
+                    try await pool.perform([.assertVersion(status.version), list], on: name, in: scope).last ?? .empty)
             } catch {
                 // It has changed meanwhile.
                 guard error.isAnswer, [Errno.range, Errno.overflow].contains(error.errno) else { throw error }

@@ -27,7 +27,8 @@ import Wire
         #expect(try peers.ask("b", [compare(Bytes([0, 0, 0])), .write("new")]).result == 0)
         #expect(try content(of: "a", peers) == "new" && content(of: "b", peers) == "new")
         // The guard of a clone, after which librbd copies the parent's data.
-        #expect(try peers.ask("c", [stat, hint, compare(Bytes([0])), .write("x")]).results == [-Errno.noEntry, 0, 0, 0])
+        #expect(
+            try peers.ask("c", [stat, hint, compare(Bytes([0])), .write("x")]).results == [-Errno.noEntry, 0, 0, 0])
     }
 
     @Test func aRepeatedMismatchIsStillTheComparisons() throws {
@@ -138,7 +139,8 @@ import Wire
 
     @Test func laterRequestsWaitForACopy() throws {
         let peers = try CephPeers()
-        _ = try peers.ask("a", [.write("former content"), CephOperation(.setAttribute, (1, 0, 0, 0), input: Bytes("kv"))])
+        _ = try peers.ask(
+            "a", [.write("former content"), CephOperation(.setAttribute, (1, 0, 0, 0), input: Bytes("kv"))])
         let requests = [[copy], [.write("C")], [.read(), CephOperation(.getAttributes)]].map { peers.request("a", $0) }
         for request in requests { try peers.send(request) }
         try peers.endLookup(with: .retry)

@@ -100,7 +100,9 @@ final class CephPeers {
 
     private func submit(_ request: CephObjectRequest, from client: SessionID) throws {
         let mayWrite = capability == nil || client == Self.first
-        switch try requests.translate(request, from: client, epoch: history.newest, now: osd.nowMicroseconds, allows: { _ in mayWrite }) {
+        switch try requests.translate(
+            request, from: client, epoch: history.newest, now: osd.nowMicroseconds, allows: { _ in mayWrite })
+        {
         case .perform(let operation): osd.receive(operation, from: client)
         case .answer(let message): try note(message)
         case .putOff: continueWaiting()

@@ -72,7 +72,8 @@ import Wire
         let watch = ObjectOperation.watch(cookie: 5, timeoutMilliseconds: 30_000)
         #expect(isAllowed([.assertExists, watch, opener(5, of: 5)]))
         #expect(isAllowed([.assertExists, .setOmap(entries: [KeyValue(ImageNaming.childKey(child), child.encoded)])]))
-        #expect(isAllowed([.assertExists, .removeOmap(keys: [ImageNaming.openerKey(5), ImageNaming.childKey(child)])]))
+        #expect(
+            isAllowed([.assertExists, .removeOmap(keys: [ImageNaming.openerKey(5), ImageNaming.childKey(child)])]))
 
         #expect(!isAllowed([opener(5, of: 5)], on: "rbd_header.2"))
         #expect(!isAllowed([.assertExists, opener(5, of: 5)], on: "rbd_data.1.0"))

@@ -146,7 +146,8 @@ extension RBDCommand {
 extension Cluster {
     /// Whether the setting `ceph_clients` is on. False for a key that may not read settings.
     fileprivate func admitsCephClients() async throws(RADOSError) -> Bool {
-        let reply = try await command(["config", "get"], arguments: ["who": "osd", "key": DaemonOption.cephClients.name])
+        let reply = try await command(
+            ["config", "get"], arguments: ["who": "osd", "key": DaemonOption.cephClients.name])
         return reply.errno == 0 && String(reply.output).contains("true")
     }
 }

@@ -54,7 +54,7 @@ struct LockCommand: AsyncParsableCommand {
 
     struct Add: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "add", abstract: "Take an advisory lock: others can see it, but it stops nobody.")
+            commandName: "add", abstract: "Take an advisory lock: others can see it, but it stops no NBD client.")
         @OptionGroup var target: ImageAndWords
         @Option(help: ArgumentHelp("Share the lock with others that give the same tag.", valueName: "tag"))
         var shared: Name?

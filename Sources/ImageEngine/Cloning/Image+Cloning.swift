@@ -51,7 +51,9 @@ extension Image {
             let isWhole = range.count == layout.objectSize
             if case .discard = requests[index].kind, isWhole {
                 // Snapshots get the parent's data before it is hidden.
-                if layering.hasWholeObjects, !placeOfChange(index).context.snaps.isEmpty { return change(part, layering) }
+                if layering.hasWholeObjects, !placeOfChange(index).context.snaps.isEmpty {
+                    return change(part, layering)
+                }
                 // The object must stay, or the parent would show through again.
                 let steps: [ObjectOperation] = [
                     .tryWhenFull, .create(exclusive: false), .truncate(size: 0),
@@ -192,7 +194,8 @@ extension Image {
         if asksOwn, case .extents = layering.gatherings[number].purpose {
             // The OSD must be asked anyway where there is data.
         } else if asksOwn, let known = known(layer, object, layering) {
-            let (own, others) = split(ranges, object, known, layering.layers[layer].layout, layering.layers[layer].overlap)
+            let (own, others) = split(
+                ranges, object, known, layering.layers[layer].layout, layering.layers[layer].overlap)
             look(for: others, in: layer + 1, number, layering)
             guard !own.isEmpty else { return }
             (ranges, asksOwn) = (own, false)

@@ -21,7 +21,9 @@ extension Image {
 
     /// Never for a clone that Ceph's clients can write to, because they do not wait until we have heard of them.
     private var isQuiet: Bool {
-        guard let layering, !layering.hasWholeObjects, layering.hasOtherWriters == false, !isShutOut else { return false }
+        guard let layering, !layering.hasWholeObjects, layering.hasOtherWriters == false, !isShutOut else {
+            return false
+        }
         return objects.now &- follower.watch.renewed < Self.quietNanoseconds
     }
 
@@ -29,7 +31,9 @@ extension Image {
     private static var quietNanoseconds: UInt64 { UInt64(ImageLimits.leaseMilliseconds) * 1_000_000 }
 
     /// Whether the header must be asked for other possible writers. Only clients that would be told about changes need this.
-    var asksForWriters: Bool { layering?.hasWholeObjects == false && snapshot == nil && follower.ownership.state != .free }
+    var asksForWriters: Bool {
+        layering?.hasWholeObjects == false && snapshot == nil && follower.ownership.state != .free
+    }
 
     /// Asks the header once for other possible writers. After that, the header is read whenever it changes.
     func findWriters(_ layering: Layering) {

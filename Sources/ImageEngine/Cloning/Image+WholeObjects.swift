@@ -39,7 +39,8 @@ extension Image {
     }
 
     /// The object has its parent's data, from this client or another, or that has failed.
-    func copiedUp(_ part: RequestPart, _ object: UInt64, _ reply: OperationReply, _ errno: Int32, _ layering: Layering) {
+    func copiedUp(_ part: RequestPart, _ object: UInt64, _ reply: OperationReply, _ errno: Int32, _ layering: Layering)
+    {
         layering.endChange(of: object)
         layering.queues[object]?.isFetching = false
         if !reply.isAnswer || errno != 0 && errno != Errno.exists {

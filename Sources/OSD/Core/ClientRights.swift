@@ -58,7 +58,8 @@ struct ClientRights {
         let needed = request.neededRights
         if rights.everywhere.isSuperset(of: needed) { return nil }
         let isEverywhere = request.dialect?.spansNamespaces == true
-        let missing = isEverywhere ? needed.subtracting(rights.everywhere) : rights.missing(needed, on: request.rightsName)
+        let missing =
+            isEverywhere ? needed.subtracting(rights.everywhere) : rights.missing(needed, on: request.rightsName)
         guard !missing.isEmpty else { return nil }
         return "\(client.peer.entity) lacks osd 'allow \(missing) pool=\(map?.pools[id]?.name ?? "")'"
     }
@@ -109,7 +110,8 @@ extension OperationRequest {
             case .removeOmap(let keys):
                 rights.insert(mayRegister(at: index) && keys.allSatisfy(isRegistered) ? .register : .write)
             // The owner of an image would change it with its own key.
-            case .notify(let payload, _): rights.insert(isOnHeader && ImageNotices.changesImage(payload) ? .write : .read)
+            case .notify(let payload, _):
+                rights.insert(isOnHeader && ImageNotices.changesImage(payload) ? .write : .read)
             default: rights.insert(step.isWrite ? .write : .read)
             }
         }

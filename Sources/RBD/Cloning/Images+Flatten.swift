@@ -82,7 +82,9 @@ extension Images {
             !info.header.overlaps.isEmpty, let copy = try await copyUp(of: info)
         else { return }
         let (layout, images) = (info.header.layout, try await reaching(info.header, info.name))
-        let cut = copy.numbers.filter { layout.bytes(of: $0, before: size.rawValue) < layout.bytes(of: $0, before: overlap) }
+        let cut = copy.numbers.filter {
+            layout.bytes(of: $0, before: size.rawValue) < layout.bytes(of: $0, before: overlap)
+        }
         _ = try await sideBySide(cut) { number throws(RBDError) in
             try await keep(lease, info.name)
             try await images.copyUp(number, upTo: overlap, from: copy.reader, info, lease)

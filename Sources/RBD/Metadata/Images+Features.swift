@@ -40,14 +40,19 @@ extension Images {
             if changed.contains(.deepFlatten) { bits &= ~ImageFeature.deepFlatten.rawValue }
             if changed.contains(.exclusiveLock) {
                 bits ^= ImageFeature.withoutLock
-                if isOn { try await shutOutSilent(of: info, lease) } else { steps += try await stepsWithoutLock(of: info) }
+                if isOn {
+                    try await shutOutSilent(of: info, lease)
+                } else {
+                    steps += try await stepsWithoutLock(of: info)
+                }
             }
             steps.append(.setOmap(entries: [KeyValue(ImageNaming.features, ImageNaming.number(bits))]))
             guard try await performGuarded(steps, on: ImageNaming.header(info.id), name) else {
                 throw .contended(shown(name))
             }
             _ = try await tellOpeners(
-                of: info, for: lease, nil, undone: "image '\(shown(name))' has its features, but not for all who use it")
+                of: info, for: lease, nil, undone: "image '\(shown(name))' has its features, but not for all who use it"
+            )
             try await end(lease, name)
         } catch {
             try? await end(lease, name)
@@ -63,7 +68,8 @@ extension Images {
         let changed = ImageFeature.allCases.filter { features.contains($0) && (bits & $0.rawValue != 0) != isOn }
         let level = await pool.level
         for feature in changed {
-            let refusal = "feature '\(feature.name)' of image '\(shown(info.name))' cannot be \(isOn ? "en" : "dis")abled"
+            let refusal =
+                "feature '\(feature.name)' of image '\(shown(info.name))' cannot be \(isOn ? "en" : "dis")abled"
             switch feature {
             case .deepFlatten where !isOn: break
             case .exclusiveLock where !info.header.hasWholeObjects:

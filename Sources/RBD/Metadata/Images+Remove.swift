@@ -42,7 +42,9 @@ extension Images {
             try await mark(claim.id, name, ImageNaming.number(header.snapshotSequence))
             do throws(RBDError) { if !header.isBeingRemoved { try await confirm() } } catch {
                 let unmark: [ObjectOperation] = [.assertExists, .removeOmap(keys: [ImageNaming.removing])]
-                if error.errno == Errno.busy { _ = try await performGuarded(unmark, on: ImageNaming.header(claim.id), name) }
+                if error.errno == Errno.busy {
+                    _ = try await performGuarded(unmark, on: ImageNaming.header(claim.id), name)
+                }
                 throw error
             }
             if !claim.isCreating { try await refuseRenamed(claim.id, name, ImageNaming.removing) }

@@ -35,7 +35,9 @@ private final class DelegatedCommands: Sendable {
         // For these, librbd would try again without end.
         if errno == Errno.timedOut || errno == Errno.notSupported { errno = Errno.busy }
         known.withLock { [errno] known in
-            if let index = known.firstIndex(where: { $0.id == command.id }) { known[index].progress = .ended(errno: errno) }
+            if let index = known.firstIndex(where: { $0.id == command.id }) {
+                known[index].progress = .ended(errno: errno)
+            }
         }
         return errno
     }
@@ -51,7 +53,11 @@ extension Images {
         case .rename(let other): try await rename(name, to: other)
         case .sparsify(let grain): try await sparsify(name, grain: max(ImageLimits.sparseBlock, Int(clamping: grain)))
         case .setMetadata(let key, let value):
-            if let value { try await setMetadata(key, to: value, of: name) } else { try await removeMetadata(key, of: name) }
+            if let value {
+                try await setMetadata(key, to: value, of: name)
+            } else {
+                try await removeMetadata(key, of: name)
+            }
             try await tellOfSettings(name)
         }
     }

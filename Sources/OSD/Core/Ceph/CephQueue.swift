@@ -133,7 +133,8 @@ struct CephQueue {
             lastSubmitted[entry.request.object] = max(number, lastSubmitted[entry.request.object] ?? 0)
         }
         var holds: [ObjectID: Hold] = [:]
-        for (number, entry) in pending.filter({ Self.hold(of: $0.value.state) != .none }).sorted(by: { $0.key < $1.key }) {
+        for (number, entry) in pending.filter({ Self.hold(of: $0.value.state) != .none }).sorted(by: { $0.key < $1.key }
+        ) {
             let (object, hold) = (entry.request.object, holds[entry.request.object] ?? .none)
             var state = entry.state
             if hold == .ordered, entry.isOrdered {

@@ -112,7 +112,8 @@ package struct CephRequests {
         return isDue == true ? .perform(translation.request) : .putOff
     }
 
-    private static func answer(to request: CephObjectRequest, _ refusal: CephPlan.Refusal, epoch: Epoch) -> CephMessage {
+    private static func answer(to request: CephObjectRequest, _ refusal: CephPlan.Refusal, epoch: Epoch) -> CephMessage
+    {
         var answer = CephObjectAnswer(to: CephObjectAnswer.Echo(request), result: -refusal.errno, epoch: epoch)
         answer.results = Array(repeating: 0, count: refusal.operation ?? 0) + [answer.result]
         return answer.message
@@ -252,7 +253,9 @@ package struct CephRequests {
     ) -> Due {
         var all = Due()
         for session in only.map({ [$0] }) ?? clients.keys.sorted() {
-            guard let due = clients[session]?.queue.takeDue(now: now, epoch: epoch, hasSpace: hasSpace) else { continue }
+            guard let due = clients[session]?.queue.takeDue(now: now, epoch: epoch, hasSpace: hasSpace) else {
+                continue
+            }
             if due.needsResend { all.resends.append(session) }
             all.requests += due.requests.map { ($0, session) }
             for (number, serial, lookup) in due.lookups {
