@@ -100,7 +100,7 @@ public enum ImageRequests {
             let cookie = try given(input) { r throws(WireError) in try r.readU64() }
             let header = try StoredHeader(context)
             try header.refuseUnopenable()
-            // With the lock, those that have gone silent have nothing in transit, unless the header names them as owner.
+            // With the lock, only the owner can have writes in transit, and the header names it as such.
             if try header.hasLock {
                 let silent = try context.openings().filter(\.isSilentOfCeph)
                 if !silent.isEmpty { try context.remove(silent.map(\.key)) }

@@ -292,7 +292,7 @@ extension Image {
         }
     }
 
-    /// A part that was sent straight to one layer has found its snapshot removed. A read looks through all layers again.
+    /// A part that was sent straight to one layer has found its snapshot removed. A read asks all layers again.
     func readAgain(_ part: RequestPart, _ reply: OperationReply, _ layering: Layering) {
         let (index, object, range) = place(of: part)
         guard requests[index].kind.isRead else { return answered(part, reply) }

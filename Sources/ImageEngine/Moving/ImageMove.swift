@@ -121,8 +121,8 @@ extension Images {
         guard header.isImporting else { return }
         throw RBDError(
             errno: Errno.busy,
-            "image '\(shown(name))' is being imported by Ceph's rbd: run its 'migration execute' and 'migration commit' "
-                + "first")
+            "image '\(shown(name))' is being imported by Ceph's rbd: run its 'migration execute' and "
+                + "'migration commit' first")
     }
 
     /// The image at a place; nil when there is none any more.

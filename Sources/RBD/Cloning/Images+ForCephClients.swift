@@ -38,7 +38,7 @@ extension Images {
         throw .contended(shown(name))
     }
 
-    /// True if the snapshot lacks the object, and the parent has data in it that only the snapshot or only the image shows.
+    /// True if the snapshot lacks the object, and only the snapshot or only the image shows data of the parent there.
     private func differs(
         _ number: UInt64, at snapshot: ImageSnapshot, _ header: ImageHeader, _ name: Name
     ) async throws(RBDError) -> Bool {

@@ -49,8 +49,9 @@ extension Images {
         return locks
     }
 
-    /// Takes an advisory lock. With `exclusive-lock`, Ceph's clients cannot write while it exists; ours can. With a tag,
-    /// it is shared with those that give the same tag. Throws EBUSY, naming the client that changes the image, because a lock says that its holder is alone.
+    /// Takes an advisory lock. With `exclusive-lock`, Ceph's clients cannot write while it exists; ours can. With a
+    /// tag, it is shared with those that give the same tag. Throws EBUSY, naming the client that changes the image,
+    /// because a lock says that its holder is alone.
     public func addLock(_ id: Name, sharing tag: Name?, on name: Name) async throws(RBDError) {
         let info = try await info(name)
         if let owner = info.header.owner, info.header.hasExclusiveLock {

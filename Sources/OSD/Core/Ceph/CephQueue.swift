@@ -3,7 +3,7 @@ import Protocol
 import Storage
 import Wire
 
-/// The requests of one of Ceph's clients that have not been answered, and which of them a group may have now. A client's
+/// The requests of one of Ceph's clients that have not been answered, and which of them a group may have now. Its
 /// requests on one object are done in order. Only reads and watches overtake a write that waits for space.
 ///
 /// All times are in microseconds.
@@ -189,7 +189,7 @@ struct CephQueue {
     }
 
     /// True if the client should have sent a request again and has not. What belongs to another OSD by now is sent
-    /// there. `since` says in which epoch a group has begun anew that is led here: it has forgotten what was asked before.
+    /// there. `since` says in which epoch a group that is led here has begun anew, and forgotten its requests.
     mutating func isOverdue(now: UInt64, since: (PGID) -> Epoch?) -> Bool {
         var isOverdue = false
         for (number, entry) in pending {
