@@ -10,10 +10,10 @@ import pytest
 
 pytest.register_assert_rewrite("harness")
 
-from harness.ceph import CephClients, admit  # noqa: E402
+from harness.ceph import CephClients, RealCeph, admit  # noqa: E402
 from harness.cluster import Cluster  # noqa: E402
 from harness.hosts import Hosts  # noqa: E402
-from harness.workspace import NACRE, Workspace  # noqa: E402
+from harness.workspace import NACRE, SEED, Workspace  # noqa: E402
 
 FAILED = pytest.StashKey[bool]()
 pool_numbers = itertools.count()
@@ -24,6 +24,20 @@ def pytest_addoption(parser):
     group.addoption("--check-times", action="store_true", help="check durations and rates; needs an idle machine")
     group.addoption("--monitors", type=int, default=1, help="voting monitors of clusters whose test names no number")
     group.addoption("--encrypted", action="store_true", help="clusters need keys and encrypt connections to OSDs")
+    group.addoption("--seed", type=int, default=SEED, help="the seed of random tests")
+    group.addoption("--steps", type=int, help="the number of steps of random tests")
+    group.addoption("--leave-out", default="", help="steps and traits that random tests avoid, with commas")
+    group.addoption("--soak", action="store_true", help="also run the tests that are marked `soak`")
+    group.addoption("--real-ceph", help="the configuration file of a real Ceph; tools/against-ceph gives it")
+    group.addoption("--openstack", help="the directory with OpenStack's packages; tools/openstack gives it")
+
+
+def pytest_collection_modifyitems(config, items):
+    """Tests with one of these marks run only with the option of the same name."""
+    missing = [mark for mark in ("soak", "real_ceph", "openstack") if not config.getoption(mark)]
+    left_out = [item for item in items if any(item.get_closest_marker(mark) for mark in missing)]
+    config.hook.pytest_deselected(items=left_out)
+    items[:] = [item for item in items if item not in left_out]
 
 
 def pytest_configure():
@@ -34,8 +48,8 @@ def pytest_configure():
         signal.signal(signal.SIGTERM, signal.default_int_handler)
 
 
-def pytest_report_header():
-    return f"program: {NACRE}"
+def pytest_report_header(config):
+    return f"program: {NACRE}, seed: {config.getoption('seed')}"
 
 
 @pytest.hookimpl(hookwrapper=True)
@@ -90,6 +104,14 @@ def pool(cluster):
 def ceph(cluster, workspace):
     """Ceph's programs, as clients of the shared cluster."""
     return CephClients(cluster, workspace)
+
+
+@pytest.fixture
+def real_ceph(workspace, pytestconfig):
+    """Ceph's programs, as clients of a real Ceph, with a new `pool`."""
+    ceph = RealCeph(pytestconfig.getoption("real_ceph"), workspace)
+    yield ceph
+    ceph.ceph("osd", "pool", "delete", ceph.pool, ceph.pool, "--yes-i-really-really-mean-it")
 
 
 @pytest.fixture
