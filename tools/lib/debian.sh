@@ -72,3 +72,32 @@ tty 5 0"
   cp "$root/root/$name" "$work/log/$name.log"
   grep -qx passed "$work/log/$name.log" || fail "Debian's $name start"
 }
+
+# unpack_debian RELEASE PACKAGE...: unpacks the packages and all that they need, once; the directory is in $debian then. No package
+# is configured, which is enough for clients and takes a fraction of the time.
+unpack_debian() {
+  local release=$1 state=$work/apt-$1 package apt
+  shift
+  debian=$top/.build-guest/$release-unpacked
+  [[ ! -e $debian/made || $(<"$debian/made") != "$*" ]] || return 0
+  say "unpacking packages of Debian $release"
+  rm -rf --one-file-system "$debian"
+  mkdir -p "$debian"/{usr/{bin,sbin,lib,lib64},etc,tmp} "$state"/{lists,archives}/partial
+  ln -s usr/{bin,sbin,lib,lib64} "$debian"
+  : >"$state/status"
+  printf 'deb [signed-by=%s] %s %s main\n' /usr/share/keyrings/debian-archive-keyring.gpg \
+    "${DEBIAN_MIRROR:-http://deb.debian.org/debian}" "$release" >"$state/list"
+  apt=(apt-get -o "Dir::Etc::SourceList=$state/list" -o Dir::Etc::SourceParts=/dev/null -o "Dir::State=$state"
+    -o "Dir::State::status=$state/status" -o "Dir::Cache=$state" -o Debug::NoLocking=1 -o Acquire::GzipIndexes=false)
+  {
+    bounded 900 "${apt[@]}" update &&
+      bounded 1800 "${apt[@]}" install --yes --download-only --no-install-recommends "$@"
+  } >"$work/log/apt-$release.log" 2>&1 || fail "apt-get: $(tail -n 1 "$work/log/apt-$release.log")"
+  for package in "$state"/archives/*.deb; do
+    dpkg-deb --fsys-tarfile "$package" | tar -x --keep-directory-symlink -C "$debian"
+  done
+  echo 'root:x:0:0:root:/root:/bin/sh' >"$debian/etc/passwd"
+  echo '127.0.0.1 localhost' >"$debian/etc/hosts"
+  rm -rf "$state"
+  echo "$*" >"$debian/made"
+}
