@@ -1,7 +1,8 @@
 # Runs Proxmox's plugin for RBD storage against the cluster of CEPH_CONF, for tools/proxmox.
 #
-# usage: perl proxmox.pl RBDPlugin.pm POOL
+# usage: perl proxmox.pl RBDPlugin.pm POOL [FSID]
 #
+# With FSID, the storage has the option krbd, and disks are devices of the kernel.
 # The modules of Proxmox that the plugin uses are replaced by the few functions that it calls.
 use strict;
 use warnings;
@@ -96,7 +97,7 @@ use JSON;
 BEGIN {
     $INC{"PVE/$_.pm"} = $0 for qw(CephConfig Cluster JSONSchema ProcFSTools RADOS RPCEnvironment Storage/Plugin Storage/Common Tools);
 }
-my ($file, $pool) = @ARGV;
+my ($file, $pool, $fsid) = @ARGV;
 require $file;
 my $rbd = 'PVE::Storage::RBDPlugin';
 my $config = { type => 'rbd', pool => $pool };
@@ -116,6 +117,44 @@ sub disk {
     my $said = '';
     PVE::Tools::run_command(['qemu-io', '-f', 'raw', @readonly, '-c', $command, $path], outfunc => sub { $said .= shift });
     die "$command on $volume: $said\n" if $said =~ /failed/;
+}
+
+# Maps a volume as the start of a container does, gives the open device to a function, and unmaps it.
+sub with_device {
+    my ($volume, $snapshot, $use) = @_;
+    $rbd->activate_volume('ceph', $config, $volume, $snapshot, {}, {});
+    my ($path) = $rbd->path($config, $volume, 'ceph', $snapshot);
+    open(my $device, $snapshot ? '<' : '+<', $path) or die "$path: $!\n";
+    $use->($device);
+    close($device) or die "$path: $!\n";
+    $rbd->deactivate_volume('ceph', $config, $volume, $snapshot, {});
+    die "$path is still there\n" if -e $path;
+}
+sub put { sysseek($_[0], $_[1], SEEK_SET) && syswrite($_[0], $_[2]) && $_[0]->sync or die "write: $!\n" }
+sub begin { sysseek($_[0], 0, SEEK_SET); sysread($_[0], my $text, 8) or die "read: $!\n"; return $text }
+
+if ($fsid) {
+    @$config{qw(krbd fsid)} = (1, $fsid);
+    my $disk = $rbd->alloc_image('ceph', $config, 200, 'raw', undef, 16 * 1024);
+    with_device($disk, undef, sub {
+        my ($device) = @_;
+        put($device, 0, 'original');
+        $rbd->volume_snapshot($config, 'ceph', $disk, 'before');
+        put($device, 0, 'replaced');
+        $rbd->volume_resize($config, 'ceph', $disk, 32 << 20, 1);
+        is('resize a mapped disk', sysseek($device, 0, Fcntl::SEEK_END), 32 << 20);
+    });
+    with_device($disk, 'before', sub { is('map a snapshot', begin($_[0]), 'original') });
+    $rbd->volume_snapshot_rollback($config, 'ceph', $disk, 'before');
+    $rbd->volume_snapshot_delete($config, 'ceph', $disk, 'before', 0);
+    my $base = $rbd->create_base('ceph', $config, $disk);
+    my $linked = $rbd->clone_image($config, 'ceph', $base, 201);
+    with_device($linked, undef, sub { is('map a linked clone', begin($_[0]), 'original'); put($_[0], 4, 'CLON') });
+    with_device($linked, undef, sub { is('write to a linked clone', begin($_[0]), 'origCLON') });
+    $rbd->free_image('ceph', $config, $linked, 0);
+    $rbd->free_image('ceph', $config, $base, 1);
+    is('remove', names(), '');
+    exit;
 }
 
 $rbd->activate_storage('ceph', $config, {});
