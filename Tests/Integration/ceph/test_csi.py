@@ -43,10 +43,10 @@ class Provisioner:
     def depth(self, name):
         with self.image(name) as image:
             try:
-                parent = image.get_parent_image_spec()
+                parent = image.parent_info()[1]
             except rbd.ImageNotFound:
                 return 0
-        return 1 + (0 if parent["trash"] else self.depth(parent["image_name"]))
+        return 1 + (self.depth(parent) if parent in self.library.list(self.io) else 0)
 
     def create(self, name):
         self.library.create(self.io, name, SIZE, old_format=False, features=VOLUME)

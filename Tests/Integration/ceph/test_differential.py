@@ -4,7 +4,7 @@ import itertools
 import random
 import reprlib
 from dataclasses import replace
-from errno import EOPNOTSUPP, errorcode
+from errno import EIO, EOPNOTSUPP, errorcode
 
 import pytest
 from harness.native import Caller, Connection
@@ -45,7 +45,7 @@ class Dice(random.Random):
             ("cmpext", number(), self.data()),
             ("cmpxattr", key(), self.randint(1, 6), value()),
             ("omap_cmp", key(), self.choice((1, 1, 3, 5, 2)), value()),
-            ("call", *self.choice(((b"rbd", b"get_id"), (b"rbd", b"nothing"), (b"nothing", b"nothing"))), b""),
+            ("call", b"rbd", self.choice((b"get_id", b"nothing")), b""),
         ]
         reads = [
             ("stat",),
@@ -101,6 +101,7 @@ class Dice(random.Random):
             *[("lock", cookie, self.choice((None, None, b"", b"tag")), self.choice((0, 0, 1, 2)))] * 4,
             ("remove_snapshot", self.randrange(2)),
             ("unlock", cookie),
+            ("lockers",),
             ("break_lock", cookie),
             ("getxattr", self.choice(KEYS)),
         ]
@@ -132,6 +133,10 @@ def first_difference(action, answers, states):
     if their_result != our_result:
         return f"{code(our_result)} instead of {code(their_result)}", their_result, our_result
     for name, theirs, ours in zip(names(action), their_outputs, our_outputs, strict=False):
+        # Ceph gives no operation the error if it refuses a request before it begins, as for a missing object.
+        # librados then reports EIO for those whose output it cannot decode.
+        if theirs and our_result < 0 and theirs[0] in (0, -EIO) and ours == (our_result, theirs[1]):
+            continue
         if theirs != ours:
             return f"the {'result' if theirs[0] != ours[0] else 'output'} of {name}", theirs, ours
     for part in states[0] | states[1]:

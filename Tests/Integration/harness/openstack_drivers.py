@@ -129,7 +129,7 @@ class Cinder:
     @staticmethod
     def volume_type(is_multiattach):
         specs = {"multiattach": "<is> True"} if is_multiattach else {}
-        return SimpleNamespace(extra_specs=specs, qos_specs=None)
+        return SimpleNamespace(extra_specs=specs, get={"qos_specs_id": None}.get)
 
     def volume(self, size=1, is_multiattach=False):
         """What the database has about a volume."""

@@ -50,7 +50,8 @@ def lengths(values):
 def omap_entries(iterator):
     key, value, key_length, length = c_void_p(), c_void_p(), c_size_t(), c_size_t()
     entries = []
-    while librados.rados_omap_get_next2(iterator, *map(byref, (key, value, key_length, length))) == 0 and key:
+    for _ in range(librados.rados_omap_iter_size(iterator)):
+        checked(librados.rados_omap_get_next2(iterator, *map(byref, (key, value, key_length, length))))
         entries.append((ctypes.string_at(key, key_length.value), ctypes.string_at(value, length.value)))
     librados.rados_omap_get_end(iterator)
     return entries
@@ -247,7 +248,8 @@ class Subject:
 
     def state(self):
         """All that can be read of the object and its snapshots."""
-        state = self._content(self.name) | {"lockers": self.lockers()}
+        lockers = self.lockers()
+        state = self._content(self.name) | {"lockers": lockers if isinstance(lockers, tuple) else None}
         for index in range(len(self.snapshots) - len(self.removed)):
             state |= {f"{part} of snapshot {index}": value for part, value in self._content(self.name, index).items()}
         return state

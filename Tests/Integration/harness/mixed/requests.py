@@ -128,8 +128,9 @@ def compare_and_write(s):
         assert mismatch is None
         image.write(offset, data)
     else:
-        # Releases of librbd count from different places.
-        assert mismatch in (wrong, offset + wrong)
+        # librbd adds the place in the buffer to the start of the object, or of the request.
+        assert mismatch is not None, "the comparison has matched"
+        assert mismatch == offset + wrong or (mismatch - wrong) % image.layout.stripe_unit == 0
     assert_equal(f"{image} after the comparison", handle.read(offset, length), image.data[offset : offset + length])
 
 
