@@ -14,7 +14,8 @@ public struct FormatLevel: RawRepresentable, Hashable, Comparable, Sendable, Cus
     public static let first = FormatLevel(rawValue: 1)
     /// Former names of images, kept for clients that have them open; listings of objects that exist at any snapshot.
     public static let second = FormatLevel(rawValue: 2)
-    /// Images without `exclusive-lock`, with `deep-flatten`, or that librbd imports; addresses in the blocklist.
+    /// Images without `exclusive-lock`, with `deep-flatten`, or that librbd imports; addresses in the blocklist;
+    /// keys of type `aes256k`; settings of Ceph's clients, and their numbers in tickets.
     public static let third = FormatLevel(rawValue: 3)
     /// The newest level that this program reads.
     public static let newest = third

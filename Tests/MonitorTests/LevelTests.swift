@@ -116,7 +116,7 @@ import Wire
             Issue.record("\(String(describing: world.sent.last)) is no refusal")
             return
         }
-        #expect(reason == "this cluster needs nacre 0.2 or newer: install it" && world.sent.last?.session == old)
+        #expect(reason == "this cluster needs nacre 0.3 or newer: install it" && world.sent.last?.session == old)
         _ = world.open(.client, level: .first)
         guard case .noQuorum(reason)? = world.sent.last?.message else {
             Issue.record("a client is not refused")
@@ -134,11 +134,26 @@ import Wire
         #expect(try world.store.value(key)?[1] == 1)
         let client = world.open(.client)
         try world.command(client, 1, "config set", ["who": "mon", "name": "mon_level_delay", "value": "0"])
+        let former = world.open(.client, level: .second)
         world.advance(30_000)
         #expect(world.map.level == .second)
         #expect(try world.store.value(key)?[1] == 3)
+        world.core.sessionClosed(former)
+        world.advance(30_000)
+        #expect(world.map.level == .third)
+        #expect(try world.store.value(key)?[1] == 4)
         try world.restart()
+        #expect(world.map.level == .third)
+    }
+
+    @Test func eachLevelHasAWaitOfItsOwn() throws {
+        let world = try older()
+        let client = world.open(.client)
+        try world.command(client, 1, "config set", ["who": "mon", "name": "mon_level_delay", "value": "60"])
+        world.advance(100_000)
         #expect(world.map.level == .second)
+        world.advance(60_000)
+        #expect(world.map.level == .third)
     }
 
     @Test func flagsLeaveTheLevelAlone() {

@@ -50,7 +50,11 @@ struct LevelWatch {
         let begun = since ?? now
         since = begun
         let waited = before + (now - begun) / 1000
-        if waited >= delay { return .raise }
+        if waited >= delay {
+            // The level after it has a wait of its own.
+            since = nil
+            return .raise
+        }
         guard waited - before >= Self.noted else { return nil }
         since = now
         return .waited(waited)

@@ -28,7 +28,7 @@ public struct MapLogError: Error, Hashable, CustomStringConvertible {
 ///
 /// | key | value |
 /// |---|---|
-/// | `m/identity` | cluster id, monitor's name; version 2 if other monitors vote, too, as programs that know of one monitor would decide alone; version 3 from `FormatLevel` 2 on |
+/// | `m/identity` | cluster id, monitor's name; version 2 if other monitors vote, too, as programs that know of one monitor would decide alone; from `FormatLevel` 2 on, one more than the level |
 /// | `m/last` | u32 newest epoch, u32 the last epoch until then that may have moved groups |
 /// | `m/full/` + u32 big-endian epoch | CRC-32C, encoded map: epoch 1 and every `MonitorBounds.epochsBetweenFullMaps`th |
 /// | `m/moved/` + u32 big-endian epoch | CRC-32C, u32 as in `m/last`: beside each whole map but the first |
@@ -117,7 +117,7 @@ public final class MapLog {
 
     /// The version of identities that a program must know to vote with this map.
     private static func version(of map: OSDMap, isAlone: Bool) -> UInt8 {
-        map.level >= .second ? 3 : isAlone ? 1 : 2
+        map.level >= .second ? map.level.rawValue + 1 : isAlone ? 1 : 2
     }
 
     private static func identity(_ cluster: UniqueID, _ name: String, _ version: UInt8) -> Bytes {
@@ -133,7 +133,8 @@ public final class MapLog {
         _ identity: Bytes
     ) throws(WireError) -> (cluster: UniqueID, name: String, version: UInt8) {
         var reader = ByteReader(identity)
-        return try reader.versioned("monitor identity", supported: 3) { r, version throws(WireError) in
+        let newest = FormatLevel.newest.rawValue + 1
+        return try reader.versioned("monitor identity", supported: newest) { r, version throws(WireError) in
             (try UniqueID(from: &r), try r.readString(atMost: MonitorBounds.name), version)
         }
     }

@@ -1,0 +1,14 @@
+import ClusterMap
+import Glibc
+import Wire
+
+extension MapDraft {
+    /// Refuses what earlier releases cannot read, while the cluster can still go back to them.
+    func require(_ level: FormatLevel, for what: String) throws(CommandFailure) {
+        guard map.level < level else { return }
+        throw CommandFailure(
+            EOPNOTSUPP,
+            "\(what) needs level \(level), and the cluster has level \(map.level): upgrade all daemons and clients "
+                + "to \(level.release), and wait for mon_level_delay")
+    }
+}
