@@ -6,6 +6,22 @@ public struct Secret: Hashable, Sendable, CustomStringConvertible {
     public let bytes: Bytes
     /// When it was created, according to its text: seconds since 1970, and nanoseconds.
     public let made: Moment
+    /// What Ceph's clients encrypt with it. Our own protocol uses only the bytes.
+    public let cipher: Cipher
+
+    /// The types of keys, with Ceph's numbers and names.
+    public enum Cipher: UInt16, Sendable, CaseIterable {
+        /// AES-128 without authentication, which all of Ceph's clients know.
+        case aes = 1
+        /// AES-256 with authentication, as in RFC 8009. Releases before `FormatLevel` 3 cannot read such a key.
+        case aes256k = 2
+
+        /// Its name in commands.
+        public var word: String { self == .aes ? "aes" : "aes256k" }
+
+        /// Bytes of the keys that Ceph's clients expect.
+        public var keySize: Int { self == .aes ? Secret.clientSize : Secret.standardSize }
+    }
 
     /// A time, as in the text of a key.
     public struct Moment: Hashable, Sendable {
@@ -24,29 +40,31 @@ public struct Secret: Hashable, Sendable, CustomStringConvertible {
     /// Of those of clients: Ceph's kernel module takes no others.
     public static let clientSize = 16
 
-    /// A secret of 16 to 64 bytes; nil for any other number.
-    public init?(_ bytes: Bytes, made: Moment = Moment()) {
-        guard (16...64).contains(bytes.count) else { return nil }
+    /// A secret of 16 to 64 bytes, and of at least 32 for `aes256k`; nil for any other number.
+    public init?(_ bytes: Bytes, made: Moment = Moment(), cipher: Cipher = .aes) {
+        guard (cipher.keySize...64).contains(bytes.count) else { return nil }
         self.bytes = bytes
         self.made = made
+        self.cipher = cipher
     }
 
     /// The secret in a text, as `ceph-authtool` and keyrings contain it; nil when the text is invalid.
     public init?(text: String) {
         guard let raw = Base64.decode(text) else { return nil }
         var reader = ByteReader(raw)
-        guard (try? reader.readU16()) == Self.type, let seconds = try? reader.readU32(),
+        guard let type = try? reader.readU16(), let cipher = Cipher(rawValue: type),
+            let seconds = try? reader.readU32(),
             let nanoseconds = try? reader.readU32(), let count = try? reader.readU16(), reader.remaining == Int(count),
             let bytes = try? reader.readRaw(Int(count))
         else { return nil }
-        self.init(bytes.compacted(), made: Moment(seconds: seconds, nanoseconds: nanoseconds))
+        self.init(bytes.compacted(), made: Moment(seconds: seconds, nanoseconds: nanoseconds), cipher: cipher)
     }
 
     /// The text form of the key: base64 of u16 type, u32 seconds, u32 nanoseconds, u16 length, bytes.
     public var text: String {
         Base64.encode(
             Bytes.encoding(capacity: 12 + bytes.count) { writer in
-                writer.writeU16(Self.type)
+                writer.writeU16(cipher.rawValue)
                 writer.writeU32(made.seconds)
                 writer.writeU32(made.nanoseconds)
                 writer.writeU16(UInt16(bytes.count))
@@ -54,15 +72,14 @@ public struct Secret: Hashable, Sendable, CustomStringConvertible {
             })
     }
 
-    /// Ceph's number for AES.
-    private static let type: UInt16 = 1
-
     /// A placeholder that does not reveal the secret.
     public var description: String { "(secret)" }
 
-    /// True when the bytes are the same. The time depends only on the length, so that it does not reveal where they
-    /// differ.
-    public static func == (left: Secret, right: Secret) -> Bool { left.bytes.isSameSecret(as: right.bytes) }
+    /// True when the bytes and the types are the same. The time depends only on the length, so that it does not reveal
+    /// where they differ.
+    public static func == (left: Secret, right: Secret) -> Bool {
+        left.bytes.isSameSecret(as: right.bytes) && left.cipher == right.cipher
+    }
 
     public func hash(into hasher: inout Hasher) { hasher.combine(bytes) }
 }

@@ -9,6 +9,7 @@ static const EVP_MD *method(int kind) {
   switch (kind) {
     case nacre_md5: return EVP_md5();
     case nacre_sha1: return EVP_sha1();
+    case nacre_sha384: return EVP_sha384();
     default: return EVP_sha256();
   }
 }

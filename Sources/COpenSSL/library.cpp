@@ -60,6 +60,16 @@ CALL(const char *, ERR_reason_error_string, (unsigned long a), (a))
 CALL(int, EVP_CIPHER_CTX_ctrl, (EVP_CIPHER_CTX *a, int b, int c, void *d), (a, b, c, d))
 CALL(void, EVP_CIPHER_CTX_free, (EVP_CIPHER_CTX *a), (a))
 CALL(EVP_CIPHER_CTX *, EVP_CIPHER_CTX_new, (), ())
+CALL(EVP_CIPHER *, EVP_CIPHER_fetch, (OSSL_LIB_CTX *a, const char *b, const char *c), (a, b, c))
+CALL(void, EVP_CIPHER_free, (EVP_CIPHER *a), (a))
+CALL(
+    int, EVP_CipherInit_ex2,
+    (EVP_CIPHER_CTX *a, const EVP_CIPHER *b, const unsigned char *c, const unsigned char *d, int e,
+     const OSSL_PARAM *f),
+    (a, b, c, d, e, f))
+CALL(
+    int, EVP_CipherUpdate,
+    (EVP_CIPHER_CTX *a, unsigned char *b, int *c, const unsigned char *d, int e), (a, b, c, d, e))
 CALL(int, EVP_DecryptFinal_ex, (EVP_CIPHER_CTX *a, unsigned char *b, int *c), (a, b, c))
 CALL(
     int, EVP_DecryptInit_ex,
@@ -88,6 +98,7 @@ CALL(const EVP_CIPHER *, EVP_aes_256_gcm, (), ())
 CALL(const EVP_MD *, EVP_md5, (), ())
 CALL(const EVP_MD *, EVP_sha1, (), ())
 CALL(const EVP_MD *, EVP_sha256, (), ())
+CALL(const EVP_MD *, EVP_sha384, (), ())
 CALL(
     unsigned char *, HMAC,
     (const EVP_MD *a, const void *b, int c, const unsigned char *d, size_t e, unsigned char *f, unsigned int *g),

@@ -7,12 +7,14 @@ public final class Digest: @unchecked Sendable {
         case md5 = 0
         case sha1 = 1
         case sha256 = 2
+        case sha384 = 3
 
         var size: Int {
             switch self {
             case .md5: 16
             case .sha1: 20
             case .sha256: 32
+            case .sha384: 48
             }
         }
     }

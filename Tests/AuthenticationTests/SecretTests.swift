@@ -28,6 +28,14 @@ import Wire
     ])
     func whatIsNoKeyIsRefused(text: String) { #expect(Secret(text: text) == nil) }
 
+    @Test func aKeyKeepsItsType() throws {
+        let bytes = Bytes(repeating: 1, count: 32)
+        let secret = try #require(Secret(bytes, cipher: .aes256k))
+        #expect(secret.text.hasPrefix("Ag") && Secret(text: secret.text)?.cipher == .aes256k)
+        #expect(secret != Secret(bytes))
+        #expect(Secret(bytes[0..<16], cipher: .aes256k) == nil)
+    }
+
     @Test func equalityGoesByTheBytes() throws {
         let (first, second) = (Bytes(repeating: 1, count: 32), Bytes(repeating: 1, count: 31).array + [2])
         #expect(try #require(Secret(first)) == #require(Secret(first, made: .init(seconds: 5))))

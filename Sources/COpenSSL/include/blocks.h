@@ -13,3 +13,7 @@ int nacre_chain_decrypt(const uint8_t *key, const uint8_t *start, const uint8_t 
 
 /// HMAC-SHA256, 32 bytes. 1 when done.
 int nacre_sign(const uint8_t *key, size_t key_count, const uint8_t *bytes, size_t count, uint8_t *signature);
+
+/// AES-256 in chained blocks with ciphertext stealing (CBC-CS3), starting with zeros: a key of 32 bytes turns `count`
+/// bytes, at least 16, into as many. `encrypts` is 1 or 0. 1 when done.
+int nacre_steal_cipher(int encrypts, const uint8_t *key, const uint8_t *input, size_t count, uint8_t *output);

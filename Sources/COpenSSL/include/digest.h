@@ -4,14 +4,14 @@
 
 // Digests, as much as comes at a time. Functions return 1 when they did what they say.
 
-enum nacre_digest_kind { nacre_md5 = 0, nacre_sha1 = 1, nacre_sha256 = 2 };
+enum nacre_digest_kind { nacre_md5 = 0, nacre_sha1 = 1, nacre_sha256 = 2, nacre_sha384 = 3 };
 typedef struct nacre_digest nacre_digest;
 
 /// A digest of nothing yet. NULL when there is no memory.
 nacre_digest *nacre_digest_new(int kind);
 void nacre_digest_free(nacre_digest *);
 int nacre_digest_add(nacre_digest *, const uint8_t *bytes, size_t count);
-/// Writes the digest of all that was added: 16, 20 or 32 bytes. Nothing can be added any more.
+/// Writes the digest of all that was added: 16, 20, 32 or 48 bytes. Nothing can be added any more.
 int nacre_digest_finish(nacre_digest *, uint8_t *digest);
 /// Writes the HMAC of `count` bytes under a key.
 int nacre_hmac(int kind, const uint8_t *key, size_t key_count, const uint8_t *bytes, size_t count, uint8_t *code);

@@ -26,6 +26,19 @@ struct EntityWithCapabilities: ParsableArguments {
     }
 }
 
+/// The type of the key that an `auth` command creates.
+struct ChosenKeyType: ParsableArguments {
+    @Option(
+        name: [.long, .customLong("key_type")],
+        help: "The type of a new key: aes, which all clients know, or aes256k, which needs Ceph 20.2.4 or Nacre.")
+    var keyType: String?
+
+    /// The arguments of a command, with the type if it is given.
+    func added(to arguments: [String: String]) -> [String: String] {
+        arguments.merging(keyType.map { ["key_type": $0] } ?? [:]) { $1 }
+    }
+}
+
 extension CommandArguments {
     /// The prefix of an argument that has a capability. The name of the service follows it.
     static let capabilityPrefix = "caps "
@@ -37,6 +50,15 @@ extension CommandArguments {
             throw CommandFailure(EINVAL, "'\(Text.short(text))' is no entity: give client.NAME, osd.N or the like")
         }
         return name
+    }
+
+    /// The requested type of a key; nil leaves the choice to the monitors.
+    func cipher() throws(CommandFailure) -> Secret.Cipher? {
+        guard let word = optional("key_type")?.lowercased(), word != "preferred" else { return nil }
+        guard let cipher = Secret.Cipher.allCases.first(where: { $0.word == word }) else {
+            throw CommandFailure(EINVAL, "'\(Text.short(word))' is no type of keys: give aes or aes256k")
+        }
+        return cipher
     }
 
     /// The requested capabilities, by service; empty when none are given.

@@ -65,14 +65,15 @@ enum AuthCommands {
         static let entry = CommandEntry(
             "auth add", "Create an entity, with the key of a keyring or a new one.", .change(add))
         @OptionGroup var entity: EntityWithCapabilities
-        var arguments: [String: String] { get throws { try entity.arguments } }
+        @OptionGroup var key: ChosenKeyType
+        var arguments: [String: String] { get throws { key.added(to: try entity.arguments) } }
         static var inputKind: String? { "a keyring" }
     }
 
     static func add(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
-        let name = try arguments.entity()
+        let name = try arguments.entity(), cipher = try arguments.cipher()
         var wanted = Keyring.Entry(name: name, secret: nil, capabilities: try arguments.capabilities())
         if let keyring = try arguments.keyring() {
             guard let given = keyring[name], given.secret != nil else {
@@ -93,7 +94,7 @@ enum AuthCommands {
             try compare(there, wanted.capabilities, "entity \(name)")
             return CommandResult("added key for \(name)")
         }
-        wanted.secret = wanted.secret ?? view.newSecret(for: name)
+        wanted.secret = wanted.secret ?? view.newSecret(for: name, cipher: cipher)
         try draft.make(wanted)
         return CommandResult("added key for \(name)")
     }
@@ -105,7 +106,8 @@ enum AuthCommands {
             "Show the key of an entity in the form of a keyring. Creates the entity if it does not exist.",
             script: ScriptForm(.programsOfCeph), .change(getOrCreate))
         @OptionGroup var entity: EntityWithCapabilities
-        var arguments: [String: String] { get throws { try entity.arguments } }
+        @OptionGroup var key: ChosenKeyType
+        var arguments: [String: String] { get throws { key.added(to: try entity.arguments) } }
         var isSecret: Bool { true }
         func text(_ entities: [EntityReport]) -> String { entities.keyring }
     }
@@ -125,7 +127,8 @@ enum AuthCommands {
             "auth get-or-create-key", "Show only the key of an entity. Creates the entity if it does not exist.",
             .change(getOrCreateKey))
         @OptionGroup var entity: EntityWithCapabilities
-        var arguments: [String: String] { get throws { try entity.arguments } }
+        @OptionGroup var key: ChosenKeyType
+        var arguments: [String: String] { get throws { key.added(to: try entity.arguments) } }
         var isSecret: Bool { true }
     }
 
@@ -138,13 +141,14 @@ enum AuthCommands {
     private static func existingOrNew(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> Keyring.Entry {
-        let name = try arguments.entity()
+        let name = try arguments.entity(), cipher = try arguments.cipher()
         let capabilities = try arguments.capabilities()
         if let there = draft.records.entity(name) {
             if !capabilities.isEmpty { try compare(there, capabilities, "key for \(name)") }
             return there
         }
-        let made = Keyring.Entry(name: name, secret: view.newSecret(for: name), capabilities: capabilities)
+        let secret = view.newSecret(for: name, cipher: cipher)
+        let made = Keyring.Entry(name: name, secret: secret, capabilities: capabilities)
         try draft.make(made)
         return made
     }
@@ -192,7 +196,8 @@ enum AuthCommands {
             "Give an entity a new key. The old one stops working. Running OSDs receive theirs.",
             .change(rotate))
         @Argument(help: "Such as client.vms.") var entity: String
-        var arguments: [String: String] { ["entity": entity] }
+        @OptionGroup var key: ChosenKeyType
+        var arguments: [String: String] { key.added(to: ["entity": entity]) }
         var isSecret: Bool { true }
         func text(_ entities: [EntityReport]) -> String { entities.keyring }
     }
@@ -210,7 +215,8 @@ enum AuthCommands {
                 "\(osd) is not here to be given a new key, and would be shut out: start it first, with this version of nacre, or see `auth get \(osd)` if it runs and is refused"
             )
         }
-        let secret = view.newSecret(for: entry.name)
+        let secret = view.newSecret(for: entry.name, cipher: try arguments.cipher())
+        try draft.guardType(of: secret)
         // OSDs, monitors, and gateways that are here are given theirs.
         let isGateway = draft.records.takesKeys(entry.name) && view.entitiesHere().contains(entry.name.text)
         if entry.name.isOfDaemon || isGateway { draft.renew(entry, secret) }
@@ -259,6 +265,7 @@ enum AuthCommands {
                     "\(entry.name) has no \(entry.secret == nil ? "key" : "caps") in the keyring: nothing is imported")
             }
             try CommandArguments.check(entry.capabilities)
+            try draft.guardType(of: entry.secret)
             if draft.records.entity(entry.name) == nil { try draft.make(entry) } else { draft.set(entry) }
         }
         try draft.records.checkAdministrators(before)
@@ -298,6 +305,12 @@ extension MapDraft {
             throw CommandFailure(
                 ENOSPC, "there are \(MonitorBounds.records) entities, which is the limit: remove some with `auth rm`")
         }
+        try guardType(of: entry.secret)
         set(entry)
+    }
+
+    /// Refuses a key that earlier releases would take for a damaged one.
+    func guardType(of secret: Secret?) throws(CommandFailure) {
+        if secret?.cipher == .aes256k { try require(.third, for: "a key of type aes256k") }
     }
 }

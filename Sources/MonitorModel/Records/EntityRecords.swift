@@ -38,15 +38,19 @@ extension MapDraft {
 }
 
 extension ClusterView {
-    /// A key that no entity has. Those of clients have the size that Ceph's clients know.
-    package func newSecret(for entity: EntityName) -> Secret {
-        newSecret(size: entity.isOfDaemon ? Secret.standardSize : Secret.clientSize)
+    /// A key that no entity has, by default of the type that the entity has now. Those of clients have the size that
+    /// Ceph's clients know.
+    package func newSecret(for entity: EntityName, cipher wanted: Secret.Cipher? = nil) -> Secret {
+        let cipher = wanted ?? records.entity(entity)?.secret?.cipher ?? .aes
+        return newSecret(size: entity.isOfDaemon ? Secret.standardSize : cipher.keySize, cipher: cipher)
     }
 
     /// A key that nobody has.
-    package func newSecret(size: Int = Secret.standardSize) -> Secret {
+    package func newSecret(size: Int = Secret.standardSize, cipher: Secret.Cipher = .aes) -> Secret {
         let made = Secret.Moment(seconds: UInt32(truncatingIfNeeded: clocks.upperBound))
-        guard let secret = Secret(unguessable(size), made: made) else { preconditionFailure("a key of \(size) bytes") }
+        guard let secret = Secret(unguessable(size), made: made, cipher: cipher) else {
+            preconditionFailure("a key of \(size) bytes")
+        }
         return secret
     }
 }
