@@ -71,9 +71,37 @@ struct MonitorGrant: Hashable, Sendable {
     /// A command that is allowed without these rights, with the arguments that it must have.
     var command: String?
     var arguments: [String: String] = [:]
+    /// The first word of commands that are all allowed.
+    var family: String?
+    /// True if the command may not name an address alone.
+    var needsNonce = false
 
     func names(_ words: String, _ given: [String: String]) -> Bool {
-        command == words && arguments.allSatisfy { given[$0.key] == $0.value }
+        if let family { return words.hasPrefix(family + " ") }
+        if needsNonce, Self.isAddressAlone(given["client"] ?? "") { return false }
+        return ([(words, given)] + Self.formsOfCeph(words, given)).contains { form in
+            command == form.0 && arguments.allSatisfy { form.1[$0.key] == $0.value }
+        }
+    }
+
+    private static func isAddressAlone(_ text: String) -> Bool {
+        !text.hasPrefix("client.") && !text.contains("/") && text.contains { $0 == "." || $0 == ":" }
+    }
+
+    /// In Ceph, one command with two names makes all changes of single entries of the blocklist.
+    private static func formsOfCeph(_ words: String, _ given: [String: String]) -> [(String, [String: String])] {
+        let parts = words.split(separator: " ").map(String.init)
+        guard parts.starts(with: ["osd", "blocklist"]), let action = parts.last, action == "add" || action == "rm"
+        else {
+            return []
+        }
+        var values: [String: String] = [:]
+        if parts.contains("range") {
+            (values["range"], values["addr"]) = ("range", given["range"])
+        } else {
+            values["addr"] = given["addr"] ?? given["client"]
+        }
+        return ["blocklist", "blacklist"].map { name in ("osd \(name)", values.merging(["\(name)op": action]) { $1 }) }
     }
 
     /// The grants of a profile; nil when the profile is unknown. Clients that may write to a pool always get numbers
@@ -84,10 +112,14 @@ struct MonitorGrant: Hashable, Sendable {
         case "mon": return [MonitorGrant(rights: .all)]
         case "osd": return [MonitorGrant(rights: [.read, .serve])]
         case "bootstrap-osd": return [MonitorGrant(command: "osd new")]
-        case "rbd", "simple-rados-client-with-blocklist": return [read, MonitorGrant(command: "osd blocklist add")]
+        case "rbd", "simple-rados-client-with-blocklist":
+            return [
+                read, MonitorGrant(command: "osd blocklist add", needsNonce: true),
+                MonitorGrant(command: "osd blocklist range add"),
+            ]
         case "rbd-read-only", "simple-rados-client", "read-only": return [read]
         case "read-write": return [MonitorGrant(rights: [.read, .write])]
-        case "role-definer": return [MonitorGrant(rights: [.read, .execute])]
+        case "role-definer": return [read, MonitorGrant(family: "auth")]
         default: return OSDGrant.others.contains(name) ? [] : nil
         }
     }

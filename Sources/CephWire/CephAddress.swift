@@ -12,6 +12,8 @@ public struct CephAddress: Hashable, Sendable, CustomStringConvertible {
         case second = 2
         /// Either: the entries of the blocklist.
         case any = 3
+        /// A range of the blocklist, with the bits of its prefix as the nonce.
+        case range = 4
     }
 
     /// An address of the network.
@@ -46,6 +48,23 @@ public struct CephAddress: Hashable, Sendable, CustomStringConvertible {
             let endpoint = Endpoint(String(text[..<slash]), defaultPort: 0), let host = Host(endpoint.host)
         else { return nil }
         self.init(form, host, port: endpoint.port, nonce: nonce)
+    }
+
+    /// An address as commands take it, with as many parts as are needed: `10.0.0.5`, `fd00::/64`,
+    /// `v1:[fd00::5]:0/123`. A port or a nonce that is missing is 0. Nil for anything else.
+    public init?(typed text: String) {
+        let word = ["v1:", "v2:", "any:", "cidr:"].first { text.hasPrefix($0) } ?? ""
+        let parts = text.dropFirst(word.count).split(separator: "/", omittingEmptySubsequences: false).map(String.init)
+        guard parts.count <= 2, let nonce = UInt32(parts.count == 2 ? parts[1] : "0") else { return nil }
+        let endpoint = Endpoint(parts[0], defaultPort: 0) ?? Endpoint(host: parts[0], port: 0)
+        guard let address = NumericAddress(endpoint.host) else { return nil }
+        self.init(.any, Host(address), port: endpoint.port, nonce: nonce)
+    }
+
+    /// An entry of the blocklist.
+    public init(_ blocked: BlockedAddress) {
+        self.init(
+            blocked.prefix == nil ? .any : .range, Host(blocked.address), port: 0, nonce: UInt32(blocked.prefix ?? 0))
     }
 
     /// As Ceph's programs print it: `10.0.0.5:0/123`.
@@ -143,34 +162,24 @@ public struct CephAddress: Hashable, Sendable, CustomStringConvertible {
 extension CephAddress.Host: CustomStringConvertible {
     /// Nil for what is no address.
     public init?(_ text: String) {
-        var (v4, v6) = (in_addr(), in6_addr())
-        if text == "localhost" {
-            self = .v4(0x7f00_0001)
-        } else if inet_pton(AF_INET, text, &v4) == 1 {
-            self = .v4(UInt32(bigEndian: v4.s_addr))
-        } else if inet_pton(AF_INET6, text, &v6) == 1 {
-            self = withUnsafeBytes(of: &v6) { bytes in
-                .v6(
-                    UInt64(bigEndian: bytes.loadUnaligned(as: UInt64.self)),
-                    UInt64(bigEndian: bytes.loadUnaligned(fromByteOffset: 8, as: UInt64.self)))
-            }
-        } else {
-            return nil
+        guard let address = NumericAddress(text == "localhost" ? "127.0.0.1" : text) else { return nil }
+        self.init(address)
+    }
+
+    /// The same address.
+    public init(_ address: NumericAddress) {
+        if let v4 = address.v4 { self = .v4(v4) } else { self = .v6(address.high, address.low) }
+    }
+
+    /// Nil for none.
+    public var numeric: NumericAddress? {
+        switch self {
+        case .none: nil
+        case .v4(let address): NumericAddress(v4: address)
+        case .v6(let high, let low): NumericAddress(high: high, low: low)
         }
     }
 
     /// As people write it.
-    public var description: String {
-        var text = [CChar](repeating: 0, count: Int(INET6_ADDRSTRLEN))
-        switch self {
-        case .none: return ""
-        case .v4(let address):
-            var raw = in_addr(s_addr: address.bigEndian)
-            inet_ntop(AF_INET, &raw, &text, socklen_t(text.count))
-        case .v6(let high, let low):
-            var raw = (high.bigEndian, low.bigEndian)
-            inet_ntop(AF_INET6, &raw, &text, socklen_t(text.count))
-        }
-        return String(decoding: text.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
-    }
+    public var description: String { numeric?.description ?? "" }
 }

@@ -17,8 +17,20 @@ public enum CephRun {
     }
 
     /// False for an address that stands for all clients of a host.
-    public static func names(_ address: CephAddress) -> Bool {
-        if case .v6(prefix, _) = address.host { true } else { address.nonce != 0 }
+    public static func names(_ address: CephAddress) -> Bool { isOfOurs(address) || address.nonce != 0 }
+
+    /// True for an address by which a run of our own client is shown.
+    public static func isOfOurs(_ address: CephAddress) -> Bool {
+        if case .v6(prefix, _) = address.host { true } else { false }
+    }
+
+    /// The address by which a run is listed if nothing else is known of it. A run that reads as an address of a private
+    /// network is taken for one of Ceph's clients. `number(of:)` gives the same run in both cases.
+    public static func likelyAddress(of run: UInt64) -> CephAddress {
+        let host = UInt32(run >> 32)
+        let isPrivate = host >> 24 == 10 || host >> 24 == 127 || host >> 20 == 0xac1 || host >> 16 == 0xc0a8
+        let own = CephAddress(.any, .v4(host), port: 0, nonce: UInt32(truncatingIfNeeded: run))
+        return isPrivate && names(own) ? own : address(ofOurs: run, .any)
     }
 
     /// Addresses under which a client of Ceph's may know a run: one of its own kind, and one of ours.

@@ -32,6 +32,8 @@ extension OSDMap {
         public var exceptions = GroupExceptions()
         /// Client instances that are blocklisted, with the second in which that ends; 0 removes the entry.
         public var blocklist: [UInt64: UInt64] = [:]
+        /// The same for addresses.
+        public var blockedAddresses: [BlockedAddress: UInt64] = [:]
         /// The flags from this epoch on; nil when they stay.
         public var flags: MapFlags?
         /// The monitors that decide from the next epoch on; nil for the same as before. Only with `flags`.
@@ -47,7 +49,7 @@ extension OSDMap {
         public var isEmpty: Bool {
             pools.isEmpty && removedPools.isEmpty && nextPool == nil && osds.isEmpty && removedOSDs.isEmpty
                 && crush == nil && exceptions.isEmpty && blocklist.isEmpty && flags == nil
-                && monitors == nil
+                && monitors == nil && blockedAddresses.isEmpty
         }
 
         /// The OSDs whose records it changes, by number.
@@ -63,9 +65,10 @@ extension OSDMap {
         }
 
         /// Version 2 puts the exceptions of groups before the checksum, version 3 puts the blocklist after them,
-        /// version 4 appends the flags, and version 5 appends the monitors, for readers that know them.
+        /// version 4 appends the flags, and version 5 appends the monitors, for readers that know them. In version 6,
+        /// each of these two is optional, and the blocked addresses follow.
         public init(from reader: inout ByteReader) throws(WireError) {
-            self = try reader.versioned("map increment", supported: 5) { r, version throws(WireError) in
+            self = try reader.versioned("map increment", supported: 6) { r, version throws(WireError) in
                 var increment = Increment(epoch: Epoch(try r.readU32()))
                 increment.pools = try r.readArray(atMost: MapLimits.pools) { r throws(WireError) in try Pool(from: &r) }
                 increment.removedPools = try r.readArray(atMost: MapLimits.pools) { r throws(WireError) in
@@ -83,6 +86,12 @@ extension OSDMap {
                 if version >= 2 { increment.exceptions = try GroupExceptions(from: &r) }
                 if version >= 3 { increment.blocklist = try OSDMap.blocklist(from: &r) }
                 increment.resultChecksum = try r.readU32()
+                guard version < 6 else {
+                    increment.flags = try r.readOptional { r throws(WireError) in MapFlags(rawValue: try r.readU32()) }
+                    increment.monitors = try r.readOptional { r throws(WireError) in try MonitorRecord.list(from: &r) }
+                    increment.blockedAddresses = try BlockedAddress.table(from: &r)
+                    return increment
+                }
                 if version >= 4 { increment.flags = MapFlags(rawValue: try r.readU32()) }
                 if version >= 5 { increment.monitors = try MonitorRecord.list(from: &r) }
                 return increment
@@ -97,7 +106,8 @@ extension OSDMap {
 
         public func encode(into writer: inout ByteWriter) {
             precondition(monitors == nil || flags != nil, "who reads the monitors has read flags")
-            writer.versioned(monitors != nil ? 5 : flags != nil ? 4 : 3, compatible: 3) { w in
+            let version: UInt8 = !blockedAddresses.isEmpty ? 6 : monitors != nil ? 5 : flags != nil ? 4 : 3
+            writer.versioned(version, compatible: version >= 6 ? 6 : 3) { w in
                 w.writeU32(epoch.rawValue)
                 w.writeArray(pools) { $1.encode(into: &$0) }
                 w.writeArray(removedPools) { $0.writeI64($1.rawValue) }
@@ -111,8 +121,11 @@ extension OSDMap {
                 exceptions.encode(into: &w)
                 OSDMap.encode(blocklist: blocklist, into: &w)
                 w.writeU32(resultChecksum)
+                if version >= 6 { w.writeBool(flags != nil) }
                 if let flags { w.writeU32(flags.rawValue) }
+                if version >= 6 { w.writeBool(monitors != nil) }
                 if let monitors { w.writeArray(monitors) { $1.encode(into: &$0) } }
+                if version >= 6 { BlockedAddress.encode(blockedAddresses, into: &w) }
             }
         }
 
@@ -142,6 +155,7 @@ extension OSDMap {
         if let flags = increment.flags { map.flags = flags }
         if let monitors = increment.monitors { map.monitors = monitors }
         for (client, end) in increment.blocklist { map.blocklist[client] = end == 0 ? nil : end }
+        for (address, end) in increment.blockedAddresses { map.blockedAddresses[address] = end == 0 ? nil : end }
         return map
     }
 

@@ -19,6 +19,8 @@ public enum MapLimits {
     public static let snapshots = snapRuns - 1
     /// Client instances that are blocklisted.
     public static let blocklist = 65536
+    /// Addresses and ranges that are blocklisted.
+    public static let blockedAddresses = 16384
     /// Monitors that decide together.
     public static let monitors = 7
     /// Bytes of a monitor's name.

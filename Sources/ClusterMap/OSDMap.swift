@@ -18,6 +18,8 @@ public struct OSDMap: Sendable {
     public var exceptions: GroupExceptions
     /// Client instances whose requests are refused, with the second of the monitors' clock in which that ends.
     public var blocklist: [UInt64: UInt64] = [:]
+    /// The same for all clients at an address. Empty below `FormatLevel` 3.
+    public var blockedAddresses: [BlockedAddress: UInt64] = [:]
     /// What is paused for a while.
     public var flags: MapFlags = []
     /// The monitors that decide the next epoch, by number; none if one monitor has always been alone.
@@ -53,9 +55,9 @@ public struct OSDMap: Sendable {
     // MARK: Encoding
 
     /// Version 2 appends the exceptions of groups, version 3 the blocklist, version 4 the flags, and version 5 the
-    /// monitors, which older readers can ignore.
+    /// monitors, which older readers can ignore. Version 6 appends the blocked addresses, which they must not.
     public init(from reader: inout ByteReader) throws(WireError) {
-        self = try reader.versioned("OSD map", supported: 5) { r, version throws(WireError) in
+        self = try reader.versioned("OSD map", supported: 6) { r, version throws(WireError) in
             let cluster = try UniqueID(from: &r)
             let epoch = Epoch(try r.readU32())
             let nextPool = PoolID(try r.readI64())
@@ -77,6 +79,7 @@ public struct OSDMap: Sendable {
             if version >= 3 { map.blocklist = try Self.blocklist(from: &r) }
             if version >= 4 { map.flags = MapFlags(rawValue: try r.readU32()) }
             if version >= 5 { map.monitors = try MonitorRecord.list(from: &r) }
+            if version >= 6 { map.blockedAddresses = try BlockedAddress.table(from: &r) }
             return map
         }
     }
@@ -112,8 +115,8 @@ public struct OSDMap: Sendable {
 
     /// Deterministic: equal maps give equal bytes.
     public func encode(into writer: inout ByteWriter) {
-        let version: UInt8 = !monitors.isEmpty ? 5 : !flags.isEmpty ? 4 : Self.version
-        writer.versioned(version, compatible: Self.version) { w in
+        let version: UInt8 = !blockedAddresses.isEmpty ? 6 : !monitors.isEmpty ? 5 : !flags.isEmpty ? 4 : Self.version
+        writer.versioned(version, compatible: version >= 6 ? 6 : Self.version) { w in
             encodeHead(into: &w)
             osds.encode(into: &w)
             crush.encode(into: &w)
@@ -121,6 +124,7 @@ public struct OSDMap: Sendable {
             Self.encode(blocklist: blocklist, into: &w)
             if version >= 4 { w.writeU32(flags.rawValue) }
             if version >= 5 { w.writeArray(monitors) { $1.encode(into: &$0) } }
+            if version >= 6 { BlockedAddress.encode(blockedAddresses, into: &w) }
         }
     }
 
@@ -148,6 +152,9 @@ public struct OSDMap: Sendable {
         body.append(crushSum.of(crush) { $1.encode(into: &$0) })
         body.append(exceptions.checksum())
         body.append(PartialChecksum(Bytes.encoding { Self.encode(blocklist: blocklist, into: &$0) }))
+        if !blockedAddresses.isEmpty {
+            body.append(PartialChecksum(Bytes.encoding { BlockedAddress.encode(blockedAddresses, into: &$0) }))
+        }
         // As `ByteWriter.versioned` begins.
         var sum = PartialChecksum(
             Bytes.encoding { writer in

@@ -93,6 +93,14 @@ package struct MapDraft {
     package mutating func blocklist(_ client: UInt64, until end: UInt64) {
         map.blocklist[client] = end == 0 ? nil : end
         increment.blocklist[client] = end
+        let key = MonitorRecords.address(ofBlocklisted: client)
+        if end == 0, records[key] != nil { setRecord(key, to: nil) }
+    }
+
+    /// The same for all clients at an address.
+    package mutating func block(_ address: BlockedAddress, until end: UInt64) {
+        map.blockedAddresses[address] = end == 0 ? nil : end
+        increment.blockedAddresses[address] = end
     }
 
     package mutating func set(_ flags: MapFlags) {

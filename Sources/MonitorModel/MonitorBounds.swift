@@ -44,6 +44,8 @@ public enum MonitorBounds {
     static let record = 1 << 20
     /// Values that administrators can have set at a time.
     package static let settings = 4096
+    /// Blocklisted clients whose addresses are kept.
+    package static let blocklistedAddresses = 4096
     /// Checks of the health that can be muted at a time.
     package static let mutes = 256
     /// Gateways in the records.

@@ -33,7 +33,7 @@ public struct CephOSDMap {
             // Version 8 would have a checksum of all behind it.
             w.versioned(7, compatible: 7) { w in
                 w.versioned(9) { encodeForClients(into: &$0) }
-                w.versioned(9) { encodeForOSDs(into: &$0) }
+                w.versioned(ranges.isEmpty ? 9 : 11) { encodeForOSDs(into: &$0) }
             }
         }
     }
@@ -98,6 +98,10 @@ public struct CephOSDMap {
         w.writeU8(Self.oldestClient)
         w.writeU8(Self.release)
         w.writeZeros(12)
+        guard !ranges.isEmpty else { return }
+        // The cluster is not stretched.
+        w.writeZeros(1 + 4 * 4)
+        encode(blocked: ranges, into: &w)
     }
 
     /// By number, nil where there is none.
@@ -112,10 +116,21 @@ public struct CephOSDMap {
 
     /// Whose run an entry is does not follow from it, so each has two addresses: that of a client of Ceph's and that of ours.
     private func encodeBlocklist(into w: inout ByteWriter) {
-        let entries = map.blocklist.sorted { $0.key < $1.key }.flatMap { run, end in
+        let clients = map.blocklist.sorted { $0.key < $1.key }.flatMap { run, end in
             CephRun.addresses(of: run).map { ($0, end) }
         }
-        w.writeArray(entries) { w, entry in
+        encode(blocked: clients + blockedAddresses.filter { $0.0.form != .range }, into: &w)
+    }
+
+    private var blockedAddresses: [(CephAddress, UInt64)] {
+        map.blockedAddresses.sorted { $0.key < $1.key }.map { (CephAddress($0.key), $0.value) }
+    }
+
+    private var ranges: [(CephAddress, UInt64)] { blockedAddresses.filter { $0.0.form == .range } }
+
+    /// Addresses with the seconds in which their entries end.
+    private func encode(blocked entries: [(CephAddress, UInt64)], into writer: inout ByteWriter) {
+        writer.writeArray(entries) { w, entry in
             entry.0.encode(into: &w)
             w.writeU32(UInt32(clamping: entry.1))
             w.writeU32(0)

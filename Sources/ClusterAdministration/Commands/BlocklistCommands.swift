@@ -4,7 +4,7 @@ import ClusterMap
 import Glibc
 import Wire
 
-/// `osd blocklist …`: client instances whose requests every OSD refuses.
+/// `osd blocklist …`: client instances, and addresses of clients, whose requests every OSD refuses.
 enum BlocklistCommands {
     /// For how many seconds a client is blocklisted by default, and at most.
     static let usual: UInt64 = 3600
@@ -12,9 +12,9 @@ enum BlocklistCommands {
 
     struct Add: ClusterCommand {
         static let entry = CommandEntry(
-            "osd blocklist add", "Have all OSDs refuse the requests of a client.",
+            "osd blocklist add", "Have all OSDs refuse the requests of a client, or of all clients at an address.",
             .change(add))
-        @Argument(help: "The client, as client.HEX: `nacre rados listwatchers` and `nacre rbd status` show it.")
+        @Argument(help: "An IP address, or client.HEX as `nacre rados listwatchers` and `nacre rbd status` show it.")
         var client: String
         @Argument(help: "For how many seconds. Default: 3600.") var seconds: UInt64?
         var arguments: [String: String] {
@@ -27,49 +27,108 @@ enum BlocklistCommands {
     static func add(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
-        let client = try client(arguments, view)
+        let (entry, address) = try named(arguments, view)
+        let result = try insert(entry, &draft, view, arguments)
+        if case .client(let client) = entry, let address { keep(address, of: client, &draft) }
+        return result
+    }
+
+    struct AddRange: ClusterCommand {
+        static let entry = CommandEntry(
+            "osd blocklist range add", "Have all OSDs refuse the requests of all clients in a range of addresses.",
+            .change(addRange))
+        @Argument(help: "Such as 10.0.9.0/24.") var range: String
+        @Argument(help: "For how many seconds. Default: 3600.") var seconds: UInt64?
+        var arguments: [String: String] {
+            var arguments = ["range": range]
+            arguments["expire"] = seconds.map(String.init)
+            return arguments
+        }
+    }
+
+    static func addRange(
+        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
+    ) throws(CommandFailure) -> CommandResult {
+        try insert(try BlocklistEntry.range(try arguments.required("range")), &draft, view, arguments)
+    }
+
+    private static func insert(
+        _ entry: BlocklistEntry, _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
+    ) throws(CommandFailure) -> CommandResult {
         let seconds = try arguments.number("expire", in: 1...longest) ?? usual
-        guard draft.map.blocklist.count < MapLimits.blocklist || draft.map.blocklist[client] != nil else {
+        var (count, limit) = (draft.map.blocklist.count, MapLimits.blocklist)
+        if case .addresses = entry {
+            try draft.require(.third, for: "an address in the blocklist")
+            (count, limit) = (draft.map.blockedAddresses.count, MapLimits.blockedAddresses)
+        }
+        guard count < limit || entry.isIn(draft.map) else {
             throw CommandFailure(
-                ENOSPC, "the blocklist has its \(MapLimits.blocklist) entries: take some out with `osd blocklist rm`")
+                ENOSPC, "the blocklist has its \(limit) entries: take some out with `osd blocklist rm`")
         }
         let end = view.clocks.upperBound + seconds
-        draft.blocklist(client, until: end)
+        draft.setEnd(of: entry, to: end)
         return CommandResult(
-            "blocklisting \(BlocklistReport.name(client)) until \(Text.time(end)) (\(seconds) sec) "
-                + "from epoch \(draft.epoch) on")
+            "blocklisting \(entry.name) until \(Text.time(end)) (\(seconds) sec) from epoch \(draft.epoch) on")
+    }
+
+    /// Stores the address of a client, if the list would otherwise show another one.
+    private static func keep(_ address: CephAddress, of client: UInt64, _ draft: inout MapDraft) {
+        guard draft.map.level >= .third, draft.map.blocklist.count <= MonitorBounds.blocklistedAddresses,
+            address.description != CephRun.likelyAddress(of: client).description
+        else { return }
+        draft.setRecord(MonitorRecords.address(ofBlocklisted: client), to: Bytes(address.description))
     }
 
     struct Remove: ClusterCommand {
         static let entry = CommandEntry(
-            "osd blocklist rm", "Remove a client from the list. One that has noticed its entry must be restarted.",
+            "osd blocklist rm",
+            "Remove a client or an address from the list. A client that has noticed its entry must be restarted.",
             script: ScriptForm(.allOfCeph), .change(remove))
-        @Argument(help: "The client, as client.HEX.") var client: String
+        @Argument(help: "An IP address, or client.HEX.") var client: String
         var arguments: [String: String] { ["client": client] }
     }
 
     static func remove(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
-        let client = try client(arguments, view)
-        guard draft.map.blocklist[client] != nil else {
-            if arguments.isOfCeph { return CommandResult("\(BlocklistReport.name(client)) isn't blocklisted") }
-            throw CommandFailure(ENOENT, "\(BlocklistReport.name(client)) isn't blocklisted")
+        try takeOut(try named(arguments, view).entry, &draft, arguments)
+    }
+
+    struct RemoveRange: ClusterCommand {
+        static let entry = CommandEntry(
+            "osd blocklist range rm", "Remove a range of addresses from the list.", script: ScriptForm(.allOfCeph),
+            .change(removeRange))
+        @Argument(help: "The range as it was added.") var range: String
+        var arguments: [String: String] { ["range": range] }
+    }
+
+    static func removeRange(
+        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
+    ) throws(CommandFailure) -> CommandResult {
+        try takeOut(try BlocklistEntry.range(try arguments.required("range")), &draft, arguments)
+    }
+
+    private static func takeOut(
+        _ entry: BlocklistEntry, _ draft: inout MapDraft, _ arguments: CommandArguments
+    ) throws(CommandFailure) -> CommandResult {
+        guard entry.isIn(draft.map) else {
+            if arguments.isOfCeph { return CommandResult("\(entry.name) isn't blocklisted") }
+            throw CommandFailure(ENOENT, "\(entry.name) isn't blocklisted")
         }
-        draft.blocklist(client, until: 0)
-        return CommandResult("un-blocklisting \(BlocklistReport.name(client))")
+        draft.setEnd(of: entry, to: 0)
+        return CommandResult("un-blocklisting \(entry.name)")
     }
 
     struct Clear: ClusterCommand {
-        static let entry = CommandEntry("osd blocklist clear", "Remove all clients from the list.", .change(clear))
+        static let entry = CommandEntry("osd blocklist clear", "Remove all entries from the list.", .change(clear))
     }
 
     static func clear(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
-        let clients = draft.map.blocklist.keys.sorted()
-        for client in clients { draft.blocklist(client, until: 0) }
-        return CommandResult("removed \(clients.count) blocklist entries")
+        let all = BlocklistEntry.all(in: draft.map)
+        for (entry, _) in all { draft.setEnd(of: entry, to: 0) }
+        return CommandResult("removed \(all.count) blocklist entries")
     }
 
     struct List: ClusterCommand {
@@ -84,42 +143,49 @@ enum BlocklistCommands {
     }
 
     static func list(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        CommandResult(view.map.blocklist.sorted { $0.key < $1.key }.map(BlocklistReport.init))
+        let all = BlocklistEntry.all(in: view.map)
+        return CommandResult(all.map { BlocklistReport(addr: $0.entry.name, until: Text.time($0.end)) })
     }
 
-    /// Ceph's format, because scripts count its lines.
+    /// Ceph's format. Ceph prints the ranges as a second list, which is no valid JSON: here they end the first one.
     static func listForScripts(
         _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
-        let all = view.map.blocklist.sorted { $0.key < $1.key }.map(BlocklistReport.init)
-        return CommandResult(
-            ScriptAnswer(
-                JSONText(all), text: all.map { "\($0.addr) \($0.until)\n" }.joined(),
-                note: "listed \(all.count) entries"))
-    }
-
-    /// The client at an address, by which Ceph's programs know it; nil if this is no address.
-    static func client(at text: String) throws(CommandFailure) -> UInt64? {
-        guard text.contains(where: { ".:".contains($0) }), let address = CephAddress(text),
-            let client = CephRun.number(of: address)
-        else { return nil }
-        // Whoever asks for it believes that nobody writes from there any more.
-        guard CephRun.names(address) else {
-            throw CommandFailure(
-                EINVAL, "whole hosts cannot be shut out: give the address of a client with its number, IP:0/NONCE")
+        var (fields, text) = ([JSONFields](), "")
+        for (entry, end) in BlocklistEntry.all(in: view.map) {
+            let name = entry.isRange ? "range" : "addr", until = CephFields.time(end)
+            fields.append([name: entry.address(view.records), "until": until] as JSONFields)
+            text += "\(entry.markedAddress(view.records)) \(until)\n"
         }
-        return client
+        return CommandResult(ScriptAnswer(fields, text: text, note: "listed \(fields.count) entries"))
     }
 
-    /// A client instance: `client.` and its number in hexadecimal digits, as `rados listwatchers` and messages show it.
-    private static func client(_ arguments: CommandArguments, _ view: ClusterView) throws(CommandFailure) -> UInt64 {
-        let text = try arguments.required("client")
-        if view.isOn(.cephClients), let client = try client(at: text) { return client }
+    /// The entry in the argument `client`: an address, or `client.` and a number in hexadecimal digits. For one of
+    /// Ceph's clients also its address, which may be in the argument `addr`.
+    private static func named(
+        _ arguments: CommandArguments, _ view: ClusterView
+    ) throws(CommandFailure) -> (entry: BlocklistEntry, address: CephAddress?) {
+        let text = try arguments.required("client"), typed = arguments.optional("addr") ?? text
+        let entry = try parse(text, view)
+        // Capabilities can name either argument.
+        if typed != text, try BlocklistEntry.at(typed) != entry {
+            throw CommandFailure(EINVAL, "'\(Text.short(typed))' is not the address of \(entry.name): give one of them")
+        }
+        return (entry, CephAddress(typed: typed))
+    }
+
+    private static func parse(_ text: String, _ view: ClusterView) throws(CommandFailure) -> BlocklistEntry {
+        if let entry = try BlocklistEntry.at(text) {
+            if case .addresses = entry { return entry }
+            if view.records.admitsCephClients { return entry }
+        }
         let digits = text.hasPrefix("client.") ? text.dropFirst(7) : text[...]
         guard let client = UInt64(digits, radix: 16), client != 0 else {
             throw CommandFailure(
-                EINVAL, "'\(Text.short(text))' is no client: give client.HEX, as `nacre rados listwatchers` shows it")
+                EINVAL,
+                "'\(Text.short(text))' is no client: give an IP address, or client.HEX as `nacre rados listwatchers` "
+                    + "shows it")
         }
-        return client
+        return .client(client)
     }
 }

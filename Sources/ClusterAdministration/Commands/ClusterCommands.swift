@@ -32,7 +32,7 @@ package enum ClusterCommands {
             KeptIn.Add.self, KeptIn.Remove.self, KeptIn.Group.self, KeptIn.Ungroup.self,
 
             BlocklistCommands.Add.self, BlocklistCommands.Remove.self, BlocklistCommands.Clear.self,
-            BlocklistCommands.List.self,
+            BlocklistCommands.List.self, BlocklistCommands.AddRange.self, BlocklistCommands.RemoveRange.self,
 
             CRUSHCommands.AddBucket.self, CRUSHCommands.Add.self, CRUSHCommands.Place.self, CRUSHCommands.Move.self,
             CRUSHCommands.Reweight.self, CRUSHCommands.Remove.self, CRUSHCommands.SetClass.self,

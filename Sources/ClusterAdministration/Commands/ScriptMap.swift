@@ -27,7 +27,9 @@ enum ScriptMap {
                 "min_compat_client",
                 map.exceptions.upmaps.isEmpty && map.exceptions.upmapItems.isEmpty ? "jewel" : "luminous"
             ),
-            ("blocklist", blocklist(map)), ("pools", map.poolsInOrder.map { view.fields(of: $0, numberedAs: "pool") }),
+            ("blocklist", blocklist(view, ofRanges: false, forCeph: isForCeph)),
+            ("range_blocklist", blocklist(view, ofRanges: true, forCeph: isForCeph)),
+            ("pools", map.poolsInOrder.map { view.fields(of: $0, numberedAs: "pool") }),
             ("osds", osds), ("osd_xinfo", map.osdsInOrder.map { history(of: $0.id, $0.record) }),
             ("last_up_change", CephFields.time(view.records.time(of: .up))),
             ("last_in_change", CephFields.time(view.records.time(of: .in))),
@@ -69,8 +71,13 @@ enum ScriptMap {
         ]
     }
 
-    private static func blocklist(_ map: OSDMap) -> JSONFields {
-        JSONFields(map.blocklist.sorted { $0.key < $1.key }.map(BlocklistReport.init).map { ($0.addr, $0.until) })
+    private static func blocklist(_ view: ClusterView, ofRanges: Bool, forCeph isForCeph: Bool) -> JSONFields {
+        var fields: [(String, any JSONPart)] = []
+        for (entry, end) in BlocklistEntry.all(in: view.map) where entry.isRange == ofRanges {
+            let name = isForCeph ? entry.markedAddress(view.records) : entry.name
+            fields.append((name, isForCeph ? CephFields.time(end) : Text.time(end)))
+        }
+        return JSONFields(fields)
     }
 
     // MARK: OSDs

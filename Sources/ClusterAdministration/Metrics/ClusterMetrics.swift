@@ -140,7 +140,7 @@ extension ClusterMetric {
             ofClasses("ceph_cluster_by_class_total_used_bytes", "Bytes in use on them", \.totalUsedBytes),
             ofClasses("ceph_cluster_by_class_total_used_raw_bytes", "The same", \.totalUsedRawBytes),
             ClusterMetric("ceph_cluster_osd_blocklist_count", .gauge, "Clients on the blocklist") {
-                Double($0.view.map.blocklist.count)
+                Double($0.view.map.blocklist.count + $0.view.map.blockedAddresses.count)
             },
             ClusterMetric("ceph_osd_full_ratio", .gauge, "The used share at which an OSD is full") { _ in
                 FullRatio.full

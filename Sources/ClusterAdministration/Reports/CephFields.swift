@@ -45,7 +45,7 @@ enum CephFields {
     /// Of the map of OSDs.
     static let map: JSONFields = [
         "created": never, "modified": never, "cluster_snapshot": "",
-        "range_blocklist": [:] as JSONFields, "erasure_code_profiles": [:] as JSONFields,
+        "erasure_code_profiles": [:] as JSONFields,
         "removed_snaps_queue": [Int](), "new_removed_snaps": [Int](), "new_purged_snaps": [Int](),
         "stretch_mode": [
             "stretch_mode_enabled": false, "stretch_bucket_count": 0, "degraded_stretch_mode": 0,

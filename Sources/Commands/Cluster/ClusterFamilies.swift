@@ -4,8 +4,14 @@ import ClusterAdministration
 /// `nacre osd blocklist …`.
 struct BlocklistCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "blocklist", abstract: "Have OSDs refuse all requests of single clients.",
-        subcommands: ClusterCommands.below("osd blocklist"), aliases: ["blacklist"])
+        commandName: "blocklist", abstract: "Have OSDs refuse all requests of some clients.",
+        subcommands: ClusterCommands.below("osd blocklist") + [RangeCommand.self], aliases: ["blacklist"])
+
+    struct RangeCommand: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "range", abstract: "Have OSDs refuse all clients in a range of addresses.",
+            subcommands: ClusterCommands.below("osd blocklist range"))
+    }
 }
 
 /// `nacre osd crush …`.

@@ -236,7 +236,8 @@ public final class MonitorCore<Environment: MonitorEnvironment> {
         for osd in watch.downTooLong(map, now: now, after: downOut) {
             enqueue(.out(osd))
         }
-        if let end = map.blocklist.values.min(), end <= view.clocks.lowerBound { enqueue(.forgive) }
+        let ends = [map.blocklist.values.min(), map.blockedAddresses.values.min()].compactMap { $0 }
+        if let end = ends.min(), end <= view.clocks.lowerBound { enqueue(.forgive) }
         for pool in poolsToSpread { enqueue(.spread(pool)) }
         if areServiceKeysDue { enqueue(.serviceKeys) }
         if journals.isDue(now: now) { enqueue(.journals) }
@@ -402,6 +403,7 @@ public final class MonitorCore<Environment: MonitorEnvironment> {
         case .forgive:
             let now = view.clocks.lowerBound
             for (client, end) in draft.map.blocklist where end <= now { draft.blocklist(client, until: 0) }
+            for (address, end) in draft.map.blockedAddresses where end <= now { draft.block(address, until: 0) }
             return true
         case .spread(let id):
             guard var pool = draft.map.pools[id], pool.placementGroupCount < pool.wantedPlacementGroupCount else {

@@ -17,7 +17,7 @@ extension OSDCore: GroupHost {
 
     public var classes: ObjectClasses { CephClasses.all }
 
-    public func isBlocklisted(_ client: UInt64) -> Bool { blocklist[client] != nil }
+    public func isBlocklisted(_ client: UInt64) -> Bool { blocklist[client] != nil || fence.blocks(client) }
 
     public func tell(_ event: WatchEvent, to client: SessionID) {
         send(.watchEvent(event), to: client)

@@ -70,7 +70,8 @@ extension OSDCore {
         let lifted = flags.subtracting(next.flags)
         followFlags(next)
         blocklist = next.blocklist
-        hasBlocklist = !blocklist.isEmpty
+        fence.follow(next)
+        hasBlocklist = !blocklist.isEmpty || !fence.isEmpty
         if let before, increment?.mayMoveGroups(after: before) == false {
             passOver(next)
         } else {

@@ -41,6 +41,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
     public internal(set) var hasBlocklist = false
     /// The blocklisted client instances. Entries stay for long, and while there is one, every request is looked up.
     var blocklist: [UInt64: UInt64] = [:]
+    var fence = AddressFence()
     /// Disks that have left the map, by their numbers.
     var removed: [OSDID: RemovedOSD] = [:]
     typealias Group = PlacementGroup<OSDCore<Environment>>
@@ -178,10 +179,15 @@ public final class OSDCore<Environment: OSDEnvironment> {
 
     /// A session is open, or open again. Either a peer opened it to this OSD, or this OSD opened it and knows it
     /// already. `proven` is the authenticated identity of the peer, nil for one that was let in without authentication.
-    public func opened(_ session: SessionID, by peer: PeerName, proven: ProvenPeer? = nil) {
+    /// `addresses` are those of its host, which the blocklist may name. It never applies to another OSD.
+    public func opened(
+        _ session: SessionID, by peer: PeerName, proven: ProvenPeer? = nil, at addresses: [NumericAddress] = []
+    ) {
         guard sessions.target(of: session) == nil else { return }
         if let proven { rights.opened(session, by: proven) }
-        sessions.opened(session, by: peer, as: osd(of: peer, proven))
+        let other = osd(of: peer, proven)
+        sessions.opened(session, by: peer, as: other)
+        if other == nil { fence.opened(session, at: addresses) }
     }
 
     /// The OSD that a peer may speak for: only an OSD itself can do that.
@@ -194,6 +200,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
     public func closed(_ session: SessionID) {
         early.closed(session)
         rights.closed(session)
+        fence.closed(session)
         sessions.closed(session)
     }
 
@@ -254,6 +261,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
             let reply = OperationReply(number: request.id.number, outcome: .misdirected(epoch))
             return send(.operationReply(reply), to: session)
         }
+        fence.note(request.id.client, on: session)
         turns.clientOperations += 1
         if let isWrite = pace.count(request.steps, in: request.group.pool) {
             requests.began(request.id.number, on: session, isWrite: isWrite, environment.nowMicroseconds)

@@ -215,7 +215,7 @@ extension OSDShell: MessengerHandler {
             case .client(let name): .client(name)
             case .monitor(let name): .client("mon.\(name)")
             }
-        core.opened(session, by: name, proven: peer.proven)
+        core.opened(session, by: name, proven: peer.proven, at: peer.numericAddresses)
     }
 
     func interrupted(_ session: SessionID, why: Interruption) {
@@ -315,5 +315,13 @@ extension DaemonSettings {
     /// The level of messages that are written to the log.
     fileprivate var logLevel: Logger.Level {
         Logger.Level(rawValue: given(.logLevel) ?? DaemonOption.logLevel.standard) ?? .notice
+    }
+}
+
+extension PeerIdentity {
+    /// Where it connects from. Only a local socket has no IP address, and stands for the loopback interface.
+    fileprivate var numericAddresses: [NumericAddress] {
+        guard let endpoint = Endpoint(address) else { return NumericAddress.loopback }
+        return NumericAddress(endpoint.host).map { [$0] } ?? []
     }
 }

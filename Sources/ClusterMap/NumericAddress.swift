@@ -1,0 +1,52 @@
+import Glibc
+
+/// An IP address. One of IPv4 is kept as IPv6 represents it, so it is the same on both kinds of sockets.
+public struct NumericAddress: Hashable, Sendable, CustomStringConvertible {
+    /// Its first and its last 64 bits.
+    public let high: UInt64
+    public let low: UInt64
+
+    /// What precedes an address of IPv4 in `low`.
+    private static let v4Mark: UInt64 = 0xffff
+
+    /// An address of IPv6.
+    public init(high: UInt64, low: UInt64) { (self.high, self.low) = (high, low) }
+
+    /// An address of IPv4.
+    public init(v4: UInt32) { self.init(high: 0, low: Self.v4Mark << 32 | UInt64(v4)) }
+
+    /// Nil for anything but an address alone, without brackets or a port.
+    public init?(_ text: String) {
+        var (v4, v6) = (in_addr(), in6_addr())
+        if inet_pton(AF_INET, text, &v4) == 1 {
+            self.init(v4: UInt32(bigEndian: v4.s_addr))
+        } else if inet_pton(AF_INET6, text, &v6) == 1 {
+            let halves = withUnsafeBytes(of: &v6) { $0.loadUnaligned(as: (UInt64, UInt64).self) }
+            self.init(high: UInt64(bigEndian: halves.0), low: UInt64(bigEndian: halves.1))
+        } else {
+            return nil
+        }
+    }
+
+    /// The addresses by which a host reaches itself.
+    public static let loopback = [NumericAddress(v4: 0x7f00_0001), NumericAddress(high: 0, low: 1)]
+
+    /// Nil for an address of IPv6.
+    public var v4: UInt32? { high == 0 && low >> 32 == Self.v4Mark ? UInt32(truncatingIfNeeded: low) : nil }
+
+    /// 32 or 128.
+    public var bitCount: Int { v4 == nil ? 128 : 32 }
+
+    /// As people write it.
+    public var description: String {
+        var text = [CChar](repeating: 0, count: Int(INET6_ADDRSTRLEN))
+        if let v4 {
+            var raw = in_addr(s_addr: v4.bigEndian)
+            inet_ntop(AF_INET, &raw, &text, socklen_t(INET6_ADDRSTRLEN))
+        } else {
+            var raw = (high.bigEndian, low.bigEndian)
+            inet_ntop(AF_INET6, &raw, &text, socklen_t(INET6_ADDRSTRLEN))
+        }
+        return String(decoding: text.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
+    }
+}

@@ -1,0 +1,67 @@
+import ClusterMap
+import Wire
+
+/// Which client instances are at a blocklisted address.
+///
+/// Groups know clients only by their instance ids. So the OSD notes the session on which each instance has sent its
+/// requests, and remembers its addresses after it has closed: requests may still wait then, and watches remain.
+struct AddressFence {
+    /// Where a session comes from.
+    private final class Origin {
+        let addresses: [NumericAddress]
+        /// The instance that was noted last, and in which round.
+        var noted: (client: UInt64, round: Int) = (0, -1)
+        /// Whether it is blocklisted, and under which version of the entries.
+        var verdict: (isBlocked: Bool, version: Int) = (false, -1)
+
+        init(_ addresses: [NumericAddress]) { self.addresses = addresses }
+    }
+
+    private var entries: Set<BlockedAddress> = []
+    private var version = 0
+    private var sessions = NumberTable<Origin>()
+    /// The instances that were noted in this round, and in the one before. A round ends when it has too many.
+    private var recent: [UInt64: Origin] = [:]
+    private var older: [UInt64: Origin] = [:]
+    private var round = 0
+
+    /// True while no address is blocklisted.
+    var isEmpty: Bool { entries.isEmpty }
+
+    /// The OSD has gone on to another map.
+    mutating func follow(_ map: OSDMap) {
+        let next = Set(map.blockedAddresses.keys)
+        guard next != entries else { return }
+        entries = next
+        version += 1
+    }
+
+    /// A client has opened a session, or has resumed it. No entry applies to one without addresses.
+    mutating func opened(_ session: SessionID, at addresses: [NumericAddress]) {
+        sessions[session.rawValue] = addresses.isEmpty ? nil : Origin(addresses)
+    }
+
+    mutating func closed(_ session: SessionID) { sessions.removeValue(for: session.rawValue) }
+
+    /// An instance has sent a request.
+    mutating func note(_ client: UInt64, on session: SessionID) {
+        guard let origin = sessions[session.rawValue], origin.noted.client != client || origin.noted.round != round
+        else { return }
+        if recent.count >= OSDLimits.knownRuns {
+            (older, recent) = (recent, [:])
+            round += 1
+        }
+        recent[client] = origin
+        origin.noted = (client, round)
+    }
+
+    /// Whether the requests of an instance have come from a blocklisted address.
+    func blocks(_ client: UInt64) -> Bool {
+        guard !entries.isEmpty, let origin = recent[client] ?? older[client] else { return false }
+        if origin.verdict.version != version {
+            let isBlocked = entries.contains { entry in origin.addresses.contains { entry.contains($0) } }
+            origin.verdict = (isBlocked, version)
+        }
+        return origin.verdict.isBlocked
+    }
+}
