@@ -1,4 +1,3 @@
-import CephWire
 import FoundationEssentials
 import Protocol
 import Wire
@@ -11,46 +10,71 @@ package struct CephCommandError: Error, CustomStringConvertible { package let de
 package struct CephCommand {
     package private(set) var words: [String]
     package private(set) var arguments: [String: String] = [:]
-    /// What is asked for; nil where the answer goes out as it is.
-    private var type: (any ClusterCommand.Type)?
-    /// The same with its arguments; nil where these are given as the monitor's function takes them.
+    /// What is asked for, with its arguments; nil where the answer goes out as it is.
     private var command: (any ClusterCommand)?
     private let format: String
     /// True where the answer comes in all of Ceph's forms.
     private var hasForms = false
 
-    /// What an argument can be.
-    private enum Value: Decodable {
-        case text(String)
-        case flag(Bool)
-        case number(Double)
-        case list([String])
+    private static let formats = ["plain", "json", "json-pretty"]
+
+    /// What an argument can be, as texts. There are none for a flag that is not set.
+    private struct Value: Decodable {
+        let texts: [String]
 
         init(from decoder: any Decoder) throws {
             let container = try decoder.singleValueContainer()
-            if let flag = try? container.decode(Bool.self) {
-                self = .flag(flag)
+            if container.decodeNil() {
+                texts = []
+            } else if let flag = try? container.decode(Bool.self) {
+                texts = flag ? ["true"] : []
+            } else if let number = try? container.decode(Int64.self) {
+                texts = ["\(number)"]
             } else if let number = try? container.decode(Double.self) {
-                self = .number(number)
+                texts = ["\(number)"]
             } else if let text = try? container.decode(String.self) {
-                self = .text(text)
+                texts = [text]
             } else {
-                self = .list(try container.decode([String].self))
-            }
-        }
-
-        /// Empty for a flag that is not set.
-        var texts: [String] {
-            switch self {
-            case .text(let text): [text]
-            case .flag(let flag): flag ? ["true"] : []
-            case .number(let number): [Int64(exactly: number).map { "\($0)" } ?? "\(number)"]
-            case .list(let list): list
+                texts = try container.decode([Value].self).flatMap(\.texts)
             }
         }
     }
 
     package init(_ json: String) throws(CephCommandError) {
+        let parts = try Self.parts(of: json)
+        var (prefix, values) = (parts.prefix, parts.values)
+        format = parts.format
+        if ["osd blocklist", "osd blacklist"].contains(prefix) { prefix = try Self.blocklistWords(&values) }
+        words = prefix.split(separator: " ").map(String.init)
+        guard let (signature, rest) = CephSignature.find(words) else {
+            // These have the words of commands of Ceph, or none that it knows, and other arguments.
+            guard ClusterCommands.others[CommandTable.fullWords(words)] == nil else {
+                throw CephCommandError(description: "'\(Text.short(prefix))' is only for Nacre's programs: use `nacre`")
+            }
+            // The monitor that leads may be newer.
+            arguments = values.mapValues { $0.joined(separator: " ") }
+            return
+        }
+        let entry = signature.command.entry
+        if entry.family.hasPrefix("osd blocklist") { Self.roundSeconds(&values) }
+        do {
+            let command = try signature.parse(values, after: rest)
+            self.command = command
+            arguments = try command.arguments
+        } catch let error as CephCommandError {
+            throw error
+        } catch {
+            throw CephCommandError(description: signature.command.message(for: error))
+        }
+        words = entry.asked.split(separator: " ").map(String.init)
+        if entry.family == "osd blocklist" { nameClient() }
+        hasForms = Self.hasForms(signature.command)
+        arguments["form"] = entry.form(for: "ceph", isOfCeph: true, isForPeople: format == "plain")
+    }
+
+    private static func parts(
+        of json: String
+    ) throws(CephCommandError) -> (prefix: String, format: String, values: [String: [String]]) {
         var values: [String: [String]]
         do { values = try JSONDecoder().decode([String: Value].self, from: Data(json.utf8)).mapValues(\.texts) } catch {
             throw CephCommandError(description: "the command is not in JSON")
@@ -58,49 +82,37 @@ package struct CephCommand {
         guard let prefix = values.removeValue(forKey: "prefix")?.first, !prefix.isEmpty else {
             throw CephCommandError(description: "the command has no 'prefix'")
         }
-        format = values.removeValue(forKey: "format")?.first ?? "plain"
+        let format = values.removeValue(forKey: "format")?.first { !$0.isEmpty } ?? "plain"
+        guard formats.contains(format) else {
+            throw CephCommandError(
+                description: "format '\(Text.short(format))' is not available: give plain, json or json-pretty")
+        }
         // To whom it goes.
         values["target"] = nil
-        values = values.filter { !$0.value.isEmpty }
-        words = prefix.split(separator: " ").map(String.init)
-        for (name, value) in values {
-            let ours = name.hasPrefix("yes_i_really") ? name.replacing("_", with: "-") : name
-            arguments[ours] = value.joined(separator: " ")
-        }
-        switch prefix {
-        case "osd blocklist", "osd blacklist":
-            try translateBlocklist()
-            return
-        default: break
-        }
-        guard let (signature, rest) = CephSignature.find(words) else { return }
-        let entry = signature.command.entry
-        type = signature.command
-        do {
-            command = try signature.parse(values, after: rest)
-            if let command {
-                arguments = try command.arguments
-                words = entry.asked.split(separator: " ").map(String.init)
-            }
-        } catch {
-            throw CephCommandError(description: signature.command.message(for: error))
-        }
-        hasForms = Self.hasForms(signature.command)
-        arguments["form"] = entry.form(for: "ceph", isOfCeph: true, isForPeople: format == "plain")
+        return (prefix, format, values.filter { !$0.value.isEmpty })
     }
 
     /// A question to one daemon, as `ceph tell` sends it. The monitors know the answers of all.
     package init(_ json: String, to daemon: String) throws(CephCommandError) {
-        let asked = try CephCommand(json), question = Self.words(of: json)
+        let (question, format, values) = try Self.parts(of: json)
         guard question != "config set", question != "injectargs" else {
             throw CephCommandError(description: "\(daemon) takes no settings for itself: use `ceph config set`")
         }
         // Ceph's programs name arguments as those of the command to the cluster, which begins with whose option it is.
-        let option = question == "config get" ? ["key", "var", "who"].compactMap { asked.arguments[$0] }.first : nil
+        let option = question == "config get" ? ["key", "var", "who"].compactMap { values[$0]?.first }.first : nil
+        let asked = ([question] + [option].compactMap(\.self)).joined(separator: " ")
         words = ["tell"]
-        arguments = ["who": daemon, "args": ([question] + [option].compactMap(\.self)).joined(separator: " ")]
-        format = asked.format
+        arguments = ["who": daemon, "args": asked, "form": "ceph"]
+        self.format = format
         hasForms = true
+    }
+
+    /// Whether the manager answers a command with these words: it shows groups and OSDs. Clients prove themselves to
+    /// it with a ticket, which every OSD could make, so it shows no keys and changes nothing.
+    package static func isForManager(_ prefix: String) -> Bool {
+        let words = prefix.split(separator: " ").map(String.init)
+        guard let entry = CephSignature.find(words)?.signature.command.entry else { return false }
+        return !entry.changes && (words.first == "pg" || words.first == "osd")
     }
 
     /// The words alone, as far as there are any.
@@ -117,40 +129,50 @@ package struct CephCommand {
             let text = format == "plain" ? answer.text : format == "json" ? answer.json : answer.pretty
             return (answer.note ?? reply.message, Bytes(text))
         }
-        return (reply.message, type.map { output($0, reply.output) } ?? reply.output)
+        return (reply.message, command.map { output($0, reply.output) } ?? reply.output)
     }
 
     private static func hasForms<Command: ClusterCommand>(_ type: Command.Type) -> Bool {
         type.entry.script != nil || Command.Answer.self == ScriptAnswer.self
     }
 
-    private func output<Command: ClusterCommand>(_ type: Command.Type, _ output: Bytes) -> Bytes {
+    private func output<Command: ClusterCommand>(_ command: Command, _ output: Bytes) -> Bytes {
         guard Command.Answer.self != NoReport.self, let answer = try? Command.Answer(json: output) else {
             return output
         }
         guard format == "plain" else { return answer.json(pretty: format != "json") }
-        return (command as? Command).map { Bytes($0.text(answer)) } ?? output
+        return Bytes(command.text(answer))
     }
 
-    // MARK: Words of Ceph
+    // MARK: The blocklist
 
-    /// Clients are named by their addresses.
-    private mutating func translateBlocklist() throws(CephCommandError) {
-        let action = arguments.removeValue(forKey: "blocklistop") ?? arguments.removeValue(forKey: "blacklistop") ?? ""
-        let text = arguments.removeValue(forKey: "addr") ?? ""
-        words = ["osd", "blocklist", action]
-        arguments["client"] = try Self.client(at: text)
-        // Whole seconds.
-        if let expire = arguments["expire"], let dot = expire.firstIndex(of: ".") {
-            arguments["expire"] = String(expire[..<dot])
+    /// Ceph has one command for all changes of single entries. Returns our words, and removes them from the values.
+    private static func blocklistWords(_ values: inout [String: [String]]) throws(CephCommandError) -> String {
+        let actions = ["blocklistop", "blacklistop"].compactMap { values.removeValue(forKey: $0)?.first }
+        let range = values.removeValue(forKey: "range") ?? []
+        guard let action = actions.first, action == "add" || action == "rm", range.isEmpty || range == ["range"] else {
+            throw CephCommandError(description: "'osd blocklist' needs add, rm, range add or range rm")
+        }
+        if action == "rm" { values["expire"] = nil }
+        return (["osd", "blocklist"] + range + [action]).joined(separator: " ")
+    }
+
+    /// Ceph takes fractions of seconds, and 0.
+    private static func roundSeconds(_ values: inout [String: [String]]) {
+        for name in ["expire", "seconds"] {
+            guard let text = values[name]?.first, let seconds = Double(text), seconds >= 0,
+                let whole = UInt64(exactly: seconds.rounded(.up))
+            else { continue }
+            values[name] = ["\(max(1, whole))"]
         }
     }
 
-    /// How ours name the client at an address.
-    private static func client(at text: String) throws(CephCommandError) -> String {
-        do throws(CommandFailure) {
-            if let client = try BlocklistCommands.client(at: text) { return BlocklistReport.name(client) }
-        } catch { throw CephCommandError(description: error.message) }
-        throw CephCommandError(description: "'\(Text.short(text))' is no address of a client: give IP:PORT/NONCE")
+    /// Monitors of all releases know a client by its number.
+    private mutating func nameClient() {
+        guard let text = arguments["client"], let entry = try? BlocklistEntry.at(text), case .client = entry else {
+            return
+        }
+        arguments["client"] = entry.name
+        arguments["addr"] = text
     }
 }

@@ -68,25 +68,52 @@ package struct CephSignature: Sendable {
     }
 
     /// Ceph's names of arguments that have other names here. The first one that a command has is meant.
-    private static let names = [
-        "app": ["application"], "args": ["place"], "bucket": ["name"], "caps": ["capabilities"],
-        "class": ["name", "device_class"], "debugop": ["question"], "destpool": ["other"], "dstname": ["other"],
-        "dumpcontents": ["parts"], "id": ["osd", "osds", "name"], "ids": ["osds", "names"], "key": ["flag", "start"],
-        "logtext": ["text"], "module": ["name"], "node": ["name"], "nspace": ["namespace"], "num": ["number"],
-        "pgid": ["pgids"], "pool": ["name", "states"], "pool2": ["again"], "pool_name": ["name"],
-        "shadow": ["show_shadow"], "srcname": ["name"], "srcpool": ["name"], "stuckops": ["states"],
-        "tunable": ["name"], "type": ["sort"], "val": ["value"], "var": ["variable"], "version": ["release"],
-        "who": ["names"],
+    private static let names: [String: [String]] = [
+        "addr": ["client", "range"], "app": ["application"], "args": ["place"], "bucket": ["name"],
+        "caps": ["capabilities"], "class": ["name", "device_class"], "debugop": ["question"], "destpool": ["other"],
+        "dstname": ["other"], "dumpcontents": ["parts"], "expire": ["seconds"], "id": ["osd", "osds", "name"],
+        "ids": ["osds", "names"], "key": ["flag", "start"], "logtext": ["text"], "module": ["name"], "name": ["names"],
+        "node": ["name"], "nspace": ["namespace"], "num": ["number"], "pgid": ["pgids"], "pool": ["name", "states"],
+        "pool2": ["again"], "pool_name": ["name"], "shadow": ["show_shadow"], "srcname": ["name"], "srcpool": ["name"],
+        "stuckops": ["states"], "tunable": ["name"], "type": ["sort"], "val": ["value"], "var": ["variable"],
+        "version": ["release"], "who": ["names"],
+        "yes_i_really_really_mean_it_not_faking": ["yes_i_really_really_mean_it"],
+    ]
+
+    /// Ceph's arguments that are words of one argument here, in this order, by the words of the command.
+    private static let lists: [String: (parameter: String, names: [String])] = [
+        "osd create": ("words", ["uuid", "id"]), "osd df": ("words", ["output_method", "filter_by", "filter"]),
+        "osd pool create": ("words", ["pg_num", "pgp_num", "pool_type", "erasure_code_profile"]),
+        "pg ls": ("states", ["pool", "states"]), "pg ls-by-osd": ("states", ["pool", "states"]),
+        "pg ls-by-primary": ("states", ["pool", "states"]),
+    ]
+
+    /// Ceph's arguments that change no result of a command that lacks them here: confirmations that it does not need,
+    /// the layout of its text, and hints for an autoscaler.
+    private static let harmless: Set<String> = [
+        "definitely_dead", "detail", "expected_num_objects", "force", "pg_num_max", "pg_num_min", "tags",
+        "target_size_bytes", "target_size_ratio", "threshold", "width", "yes_i_really_mean_it",
+        "yes_i_really_really_mean_it_not_faking",
     ]
 
     private func has(_ name: String) -> Bool { parameters.contains { $0.name == name } }
 
-    /// The values by the names of the signature; nil if it has no such argument.
-    private func renamed(_ values: [String: [String]]) -> [String: [String]]? {
+    /// The values by the names of the signature. Throws for an argument that would be dropped.
+    private func renamed(_ given: [String: [String]]) throws(CephCommandError) -> [String: [String]] {
+        var values = given
+        let words = command.entry.words
+        if let list = Self.lists[words], values[list.parameter] == nil || list.names.contains(list.parameter) {
+            let texts = list.names.flatMap { values.removeValue(forKey: $0) ?? [] }
+            if !texts.isEmpty { values[list.parameter] = texts }
+        }
         var found = values.filter { has($0.key) }
         for (name, value) in values.sorted(by: { $0.key < $1.key }) where !has(name) {
-            guard let ours = Self.names[name]?.first(where: { has($0) && found[$0] == nil }) else { return nil }
-            found[ours] = value
+            if let ours = Self.names[name]?.first(where: { has($0) && found[$0] == nil }) {
+                found[ours] = value
+            } else if !Self.harmless.contains(name) {
+                throw CephCommandError(
+                    description: "'\(words)' has no argument '\(Text.short(name))' here: leave it out")
+            }
         }
         return found
     }
@@ -111,10 +138,10 @@ package struct CephSignature: Sendable {
 
     // MARK: From the program
 
-    /// What was typed there, after `first`, by the names of the signature or by Ceph's, which many programs know by heart. Nil if there is an
+    /// What was typed there, after `first`, by the names of the signature or by Ceph's, which many programs know by heart. Throws if there is an
     /// argument that the command does not have here.
-    func parse(_ given: [String: [String]], after first: [String] = []) throws -> (any ClusterCommand)? {
-        guard let values = renamed(given) else { return nil }
+    func parse(_ given: [String: [String]], after first: [String] = []) throws -> any ClusterCommand {
+        let values = try renamed(given)
         var words: [String] = [], ordered = first
         for parameter in parameters {
             guard let given = values[parameter.name] else { continue }
