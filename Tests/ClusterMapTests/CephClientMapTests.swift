@@ -48,7 +48,10 @@ import Wire
         #expect(pools[0]["quota_max_bytes"] as? Int == 4096)
         #expect((pools[0]["application_metadata"] as? [String: Any])?.keys.sorted() == ["rbd"])
         // Clients send the requests to this pool again, and those to the other not.
-        #expect(pools.map { $0["last_force_op_resend"] as? String } == ["77", "0"])
+        // Linux reads the older fields.
+        for field in ["last_force_op_resend", "last_force_op_resend_prenautilus", "last_force_op_resend_preluminous"] {
+            #expect(pools.map { $0[field] as? String } == ["77", "0"], "\(field)")
+        }
         #expect((pools[0]["flags_names"] as? String)?.contains("selfmanaged_snaps") == true)
         let osds = try #require(said["osds"] as? [[String: Any]])
         #expect(osds.count == 23)
@@ -58,6 +61,21 @@ import Wire
         #expect(first?["addr"] as? String == "127.0.0.1:6800" && first?["type"] as? String == "v2")
         let blocked = try #require(said["blocklist"] as? [String: Any])
         #expect(blocked.keys.sorted() == ["10.0.0.5:0/3041", "[fd00:6e61:6372:6500:a00:5:0:be1]:0/0"])
+    }
+
+    @Test func clientsReadBlocklistedAddresses() throws {
+        var map = try ChangingCluster(seed: 1).map
+        for (text, prefix) in [("10.0.9.9", 24), ("fd00::9", 64)] {
+            let address = try #require(NumericAddress(text))
+            map.blockedAddresses[BlockedAddress(address)] = 2_000_000_000
+            let range = try #require(BlockedAddress(address, prefix: prefix))
+            map.blockedAddresses[range] = 2_000_000_000
+        }
+        let said = try dump(CephOSDMap(map))
+        let single = try #require(said["blocklist"] as? [String: Any])
+        #expect(single.keys.sorted() == ["10.0.9.9:0/0", "[fd00::9]:0/0"])
+        let ranges = try #require(said["range_blocklist"] as? [String: Any])
+        #expect(ranges.keys.sorted() == ["cidr:10.0.9.9:0/24", "cidr:[fd00::9]:0/64"])
     }
 
     @Test func clientsReadTheMonitors() throws {

@@ -152,6 +152,8 @@ extension CephOSDMap {
     private static let ownSnapshots: UInt64 = 1 << 13
 
     fileprivate func encode(_ pool: Pool, into writer: inout ByteWriter) {
+        // Three fields have it: librados reads the last one, and Linux the others.
+        let resend = resent.contains(pool.id) ? map.epoch.rawValue : 0
         writer.versioned(28, compatible: 5) { w in
             w.writeU8(pool.kind.rawValue)
             w.writeU8(pool.size)
@@ -171,6 +173,9 @@ extension CephOSDMap {
             w.writeU64(pool.quota?.bytes ?? 0)
             w.writeU64(pool.quota?.objects ?? 0)
             encodeNoTiers(into: &w)
+            w.writeU32(resend)
+            encodeNoOptions(into: &w)
+            w.writeU32(resend)
             w.writeArray(pool.application.isEmpty ? [] : [pool.application]) { w, application in
                 w.writeString(application)
                 w.writeU32(0)
@@ -180,7 +185,7 @@ extension CephOSDMap {
             w.writeU32(pool.placementGroupCount)
             w.writeU32(pool.groupCount)
             w.writeZeros(8)
-            w.writeU32(resent.contains(pool.id) ? map.epoch.rawValue : 0)
+            w.writeU32(resend)
             w.writeU8(0)
         }
     }
@@ -195,8 +200,11 @@ extension CephOSDMap {
         w.writeU32(0)
         w.versioned(1) { $0.writeU8(0) }
         w.writeZeros(12 + 16 + 16 + 4)
-        w.writeZeros(4 + 4 + 8 + 8 + 2 + 8)
+    }
+
+    /// More of the same, and options that only Ceph's OSDs read.
+    private func encodeNoOptions(into w: inout ByteWriter) {
+        w.writeZeros(4 + 8 + 8 + 2 + 8)
         w.versioned(2) { $0.writeU32(0) }
-        w.writeU32(0)
     }
 }

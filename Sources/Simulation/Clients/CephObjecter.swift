@@ -6,7 +6,7 @@ import RADOS
 import Storage
 import Wire
 
-/// How librados chooses the OSD for a request, and when it sends the request again. This is a model, because Ceph's own
+/// How librados and Linux choose the OSD for a request, and when they send it again. This is a model, because Ceph's own
 /// client cannot run in the simulation.
 ///
 /// A request keeps its number. It is sent again if
@@ -150,7 +150,7 @@ final class CephObjecter {
     private func learn(_ next: OSDMap, from message: CephMessage) {
         guard next.epoch > map?.epoch ?? .none else { return }
         let isNext = map.map { $0.epoch.next == next.epoch } ?? false
-        let isResent = !isNext || Self.resendsAll(message)
+        let isResent = !isNext || Self.resendsAll(message, asKernel: client.number % 2 == 1)
         map = next
         let ended = connections.filter { osd, known in
             next.osds[osd].map { !$0.isUp || $0.incarnation != known.incarnation } ?? true
@@ -163,8 +163,8 @@ final class CephObjecter {
         }
     }
 
-    /// Whether a map asks for all requests to the pool again.
-    private static func resendsAll(_ message: CephMessage) -> Bool {
+    /// Whether a map asks for all requests to the pool again. Linux reads another field than librados.
+    private static func resendsAll(_ message: CephMessage, asKernel: Bool) -> Bool {
         do throws(WireError) {
             var reader = ByteReader(message.front)
             _ = try reader.readRaw(16 + 4 + 4 + 4 + 4)
@@ -176,7 +176,7 @@ final class CephObjecter {
                     let pools = try r.readArray(atMost: 64) { r throws(WireError) in
                         let id = PoolID(try r.readI64())
                         let resent = try r.versioned("pool", supported: 5) { r, _ throws(WireError) in
-                            _ = try r.readRaw(r.remaining - 5)
+                            if asKernel { try skipToKernelsField(&r) } else { _ = try r.readRaw(r.remaining - 5) }
                             return try r.readU32()
                         }
                         return (id, resent)
@@ -185,6 +185,16 @@ final class CephObjecter {
                 }
             }
         } catch { preconditionFailure("a map for Ceph's clients: \(error)") }
+    }
+
+    /// Reads a pool up to the field of version 25, as Linux does. Its lists are empty.
+    private static func skipToKernelsField(_ reader: inout ByteReader) throws(WireError) {
+        // Placement, snapshots, owner and flags, quotas, and tiers.
+        for count in [20, 24, 21, 16, 33] { _ = try reader.readRaw(count) }
+        try reader.versioned("hit sets", supported: 1) { _, _ throws(WireError) in }
+        // Caches and the profile, the field of version 15, and more of caches.
+        for count in [48, 4, 30] { _ = try reader.readRaw(count) }
+        try reader.versioned("options", supported: 1) { _, _ throws(WireError) in }
     }
 
     // MARK: Answers
