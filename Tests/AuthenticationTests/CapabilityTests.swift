@@ -100,6 +100,36 @@ import Wire
         #expect(!allows("osd out"))
     }
 
+    private func grants(_ capability: String, _ words: String, _ arguments: [String: String] = [:]) -> Bool {
+        Capabilities([.monitor: capability]).allowsCommand(words, arguments, needing: .all)
+    }
+
+    /// Ceph asks only for a slash and a number, which ranges have, too.
+    @Test func clientsOfImagesMayAddToTheBlocklist() {
+        for client in ["client.ab12", "10.0.9.9:0/77", "10.0.9.9:0/0"] {
+            #expect(grants("profile rbd", "osd blocklist add", ["client": client]))
+        }
+        #expect(grants("profile rbd", "osd blocklist range add", ["range": "10.0.9.0/24"]))
+        #expect(!grants("profile rbd", "osd blocklist add", ["client": "10.0.9.9"]))
+        #expect(!grants("profile rbd", "osd blocklist add", ["client": "fd00::9"]))
+        #expect(!grants("profile rbd", "osd blocklist range rm", ["range": "10.0.9.0/24"]))
+        #expect(!grants("profile rbd-read-only", "osd blocklist range add", ["range": "10.0.9.0/24"]))
+    }
+
+    @Test func cephsCommandForTheBlocklistCoversOurs() {
+        let all = #"allow command "osd blocklist""#, adding = all + " with blocklistop=add"
+        for words in ["add", "rm", "range add", "range rm"] {
+            #expect(grants(all, "osd blocklist \(words)"))
+            #expect(grants(adding, "osd blocklist \(words)") == words.hasSuffix("add"))
+        }
+        #expect(!grants(all, "osd blocklist clear"))
+    }
+
+    @Test func aRoleDefinerChangesKeysAndNothingElse() {
+        #expect(grants("profile role-definer", "auth get-or-create") && grants("profile role-definer", "auth rm"))
+        #expect(!grants("profile role-definer", "osd out") && !grants("profile role-definer", "config-key get"))
+    }
+
     // MARK: OSDs
 
     private func missing(

@@ -41,6 +41,37 @@ import Wire
         #expect(try world.command(client, 11, "auth get", ["entity": "client.x"]).errno == ENOENT)
     }
 
+    @Test func aKeyHasTheTypeThatIsAskedForAndKeepsIt() throws {
+        let world = try World()
+        let client = world.open(.client)
+        func secret(_ number: UInt64, _ words: String, _ type: String?) throws -> Secret? {
+            var arguments = ["entity": "client.x"]
+            arguments["key_type"] = type
+            return Secret(text: try entities(try world.command(client, number, words, arguments))[0].key)
+        }
+        let made = try secret(1, "auth get-or-create", "aes256k"), turned = try secret(2, "auth rotate", nil)
+        #expect(made?.cipher == .aes256k && made?.bytes.count == 32)
+        #expect(turned?.cipher == .aes256k && turned != made)
+        let older = try secret(3, "auth rotate", "aes")
+        #expect(older?.cipher == .aes && older?.bytes.count == 16)
+        let unknown = try world.command(client, 4, "auth add", ["entity": "client.y", "key_type": "des"])
+        #expect(unknown.errno == EINVAL && unknown.message.contains("aes or aes256k"))
+    }
+
+    @Test(arguments: [FormatLevel.second, .third]) func keysOfTheNewTypeWaitForLevel3(level: FormatLevel) throws {
+        let world = try World { $0.flags.level = level }
+        let client = world.open(.client), expected: Int32 = level == .third ? 0 : EOPNOTSUPP
+        let secret = try #require(Secret(Bytes(repeating: 7, count: 32), cipher: .aes256k))
+        try world.command(client, 1, "auth add", ["entity": "client.x"])
+        let keyring = Bytes("[client.x]\nkey = \(secret.text)\ncaps mon = \"allow r\"\n")
+        let replies = [
+            try world.command(client, 2, "auth import", input: keyring),
+            try world.command(client, 3, "auth rotate", ["entity": "client.x", "key_type": "aes256k"]),
+            try world.command(client, 4, "auth add", ["entity": "client.y", "key_type": "aes256k"]),
+        ]
+        #expect(replies.map(\.errno) == [expected, expected, expected])
+    }
+
     @Test(
         arguments: [
             ("auth get", ["entity": "client.nope"], ENOENT), ("auth export", ["entity": "client.nope"], ENOENT),

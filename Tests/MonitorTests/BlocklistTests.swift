@@ -33,6 +33,43 @@ import Wire
         #expect(cleared.message == "removed 1 blocklist entries" && world.map.blocklist.isEmpty)
     }
 
+    @Test func addressesAndRangesAreEntriesToo() throws {
+        let world = try World()
+        let client = world.open(.client)
+        try world.command(client, 1, "osd blocklist add", ["client": "10.0.9.9", "expire": "10"])
+        try world.command(client, 2, "osd blocklist add", ["client": "[fd00::9]:0/0"])
+        try world.command(client, 3, "osd blocklist range add", ["range": "10.0.9.0/24"])
+        try world.command(client, 4, "osd blocklist range add", ["range": "fd00::/64"])
+        func listed(_ number: UInt64) throws -> [String] {
+            let reply = try world.command(world.open(.client), number, "osd blocklist ls")
+            return try [BlocklistReport](json: reply.output).map(\.addr)
+        }
+        #expect(try listed(5) == ["10.0.9.9", "fd00::9", "10.0.9.0/24", "fd00::/64"])
+        world.advance(10_000)
+        #expect(try world.command(client, 6, "osd blocklist rm", ["client": "fd00::9"]).errno == 0)
+        #expect(try world.command(client, 7, "osd blocklist range rm", ["range": "fd00::/64"]).errno == 0)
+        #expect(try world.command(client, 8, "osd blocklist range rm", ["range": "10.0.9.0/25"]).errno == ENOENT)
+        try world.restart()
+        #expect(try listed(9) == ["10.0.9.0/24"])
+        try world.command(world.open(.client), 10, "osd blocklist clear")
+        #expect(world.map.blockedAddresses.isEmpty)
+    }
+
+    @Test func addressesWaitForLevel3() throws {
+        let world = try World { $0.flags.level = .second }
+        let client = world.open(.client), epoch = world.map.epoch
+        let single = try world.command(client, 1, "osd blocklist add", ["client": "10.0.9.9"])
+        let range = try world.command(client, 2, "osd blocklist range add", ["range": "10.0.9.0/24"])
+        #expect(single.errno == EOPNOTSUPP && range.errno == EOPNOTSUPP && world.map.epoch == epoch)
+        #expect(single.message.hasPrefix("an address in the blocklist needs level 3, and the cluster has level 2"))
+    }
+
+    @Test(arguments: ["10.0.9.0", "10.0.9.0/0", "10.0.9.0/33", "10.0.9.0:5/24", "fd00::/129", "host/24"])
+    func whatIsNoRangeIsRefused(text: String) throws {
+        let world = try World()
+        #expect(try world.command(world.open(.client), 1, "osd blocklist range add", ["range": text]).errno == EINVAL)
+    }
+
     /// To empty a full list and to begin it anew changes more entries than an epoch may name: it takes two.
     @Test func aFullListIsClearedAndBegunAnew() throws {
         let world = try World { map in
@@ -64,7 +101,8 @@ import Wire
         arguments: [
             (["client": "osd.1"], EINVAL), (["client": "client."], EINVAL), (["client": "client.0"], EINVAL),
             (["client": "10.0.0.1:0/1"], EINVAL), ([:], EINVAL), (["client": "1", "expire": "0"], EINVAL),
-            (["client": "1", "expire": "99999999999"], EINVAL),
+            (["client": "1", "expire": "99999999999"], EINVAL), (["client": "10.0.9.0/24"], EINVAL),
+            (["client": "10.0.9.9:6800"], EINVAL), (["client": "1", "addr": "10.0.9.9:0/1"], EINVAL),
         ] as [([String: String], Int32)])
     func whatIsNoClientIsRefused(arguments: [String: String], errno: Int32) throws {
         let world = try World()

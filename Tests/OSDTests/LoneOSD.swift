@@ -307,6 +307,14 @@ final class LoneOSD: OSDEnvironment {
     /// A client opens a session.
     func open(_ session: SessionID, by peer: PeerName) { core.opened(session, by: peer) }
 
+    /// A peer opens a session from an address.
+    func open(_ session: SessionID, by peer: PeerName, at address: NumericAddress) {
+        core.opened(session, by: peer, at: [address])
+    }
+
+    /// Whether groups refuse the client whose requests this OSD is sent.
+    var isClientBlocklisted: Bool { core.hasBlocklist && core.isBlocklisted(5) }
+
     /// A client opens a session and proves who it is.
     func open(_ session: SessionID, provenAs entity: String, _ capability: String, by peer: PeerName = .client("x")) {
         let proven = ProvenPeer(entity: entity, capabilities: Capabilities([.osd: capability]))
