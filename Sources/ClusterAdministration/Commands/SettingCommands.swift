@@ -29,7 +29,8 @@ enum SettingCommands {
         guard option.takes(value) else {
             throw CommandFailure(EINVAL, "\(option.name) is '\(Text.short(value))': give \(option.range)")
         }
-        if let owner = target.owner, owner != option.owner, option.isUsed {
+        // Options that earlier releases have kept for any target are still accepted there.
+        if let owner = target.owner, owner != option.owner, option.isUsed || option.level > .first {
             throw CommandFailure(
                 EINVAL,
                 "\(option.name) does nothing for \(Text.short(target.text)): set it for \(option.owner.rawValue) or global"
@@ -40,18 +41,16 @@ enum SettingCommands {
         }
         let isKnown =
             draft.records.requiresProof || EntityName(target.text).map { draft.records.entity($0) != nil } ?? false
-        guard target.owner != .clients || !target.isOne || isKnown else {
+        // Ceph's clients name themselves even without a key.
+        guard target.owner != .clients || !target.isOne || isKnown || (option.isForCeph && !option.isUsed) else {
             throw CommandFailure(
                 EINVAL,
                 "nobody has a key for \(Text.short(target.text)), and without one nobody is: set \(option.name) for client"
             )
         }
+        try draft.require(option.level, for: option.name)
         let key = MonitorRecords.key(of: option.name, for: target.text)
-        let message =
-            option.isUsed
-            ? (value == given || option.kind == .flag
-                ? "" : "\(option.name) is set to \(value): it is in whole seconds")
-            : "\(option.name) is kept and does nothing: \(option.help)"
+        let message = remark(on: option, setTo: value, for: given)
         guard draft.records[key] != Bytes(value) else { return CommandResult(message) }
         if draft.records[key] == nil, draft.records.settings.count >= MonitorBounds.settings {
             throw CommandFailure(
@@ -59,6 +58,15 @@ enum SettingCommands {
         }
         draft.setRecord(key, to: Bytes(value))
         return CommandResult(message)
+    }
+
+    /// What an administrator should know if a setting does less than it seems to.
+    private static func remark(on option: DaemonOption, setTo value: String, for given: String) -> String {
+        guard option.isUsed else {
+            if option.isForCeph { return "\(option.name) applies only to Ceph's clients, not to `nacre` and gateways" }
+            return "\(option.name) is kept and does nothing: \(option.help)"
+        }
+        return value == given || option.kind == .flag ? "" : "\(option.name) is set to \(value): it is in whole seconds"
     }
 
     struct Remove: ClusterCommand {
@@ -180,7 +188,7 @@ enum SettingCommands {
     }
 
     static func list(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        CommandResult(DaemonOption.all.map(\.name))
+        CommandResult(DaemonOption.all.map(\.name) + DaemonOption.ofCeph.keys.sorted())
     }
 
     struct Help: ClusterCommand {
@@ -232,7 +240,7 @@ extension SettingCommands {
             // Compares only the first characters. A name longer than any option is not a typo, and the time grows with
             // the square of the length.
             let typed = name.prefix(64)
-            let near = DaemonOption.all.min {
+            let near = (DaemonOption.all + DaemonOption.ofCeph.values.sorted { $0.name < $1.name }).min {
                 $0.name.difference(from: typed).count < $1.name.difference(from: typed).count
             }
             throw CommandFailure(

@@ -1,5 +1,7 @@
-/// An option that administrators set for daemons and clients while they run. `all` is the only table of names, ranges
-/// and default values: monitors refuse unknown options, and code that uses an option reads it through its entry.
+import Wire
+
+/// An option that administrators set for daemons and clients while they run. This type has the only tables of names,
+/// ranges and default values: monitors refuse unknown options, and code that uses an option reads it through its entry.
 public struct DaemonOption: Hashable, Sendable {
     /// The daemons or clients that use an option.
     public enum Owner: String, Hashable, Sendable {
@@ -37,8 +39,14 @@ public struct DaemonOption: Hashable, Sendable {
     public let standard: String
     /// What it does, in a line.
     public let help: String
-    /// False for an option that scripts for Ceph set: it is stored, but nothing uses it.
+    /// False for an option that scripts for Ceph set: it is stored, but none of Nacre's programs uses it.
     public let isUsed: Bool
+    /// True for an option that the monitors send to Ceph's clients.
+    package internal(set) var isForCeph = false
+    /// The level from which the monitors store it.
+    package internal(set) var level = FormatLevel.first
+    /// The form that a text must have; nil for any.
+    var syntax: Syntax?
 
     init(_ owner: Owner, _ name: String, _ kind: Kind, standard: String, _ help: String, isUsed: Bool = true) {
         (self.owner, self.name, self.kind, self.standard, self.help) = (owner, name, kind, standard, help)
@@ -48,7 +56,7 @@ public struct DaemonOption: Hashable, Sendable {
     /// The option of this name. Its words may be separated by underscores, hyphens or spaces.
     public static func named(_ name: String) -> DaemonOption? {
         let name = String(name.map { $0 == "-" || $0 == " " ? "_" : $0 })
-        return all.first { $0.name == name } ?? unused.first { $0.name == name } ?? ofManager(name)
+        return all.first { $0.name == name } ?? ofCeph[name] ?? unused.first { $0.name == name } ?? ofManager(name)
     }
 
     /// The values that it accepts, in words.
@@ -59,13 +67,14 @@ public struct DaemonOption: Hashable, Sendable {
         case .amount: "a whole number, with K, M, G or T for thousands"
         case .word(let words): "one of " + words.joined(separator: ", ")
         case .flag: "true or false"
-        case .text: "a line of \(Self.longestText) bytes at most"
+        case .text: syntax?.description ?? "a line of \(Self.longestText) bytes at most"
         }
     }
 
     /// Whether it accepts this value.
     public func takes(_ value: String) -> Bool {
         if value.utf8.first == UInt8(ascii: "+") { return false }
+        if let syntax, !syntax.takes(value) { return false }
         return switch kind {
         case .number(let range), .seconds(let range): UInt64(value).map { range.contains($0) } ?? false
         case .amount: Self.amount(value) != nil
@@ -98,7 +107,7 @@ public struct DaemonOption: Hashable, Sendable {
     }
 
     /// A whole number, perhaps with a letter for thousands.
-    private static func amount(_ text: String) -> UInt64? {
+    static func amount(_ text: String) -> UInt64? {
         let factors: [Character: UInt64] = [
             "k": 1000, "m": 1_000_000, "g": 1_000_000_000, "t": 1_000_000_000_000,
         ]
@@ -205,10 +214,10 @@ extension DaemonOption {
         .clients, "metrics_listen", .word(["loopback", "all", "none"]), standard: "loopback",
         "Where monitors and gateways serve metrics, if --metrics-listen is not given. Set it for global.")
 
-    private static let rates = [
+    private static let rates: [DaemonOption] = [
         ("iops", "requests"), ("bps", "bytes"), ("read_iops", "reads"), ("read_bps", "bytes read"),
         ("write_iops", "writes"), ("write_bps", "bytes written"),
-    ].flatMap { name, what in
+    ].flatMap { (name: String, what: String) -> [DaemonOption] in
         [
             DaemonOption(
                 .clients, "rbd_qos_\(name)_limit", .amount, standard: "0",
@@ -219,10 +228,10 @@ extension DaemonOption {
             DaemonOption(
                 .clients, "rbd_qos_\(name)_burst_seconds", .amount, standard: "1",
                 "For how many seconds the limit after a pause applies."),
-        ]
+        ].map(\.sentToCeph)
     }
 
-    /// All, by name.
+    /// All that Nacre's programs use, by name.
     public static let all =
         ([
             fills, recoveries, recoveriesBesideClients, recoveryPause, scrubs, scrubInterval, deepScrubInterval,

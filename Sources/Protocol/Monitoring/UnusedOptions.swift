@@ -48,13 +48,6 @@ extension DaemonOption {
             .monitors,
             "public_network cluster_network ms_bind_ipv4 ms_bind_ipv6 ms_cluster_mode ms_service_mode ms_client_mode",
             "options of the daemons set their addresses")
-        + unused(
-            .clients,
-            "rbd_cache rbd_cache_writethrough_until_flush rbd_cache_policy rbd_cache_size rbd_cache_max_dirty",
-            standard: "false", "there is no write-back cache")
-        + unused(
-            .clients, "rbd_default_features rbd_default_format rbd_default_map_options rbd_concurrent_management_ops",
-            "images have no features that could be chosen")
 
     /// Settings of the modules of Ceph's manager, which does not exist here.
     static func ofManager(_ name: String) -> DaemonOption? {
