@@ -114,7 +114,7 @@ refused 22 erasure ceph osd pool create ec 16 16 erasure
 refused 22 pgp_num ceph osd pool create p 32 16
 
 # One that is no monitor, and never will be, is not waited for.
-stranger=$(ceph osd dump --format json | jq -r '.osds[0].public_addr')
+stranger=$(ceph osd dump --format json | jq -r '.osds[0].public_addrs.addrvec[0].addr')
 refused 1 'not a monitor' bounded 5 "$NACRE" -m "$stranger" status
 
 # Who holds an image is shut out by the address that `status` gives.

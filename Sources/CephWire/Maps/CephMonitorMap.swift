@@ -14,8 +14,16 @@ public struct CephMonitorMap {
         (self.cluster, self.epoch, self.monitors) = (cluster, epoch, monitors)
     }
 
-    /// What all monitors know: releases 11, 12, 14, 15 and 16. With release 13 in it clients would wait for settings.
-    private static let features: UInt64 = 1 | 2 | 16 | 32 | 64
+    /// Where clients look for a monitor whose port they are not told.
+    public static let usualPort: UInt16 = 3300
+    /// On this port they speak the first protocol, unless they are told `v2:`. Many drivers cannot tell them that.
+    public static let legacyPort: UInt16 = 6789
+
+    /// The port that Ceph's programs are told of a monitor that has this one.
+    public static func port(for own: UInt16) -> UInt16 { own == legacyPort ? usualPort : own }
+
+    /// What all monitors know: releases 11 to 16. Because of release 13, clients wait for their settings.
+    private static let features: UInt64 = 1 | 2 | 4 | 16 | 32 | 64
     private static let release: UInt8 = 16
 
     /// The map as bytes.

@@ -12,7 +12,7 @@ enum MonitorCommands {
         typealias Answer = QuorumReport
         static let entry = CommandEntry(
             "mon dump", "Show the voting monitors, and those that could get a vote.",
-            script: ScriptForm(.programs, ScriptStatus.monitorDump), .read(dump))
+            script: ScriptForm(.programsAndCeph, ScriptStatus.monitorDump), .read(dump))
         @Argument(help: "The epoch to show. Only the newest is there.") var epoch: UInt64?
         var arguments: [String: String] { epoch.map { ["epoch": "\($0)"] } ?? [:] }
     }

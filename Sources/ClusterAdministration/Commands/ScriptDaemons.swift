@@ -13,7 +13,8 @@ enum ScriptDaemons {
     struct MonitorMetadata: ClusterCommand {
         typealias Answer = ScriptAnswer
         static let entry = CommandEntry(
-            "mon metadata", "Show the metadata of monitors.", isShown: false, .read(monitors))
+            "mon metadata", "Show the metadata of monitors.", isShown: false, script: ScriptForm(.allOfCeph),
+            .read(monitors))
         @Argument(help: "Its name. Default: all.") var name: String?
         var arguments: [String: String] { name.map { ["id": $0] } ?? [:] }
     }
@@ -23,11 +24,12 @@ enum ScriptDaemons {
         let wanted = given.map { name in
             ["mon.", "mgr."].contains { name.hasPrefix($0) } ? String(name.dropFirst(4)) : name
         }
-        let machines = machines(view)
+        let machines = machines(view), form = AddressForm(view, arguments)
         let all = view.monitors.mons.filter { wanted == nil || $0.name == wanted }.map { monitor in
             let release = view.quorum.first { $0.monitor.name == monitor.name }?.release ?? Release.name
+            let place = form.monitor(monitor.addr)
             return [
-                "name": monitor.name, "addr": monitor.addr, "addrs": monitor.addr,
+                "name": monitor.name, "addr": form.single(place), "addrs": form.withProtocol(place),
                 "hostname": machines[monitor.name] ?? "",
                 "ceph_release": CephRelease.name, "ceph_version": CephRelease.line(release),
                 "ceph_version_short": CephRelease.number, "os": "Linux",
@@ -160,13 +162,14 @@ enum ScriptDaemons {
     // MARK: Monitors as managers
 
     /// The managers as `status` shows them.
-    static func managers(_ view: ClusterView) -> JSONFields {
+    static func managers(_ view: ClusterView, _ form: AddressForm) -> JSONFields {
         let all = view.monitors.mons
         let leader = all.first { $0.leads == true } ?? all.first
         let others = all.filter { $0.isHere == true && $0.name != leader?.name }
+        let place = form.monitor(leader?.addr ?? "")
         return [
-            "available": true, "active_name": leader?.name ?? "", "active_addr": leader?.addr ?? "",
-            "active_addrs": ScriptStatus.addresses(leader?.addr), "num_standbys": others.count,
+            "available": true, "active_name": leader?.name ?? "", "active_addr": form.single(place),
+            "active_addrs": ScriptStatus.addresses(place), "num_standbys": others.count,
             "standbys": others.map { ["name": $0.name, "available_modules": available] as JSONFields },
             "modules": enabled, "services": [:] as JSONFields,
         ]
@@ -175,7 +178,8 @@ enum ScriptDaemons {
     struct ManagerMetadata: ClusterCommand {
         typealias Answer = ScriptAnswer
         static let entry = CommandEntry(
-            "mgr metadata", "Show the metadata of monitors.", isShown: false, .read(monitors))
+            "mgr metadata", "Show the metadata of monitors.", isShown: false, script: ScriptForm(.allOfCeph),
+            .read(monitors))
         @Argument(help: "Its name. Default: all.") var who: String?
         var arguments: [String: String] { who.map { ["who": $0] } ?? [:] }
     }
@@ -187,7 +191,7 @@ enum ScriptDaemons {
 
     static func managerStat(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult
     {
-        let managers = managers(view)
+        let managers = managers(view, AddressForm(view, arguments))
         return CommandResult(
             ScriptAnswer(
                 [
@@ -198,7 +202,9 @@ enum ScriptDaemons {
 
     struct ManagerDump: ClusterCommand {
         typealias Answer = ScriptAnswer
-        static let entry = CommandEntry("mgr dump", "Show who leads, and where.", isShown: false, .read(managerDump))
+        static let entry = CommandEntry(
+            "mgr dump", "Show who leads, and where.", isShown: false, script: ScriptForm(.allOfCeph), .read(managerDump)
+        )
     }
 
     static func managerDump(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult
@@ -209,7 +215,7 @@ enum ScriptDaemons {
             "always_on_modules": [CephRelease.name: alwaysOn] as JSONFields, "last_failure_osd_epoch": 0,
             "active_clients": [JSONFields](),
         ]
-        return CommandResult(ScriptAnswer(managers(view).with(more)))
+        return CommandResult(ScriptAnswer(managers(view, AddressForm(view, arguments)).with(more)))
     }
 
     /// The modules of Ceph's manager whose work the monitors do: those that always run there, and those that
@@ -322,17 +328,20 @@ enum ScriptDaemons {
 
     struct WholeReport: ClusterCommand {
         typealias Answer = ScriptAnswer
-        static let entry = CommandEntry("report", "Show everything about the cluster as JSON.", .read(report))
+        static let entry = CommandEntry(
+            "report", "Show everything about the cluster as JSON.", script: ScriptForm(.allOfCeph), .read(report))
     }
 
     static func report(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
         func part(_ function: CommandTable.Read) throws(CommandFailure) -> JSONText {
             JSONText(json: String(try function(view, arguments).output))
         }
+        let form = AddressForm(view, arguments)
         let fields: JSONFields = [
             "version": CephRelease.number, "release": Release.name, "timestamp": Text.time(view.wallSeconds),
-            "health": JSONText(view.health), "monmap": ScriptStatus.monitorMap(view),
-            "quorum": view.quorumReport.quorum, "osdmap": ScriptMap.fields(view), "pgmap": JSONText(view.groupCounts),
+            "health": JSONText(view.health), "monmap": ScriptStatus.monitorMap(view, form),
+            "quorum": view.quorumReport.quorum, "osdmap": ScriptMap.fields(view, arguments),
+            "pgmap": JSONText(view.groupCounts),
             "df": try part(SpaceCommands.free), "osd_metadata": try part(InventoryCommands.metadata),
             "config": try part(SettingCommands.dump), "crushmap": try part(HierarchyCommands.tree),
         ]

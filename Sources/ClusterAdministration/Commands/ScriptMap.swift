@@ -1,6 +1,5 @@
 import ArgumentParser
 import CRUSH
-import CephWire
 import ClusterMap
 import Glibc
 import Protocol
@@ -9,15 +8,15 @@ import Wire
 /// The map for programs: OSDs, pools and the CRUSH map, under the names that programs for Ceph look for.
 enum ScriptMap {
     static func dump(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        CommandResult(ScriptAnswer(fields(view, forCeph: arguments.isOfCeph)))
+        CommandResult(ScriptAnswer(fields(view, arguments)))
     }
 
     /// The map. In our own form, fields that earlier releases have keep their meaning.
-    static func fields(_ view: ClusterView, forCeph isForCeph: Bool = false) -> JSONFields {
-        let map = view.map
+    static func fields(_ view: ClusterView, _ arguments: CommandArguments) -> JSONFields {
+        let map = view.map, isForCeph = arguments.isOfCeph, form = AddressForm(view, arguments)
         var fields = JSONFields(OSDCommands.report(view))
         let ids = map.osds.keys.map(\.rawValue)
-        let osds = map.osdsInOrder.map { Self.fields(of: $0.id, $0.record) }
+        let osds = map.osdsInOrder.map { Self.fields(of: $0.id, $0.record, form) }
         let last = map.pools.keys.map(\.rawValue).max()
         var more: [(String, any JSONPart)] = [
             ("crush_version", map.epoch.rawValue), ("full_ratio", FullRatio.full),
@@ -84,26 +83,31 @@ enum ScriptMap {
 
     struct Info: ClusterCommand {
         typealias Answer = ScriptAnswer
-        static let entry = CommandEntry("osd info", "Show the entries of OSDs in the map.", isShown: false, .read(info))
+        static let entry = CommandEntry(
+            "osd info", "Show the entries of OSDs in the map.", isShown: false, script: ScriptForm(.allOfCeph),
+            .read(info))
         @Argument(help: "A number, or osd.N. Default: all.") var osd: String?
         var arguments: [String: String] { osd.map { ["ids": $0] } ?? [:] }
     }
 
     static func info(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        let form = AddressForm(view, arguments)
         guard arguments.optional("ids") != nil else {
             let all = view.map.osdsInOrder
             return CommandResult(
                 ScriptAnswer(
-                    all.map { fields(of: $0.id, $0.record) }, text: all.map { line(of: $0.id, $0.record) }.joined()))
+                    all.map { fields(of: $0.id, $0.record, form) },
+                    text: all.map { line(of: $0.id, $0.record, form) }.joined()))
         }
         let id = try arguments.osd(), record = try view.map.existing(id)
-        return CommandResult(ScriptAnswer(fields(of: id, record), text: line(of: id, record)))
+        return CommandResult(ScriptAnswer(fields(of: id, record, form), text: line(of: id, record, form)))
     }
 
-    private static func fields(of id: OSDID, _ record: OSDRecord) -> JSONFields {
+    private static func fields(of id: OSDID, _ record: OSDRecord, _ form: AddressForm) -> JSONFields {
         let place = record.endpoint?.description ?? ""
         let back = (record.clusterEndpoint ?? record.endpoint)?.description ?? ""
-        let nonce = record.endpoint == nil ? 0 : CephOSDMap.nonce(of: record.incarnation)
+        let nonce = record.nonce
+        let (shown, shownBack) = (form.single(place, nonce: nonce), form.single(back, nonce: nonce))
         let (front, behind) = (
             ScriptStatus.addresses(place, nonce: nonce), ScriptStatus.addresses(back, nonce: nonce)
         )
@@ -113,30 +117,35 @@ enum ScriptMap {
             "primary_affinity": CRUSHCommands.share(record.primaryAffinity), "up_from": record.upFrom.rawValue,
             "up_thru": record.upThru.rawValue, "down_at": record.downAt.rawValue, "lost_at": record.lostAt.rawValue,
             "last_clean_begin": 0, "last_clean_end": 0, "public_addrs": front, "cluster_addrs": behind,
-            "heartbeat_back_addrs": behind, "heartbeat_front_addrs": front, "public_addr": place, "cluster_addr": back,
-            "heartbeat_back_addr": back, "heartbeat_front_addr": place,
+            "heartbeat_back_addrs": behind, "heartbeat_front_addrs": front, "public_addr": shown,
+            "cluster_addr": shownBack, "heartbeat_back_addr": shownBack, "heartbeat_front_addr": shown,
             "state": ["exists"] + (record.isUp ? ["up"] : []),
         ]
     }
 
-    private static func line(of id: OSDID, _ record: OSDRecord) -> String {
-        "\(id) \(record.isUp ? "up  " : "down") \(record.isIn ? "in " : "out") weight "
+    private static func line(of id: OSDID, _ record: OSDRecord, _ form: AddressForm) -> String {
+        let place = record.endpoint.map { form.withProtocol($0.description, nonce: record.nonce) } ?? "-"
+        return "\(id) \(record.isUp ? "up  " : "down") \(record.isIn ? "in " : "out") weight "
             + "\(Layout.short(CRUSHCommands.share(record.reweight))) up_from \(record.upFrom) up_thru \(record.upThru) down_at "
-            + "\(record.downAt) \(record.endpoint?.description ?? "-") exists\(record.isUp ? ",up" : "") "
+            + "\(record.downAt) \(place) exists\(record.isUp ? ",up" : "") "
             + "\(record.uuid)\n"
     }
 
     /// One OSD alone, or a list of all.
     static func metadata(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
         let wanted = arguments.optional("ids") == nil ? nil : try arguments.osds()
+        let form = AddressForm(view, arguments)
         var found: [JSONFields] = []
         for id in wanted ?? Array(view.map.osds.keys) {
             let metadata = try InventoryCommands.metadata(of: id, view)
+            let nonce = view.map.osds[id]?.nonce ?? 0
+            let front = form.withProtocol(metadata.frontAddr, nonce: nonce)
+            let back = metadata.backAddr.map { form.withProtocol($0, nonce: nonce) }
             var fields = JSONFields(metadata)
             let more: [(String, any JSONPart)] = [
                 ("ceph_release", CephRelease.name), ("ceph_version", CephRelease.line(metadata.version)),
                 ("ceph_version_short", CephRelease.number), ("default_device_class", metadata.deviceClass),
-                ("hb_back_addr", metadata.backAddr ?? ""), ("hb_front_addr", metadata.frontAddr),
+                ("front_addr", front), ("back_addr", back), ("hb_back_addr", back ?? ""), ("hb_front_addr", front),
                 ("osd_objectstore", "nacre"), ("os", "Linux"), ("back_iface", ""), ("front_iface", ""),
                 ("device_ids", ""), ("device_paths", ""), ("osdspec_affinity", ""),
             ]
@@ -150,7 +159,8 @@ enum ScriptMap {
     static func find(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
         let place = try InventoryCommands.place(view, arguments)
         var fields = JSONFields(place)
-        fields["addrs"] = ScriptStatus.addresses(place.addr)
+        let nonce = view.map.osds[OSDID(place.osd)]?.nonce ?? 0
+        fields["addrs"] = ScriptStatus.addresses(place.addr, nonce: nonce)
         return CommandResult(ScriptAnswer(fields))
     }
 

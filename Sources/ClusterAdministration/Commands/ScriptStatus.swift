@@ -8,7 +8,10 @@ import Wire
 enum ScriptStatus {
     static func status(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
         let quorum = view.quorumReport
-        var monitors = JSONFields(view.monitors)
+        let form = AddressForm(view, arguments)
+        var shown = view.monitors
+        for index in shown.mons.indices { shown.mons[index].addr = form.single(form.monitor(shown.mons[index].addr)) }
+        var monitors = JSONFields(shown)
         monitors["epoch"] = view.map.epoch.rawValue
         monitors["min_mon_release_name"] = CephRelease.name
         return CommandResult(
@@ -20,7 +23,7 @@ enum ScriptStatus {
                     "quorum_age": view.quorumAge, "monmap": monitors, "osdmap": osds(view),
                     "pgmap": groups(view, arguments),
                     "fsmap": ["epoch": 1, "by_rank": [Int](), "up:standby": 0] as JSONFields,
-                    "mgrmap": ScriptDaemons.managers(view),
+                    "mgrmap": ScriptDaemons.managers(view, form),
                     "servicemap": [
                         "epoch": 1, "modified": CephFields.never, "services": [:] as JSONFields,
                     ] as JSONFields,
@@ -82,21 +85,31 @@ enum ScriptStatus {
     static func monitorStat(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult
     {
         let report = view.quorumReport
-        let here = report.mons.filter(\.isHere).map { ["rank": $0.rank, "name": $0.name] as JSONFields }
-        return CommandResult(
-            ScriptAnswer(
-                [
-                    "epoch": view.map.epoch.rawValue, "min_mon_release_name": CephRelease.name,
-                    "num_mons": report.mons.count, "leader": report.quorumLeaderName, "quorum": here,
-                ] as JSONFields))
+        let form = AddressForm(view, arguments), present = report.mons.filter(\.isHere)
+        let here = present.map { ["rank": $0.rank, "name": $0.name] as JSONFields }
+        let fields: JSONFields = [
+            "epoch": view.map.epoch.rawValue, "min_mon_release_name": CephRelease.name, "num_mons": report.mons.count,
+            "leader": report.quorumLeaderName, "quorum": here,
+        ]
+        let places = report.mons.map { "\($0.name)=\(form.withProtocol(form.monitor($0.addr)))" }.joined(separator: ",")
+        let leader = report.mons.first { $0.name == report.quorumLeaderName }?.rank ?? 0
+        let ranks = present.map { "\($0.rank)" }.joined(separator: ","),
+            names = report.quorumNames.joined(separator: ",")
+        let text =
+            "e\(report.epoch): \(report.mons.count) mons at {\(places)}, election epoch \(report.epoch), "
+            + "leader \(leader) \(report.quorumLeaderName), quorum \(ranks) \(names)\n"
+        return CommandResult(ScriptAnswer(fields, text: text))
     }
 
-    static func monitorMap(_ view: ClusterView) -> JSONFields {
+    static func monitorMap(_ view: ClusterView, _ form: AddressForm) -> JSONFields {
         let report = view.quorumReport
         func fields(_ members: [QuorumReport.Member]) -> [JSONFields] {
             members.map { member in
+                let place = form.monitor(member.addr)
                 var fields = JSONFields(member)
-                fields["public_addrs"] = addresses(member.addr)
+                fields["addr"] = form.single(place)
+                fields["public_addr"] = form.single(place)
+                fields["public_addrs"] = addresses(place)
                 return fields.with(CephFields.monitor)
             }
         }
@@ -113,7 +126,14 @@ enum ScriptStatus {
         _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
         try MonitorCommands.checkEpoch(view, arguments)
-        return CommandResult(ScriptAnswer(monitorMap(view)))
+        let form = AddressForm(view, arguments), report = view.quorumReport
+        var lines = [
+            "epoch \(report.epoch)", "fsid \(report.fsid)", "last_changed \(CephFields.never)",
+            "created \(CephFields.never)", "min_mon_release \(CephRelease.major) (\(CephRelease.name))",
+            "election_strategy: 1",
+        ]
+        lines += report.mons.map { "\($0.rank): \(form.withProtocol(form.monitor($0.addr))) mon.\($0.name)" }
+        return CommandResult(ScriptAnswer(monitorMap(view, form), text: lines.joined(separator: "\n") + "\n"))
     }
 
     static func quorum(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
@@ -125,7 +145,7 @@ enum ScriptStatus {
                     "quorum_leader_name": report.quorumLeaderName, "quorum_age": view.quorumAge,
                     "features": [
                         "quorum_con": "\(CephFields.features)", "quorum_mon": CephFields.monitorFeatures,
-                    ] as JSONFields, "monmap": monitorMap(view),
+                    ] as JSONFields, "monmap": monitorMap(view, AddressForm(view, arguments)),
                 ] as JSONFields))
     }
 

@@ -10,7 +10,8 @@ enum ScriptTell {
         let words = try arguments.required("args").split(separator: " ").map(String.init)
         let names = try daemons(who, view)
         var answers: [(name: String, value: any JSONPart)] = []
-        for name in names { answers.append((name, try answer(words, of: name, view))) }
+        let form = AddressForm(view, arguments)
+        for name in names { answers.append((name, try answer(words, of: name, view, form))) }
         if names.count == 1, !who.hasSuffix("*"), let only = answers.first {
             return CommandResult(ScriptAnswer(JSONText(json: only.value.json)))
         }
@@ -30,7 +31,7 @@ enum ScriptTell {
     }
 
     private static func answer(
-        _ words: [String], of name: String, _ view: ClusterView
+        _ words: [String], of name: String, _ view: ClusterView, _ form: AddressForm
     ) throws(CommandFailure) -> any JSONPart {
         let osd = try? CommandArguments.osd(name)
         switch words.joined(separator: " ") {
@@ -44,7 +45,7 @@ enum ScriptTell {
         case "dump_ops_in_flight", "ops", "dump_blocked_ops": return operations(osd, view)
         case "dump_historic_ops", "dump_historic_slow_ops":
             return ["size": 0, "duration": 0, "ops": [JSONFields]()] as JSONFields
-        case "mon_status" where osd == nil, "quorum_status" where osd == nil: return monitor(name, view)
+        case "mon_status" where osd == nil, "quorum_status" where osd == nil: return monitor(name, view, form)
         case "config show", "config diff", "config get": return settings(of: name, view)
         default: break
         }
@@ -119,7 +120,7 @@ enum ScriptTell {
         return ["ops": list, "num_ops": list.count]
     }
 
-    private static func monitor(_ name: String, _ view: ClusterView) -> JSONFields {
+    private static func monitor(_ name: String, _ view: ClusterView, _ form: AddressForm) -> JSONFields {
         let report = view.quorumReport, short = String(name.dropFirst(4))
         let member = report.mons.first { $0.name == short }
         return [
@@ -130,7 +131,7 @@ enum ScriptTell {
                 "required_con": "0", "required_mon": CephFields.monitorFeatures,
                 "quorum_con": "\(CephFields.features)", "quorum_mon": CephFields.monitorFeatures,
             ] as JSONFields, "outside_quorum": report.mons.filter { !$0.isHere }.map(\.name),
-            "extra_probe_peers": [String](), "sync_provider": [String](), "monmap": ScriptStatus.monitorMap(view),
+            "extra_probe_peers": [String](), "sync_provider": [String](), "monmap": ScriptStatus.monitorMap(view, form),
         ]
     }
 }

@@ -20,7 +20,7 @@ enum StatusCommands {
     struct Monitors: ClusterCommand {
         typealias Answer = [MonitorReport]
         static let entry = CommandEntry(
-            "mon stat", "Show the monitors.", script: ScriptForm(.programsOfCeph, ScriptStatus.monitorStat),
+            "mon stat", "Show the monitors.", script: ScriptForm(.allOfCeph, ScriptStatus.monitorStat),
             .read(monitors))
         func text(_ monitors: [MonitorReport]) -> String { monitors.line }
     }

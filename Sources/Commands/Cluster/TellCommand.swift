@@ -57,7 +57,9 @@ extension Administration {
     }
 
     private func answer(of name: String, _ words: String) async throws(CommandError) -> String {
-        let answer: ScriptAnswer = try await report("tell", ["who": name, "args": words])
+        var arguments = ["who": name, "args": words]
+        if Calling.current.program.isOfCeph { arguments["form"] = Calling.current.program.rawValue }
+        let answer: ScriptAnswer = try await report("tell", arguments)
         return output.text(answer, as: XMLNames("report"))
     }
 

@@ -1,0 +1,37 @@
+import CephWire
+import ClusterMap
+
+/// How an answer writes the addresses of daemons. Scripts for Ceph expect a nonce after each, and pass the ports of
+/// monitors on to Ceph's clients. `nacre` shows `HOST:PORT`, as its options take it.
+struct AddressForm {
+    private let isOfCeph: Bool
+    private let admitsCephClients: Bool
+
+    /// The form for whoever has asked.
+    init(_ view: ClusterView, _ arguments: CommandArguments) {
+        isOfCeph = arguments.isOfCeph
+        admitsCephClients = view.records.admitsCephClients
+    }
+
+    /// Where the reader's clients find the monitor that listens at `HOST:PORT`.
+    func monitor(_ place: String) -> String {
+        guard isOfCeph, admitsCephClients, var endpoint = Endpoint(place) else { return place }
+        endpoint.port = CephMonitorMap.port(for: endpoint.port)
+        return endpoint.description
+    }
+
+    /// As in fields such as `public_addr`. An empty place stays empty.
+    func single(_ place: String, nonce: UInt32 = 0) -> String {
+        isOfCeph && !place.isEmpty ? "\(place)/\(nonce)" : place
+    }
+
+    /// As in texts and metadata, which name the protocol.
+    func withProtocol(_ place: String, nonce: UInt32 = 0) -> String {
+        isOfCeph && !place.isEmpty ? "v2:\(place)/\(nonce)" : place
+    }
+}
+
+extension OSDRecord {
+    /// What tells this run of the OSD from others for Ceph's clients.
+    var nonce: UInt32 { endpoint == nil ? 0 : CephOSDMap.nonce(of: incarnation) }
+}
