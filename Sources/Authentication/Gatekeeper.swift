@@ -43,6 +43,8 @@ public struct Admission: Sendable {
     public var secret: Secret
     /// The identity that the peer then has.
     public var peer: ProvenPeer
+    /// The only number under which the peer may appear, if it is one of Ceph's clients and its ticket says so.
+    public var clientNumber: UInt64?
 
     /// An admission with these values.
     public init(secret: Secret, peer: ProvenPeer) {

@@ -8,6 +8,8 @@ public struct Ticket: Hashable, Sendable {
     public var capability: String
     /// Random, for this ticket only.
     public var secret: Secret
+    /// The number that the monitors gave to one of Ceph's clients. Nil for other clients, and below `FormatLevel` 3.
+    public var clientNumber: UInt64?
 
     /// A ticket with these values.
     public init(entity: EntityName, capability: String, secret: Secret) {
@@ -16,32 +18,44 @@ public struct Ticket: Hashable, Sendable {
         self.secret = secret
     }
 
+    /// Version 2 appends the client's number and the type of the secret.
     public init(decoding bytes: Bytes) throws(WireError) {
         var reader = ByteReader(bytes)
-        self = try reader.versioned("ticket", supported: 1) { r, _ throws(WireError) in
+        self = try reader.versioned("ticket", supported: 2) { r, version throws(WireError) in
             let text = try r.readString(atMost: EntityName.limit)
             guard let entity = EntityName(text) else { throw WireError("'\(text)' is no entity") }
-            return Ticket(
+            var ticket = Ticket(
                 entity: entity, capability: try r.readString(atMost: Capabilities.textLimit),
                 secret: try Secret(from: &r))
+            guard version >= 2 else { return ticket }
+            ticket.clientNumber = try r.readU64()
+            let type = try r.readU16()
+            guard let cipher = Secret.Cipher(rawValue: type), let secret = Secret(ticket.secret.bytes, cipher: cipher)
+            else { throw WireError("the ticket has no key of type \(type)") }
+            ticket.secret = secret
+            return ticket
         }
         try reader.expectEnd()
     }
 
     public var encoded: Bytes {
         Bytes.encoding { writer in
-            writer.versioned(1) { w in
+            writer.versioned(clientNumber == nil ? 1 : 2) { w in
                 w.writeString(entity.text)
                 w.writeString(capability)
                 secret.encode(into: &w)
+                guard let clientNumber else { return }
+                w.writeU64(clientNumber)
+                w.writeU16(secret.cipher.rawValue)
             }
         }
     }
 
     /// The owner of the ticket, for a service.
     public func admission(to service: Service) -> Admission {
-        Admission(
-            secret: secret,
-            peer: ProvenPeer(entity: entity.text, capabilities: Capabilities([service: capability])))
+        let peer = ProvenPeer(entity: entity.text, capabilities: Capabilities([service: capability]))
+        var admission = Admission(secret: secret, peer: peer)
+        admission.clientNumber = clientNumber
+        return admission
     }
 }

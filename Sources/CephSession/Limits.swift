@@ -1,7 +1,7 @@
 /// The limits of connections with Ceph's clients, in one place.
 enum SessionLimits {
-    /// Connections at a time.
-    static let connections = 8192
+    /// Connections at a time. At a monitor, a client may have a second one for the manager.
+    static let connections = 16384
     /// How long a client may take to say who it is.
     static let handshakeMilliseconds: Int64 = 10_000
     /// Bytes handed to the socket and not taken yet, above which nothing more is handed over nor read from the client, and below which it

@@ -30,6 +30,12 @@ import Wire
         let ticket = Ticket(
             entity: try #require(EntityName("client.vms")), capability: "allow r pool=vms", secret: try secret(9))
         #expect(try Ticket(decoding: ticket.encoded) == ticket)
+        // The first byte is the version: only that of one of Ceph's clients is new.
+        var numbered = ticket
+        numbered.clientNumber = 4001
+        numbered.secret = try #require(Secret(Bytes(repeating: 3, count: 32), cipher: .aes256k))
+        #expect(try Ticket(decoding: numbered.encoded) == numbered)
+        #expect(ticket.encoded[0] == 1 && numbered.admission(to: .osd).clientNumber == 4001)
         let admission = ticket.admission(to: .osd)
         #expect(admission.peer.entity == "client.vms")
         #expect(admission.secret == ticket.secret)

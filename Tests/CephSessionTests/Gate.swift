@@ -3,7 +3,7 @@ import CephSession
 import Wire
 
 /// Lets in who needs no proof, or who is on its list.
-final class Gate: CephGatekeeper {
+final class Gate: CephMonitorGatekeeper {
     var admitsUnproven = true
     /// By what they show.
     var known: [Bytes: Admission] = [:]
@@ -15,12 +15,21 @@ final class Gate: CephGatekeeper {
     }
 
     func admission(for label: Bytes) -> Admission? { known[label] }
+    func admission(ofEntity name: Bytes) -> Admission? { known[name] }
     func isStillValid(_ peer: ProvenPeer) -> Bool { true }
     var hasTickets: Bool { true }
 
-    func ticket(for peer: ProvenPeer, secret: Secret) -> Bytes? {
-        let label = Bytes("ticket \(newNumber())")
-        known[label] = Admission(secret: secret, peer: peer)
+    func ticket(for peer: ProvenPeer, number: UInt64, secret: Secret) -> Bytes? {
+        let label = Bytes("ticket \(known.count)")
+        var admission = Admission(secret: secret, peer: peer)
+        admission.clientNumber = number
+        known[label] = admission
         return label
+    }
+
+    func loginTicket(for peer: ProvenPeer, number: UInt64) -> Bytes { Bytes("\(peer.entity) is \(number)") }
+
+    func isOwner(_ peer: ProvenPeer, of number: UInt64, showing ticket: Bytes) -> Bool {
+        ticket == loginTicket(for: peer, number: number)
     }
 }

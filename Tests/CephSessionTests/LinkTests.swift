@@ -14,10 +14,11 @@ import Wire
         private var parser = CephFrameParser()
         private var hasBanner = false
 
-        init(to service: CephService, nonce: UInt32 = 0, from host: String = "127.0.0.1") {
+        init(to service: CephService, number: Int64 = 0, nonce: UInt32 = 0, from host: String = "127.0.0.1") {
             gate = Gate()
             let address = CephAddress(.second, CephAddress.Host(host) ?? .none, port: 4000, nonce: 0)
-            link = CephLink(to: CephDaemon(service, nonce: nonce, seals: true), from: address, gatekeeper: gate)
+            let daemon = CephDaemon(service, number: number, nonce: nonce, seals: true)
+            link = CephLink(to: daemon, from: address, gatekeeper: gate)
         }
 
         /// Gives the link bytes, and returns what they came to.
@@ -91,8 +92,10 @@ import Wire
 
     @Test func aClientOfThisHostIsLetIn() throws {
         var peer = Peer(to: .monitor)
-        #expect(try peer.hear().map(\.tag) == [.hello])
+        // It does not know yet whether the manager is meant.
+        #expect(try peer.hear().isEmpty)
         for byte in Self.first { #expect(try peer.say(Bytes([byte])).isEmpty) }
+        #expect(try peer.hear().map(\.tag) == [.hello])
         try peer.authenticate()
         let done = try peer.hear()
         #expect(done.map(\.tag) == [.authenticationDone, .signature])
@@ -103,6 +106,7 @@ import Wire
             return
         }
         #expect(client.name == "client.4001 127.0.0.1:0/77")
+        #expect(client.entity == "client.admin" && !client.isAtManager)
         #expect(try peer.hear().map(\.tag) == [.serverIdentity])
         let isOpen = peer.link.isOpen
         #expect(isOpen)
@@ -126,6 +130,18 @@ import Wire
         _ = try peer.say(Bytes(Self.first))
         try peer.authenticate(number: 4001)
         #expect(throws: WireError.self) { _ = try peer.identify(dialing: 4) }
+    }
+
+    /// Linux warns of each message whose sender is not the OSD that it has dialed.
+    @Test func anOSDSaysItsNumber() throws {
+        var peer = Peer(to: .osd, number: 7, nonce: 5)
+        _ = try peer.say(Bytes(Self.first))
+        try peer.authenticate(number: 4001)
+        _ = try peer.identify(dialing: 5)
+        let frames = try peer.hear()
+        var reader = ByteReader(try #require(frames.last).first)
+        _ = try CephAddress.list(from: &reader)
+        #expect(try reader.readI64() == 7)
     }
 
     @Test func theFirstProtocolIsNotSpoken() throws {

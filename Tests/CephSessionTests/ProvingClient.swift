@@ -26,18 +26,34 @@ final class ProvingClient {
 
     /// What a monitor has given it.
     struct Tickets {
-        var session: CephSeal
+        var number: UInt64
+        var login: Bytes
         var osd: Bytes
         var osdKey: Secret
     }
 
+    /// Why it was refused last, and what the daemon has logged.
+    private(set) var refusal: Int32?
+    private(set) var logged: [String] = []
+    private let nonce: UInt32
+
+    /// The manager is dialed at a monitor.
     init(to service: CephService, from host: String, _ gate: Gate) throws {
         let address = CephAddress(.second, try #require(CephAddress.Host(host)), port: 4000, nonce: 0)
         self.gate = gate
-        link = CephLink(to: CephDaemon(service, seals: true), from: address, gatekeeper: gate)
+        let dialed = CephAddress(.second, address.host, port: 6789, nonce: service == .manager ? CephManager.nonce : 0)
+        nonce = dialed.nonce
+        let daemon = CephDaemon(service == .manager ? .monitor : service, seals: true)
+        link = CephLink(to: daemon, from: address, gatekeeper: gate)
         _ = try say(Self.banner)
-        _ = try say(.hello, .encoding { $0.writeU8(8) })
-        _ = try hear()
+        _ = try say(
+            .hello,
+            .encoding { w in
+                w.writeU8(8)
+                dialed.encode(into: &w)
+            })
+        let hello = try #require(try hear().first)
+        #expect(hello.first[0] == service.rawValue)
     }
 
     // MARK: Frames
@@ -49,6 +65,7 @@ final class ProvingClient {
             var input = raw
             while let event = try link.next(&input) { events.append(event) }
         }
+        for case .refused(let line) in events { logged.append(line) }
         return events
     }
 
@@ -94,6 +111,11 @@ final class ProvingClient {
                 }
             }
         }
+        for frame in frames where frame.tag == .wrongMethod {
+            var reader = ByteReader(frame.first)
+            _ = try reader.readU32()
+            refusal = try reader.readI32()
+        }
         return frames
     }
     private var rest = Bytes.empty
@@ -110,21 +132,22 @@ final class ProvingClient {
             })
     }
 
-    /// Proves to a monitor that it is `client.vms` with this key. Nil when that does not take it.
-    func logIn(_ secret: Secret, modes: [UInt32]) throws -> Tickets? {
+    /// Proves to a monitor that it is `client.vms` with this key. Nil when that does not take it. `former` is what it
+    /// was given before.
+    func logIn(_ secret: Secret, modes: [UInt32], after former: Tickets? = nil) throws -> Tickets? {
         try ask(
             .encoding { w in
                 w.writeU8(10)
                 w.writeU32(8)
                 w.writeString("vms")
-                w.writeU64(0)
+                w.writeU64(former?.number ?? 0)
             }, modes: modes)
         let question = try #require(try hear().first)
         guard question.tag == .authenticationMore else { return nil }
         var words = ByteReader(question.first)
         words = ByteReader(try words.readBytes(atMost: 9))
         _ = try words.readU8()
-        let challenge = try words.readRaw(8), own = Bytes("12345678"), seal = CephSeal(secret)
+        let challenge = try words.readRaw(8), own = Bytes("12345678"), seal = gate.seal(secret)
         _ = try say(
             .authenticationAnswer,
             .encoding { w in
@@ -133,25 +156,26 @@ final class ProvingClient {
                         w.writeU16(0x0100)
                         w.writeU8(3)
                         w.writeRaw(own)
-                        w.writeU64(CephLogin.proof(of: seal, challenge, own))
+                        w.writeU64(seal.proof(challenge, own))
                         w.writeU8(1)
                         w.writeU64(0)
-                        w.writeBytes(.empty)
+                        w.writeBytes(former?.login ?? .empty)
                         // Of monitors, of files and of OSDs, as kernels do: they do not go on unless they get all.
-                        w.writeU32(1 | 2 | 4)
+                        // librados names the login ticket, too.
+                        w.writeU32(1 | 2 | 4 | 32)
                     })
             })
         let done = try #require(try hear().first)
         guard done.tag == .authenticationDone else { return nil }
         var reader = ByteReader(done.first)
-        _ = try reader.readU64()
+        let number = try reader.readU64()
         let mode = try reader.readU32()
         reader = ByteReader(try reader.readBytes(atMost: 4096))
         #expect(try reader.readU16() == 0x0100)
         #expect(try reader.readI32() == 0)
-        let login = try #require(try tickets(&reader, seal)[32]), session = CephSeal(login.key)
+        let login = try #require(try tickets(&reader, seal)[32]), session = gate.seal(login.key)
         var hidden = ByteReader(try reader.readBytes(atMost: 4096))
-        hidden = try session.open(try hidden.readBytes(atMost: 4096))
+        hidden = try session.open(try hidden.readBytes(atMost: 4096), .connectionSecret)
         let connection = try hidden.readBytes(atMost: 64)
         #expect(connection.isEmpty == (mode == 1))
         reader = ByteReader(try reader.readBytes(atMost: 4096))
@@ -159,7 +183,7 @@ final class ProvingClient {
         #expect(further.keys.sorted() == [1, 2, 4])
         let osd = try #require(further[4])
         try sign(session, connection)
-        return Tickets(session: session, osd: osd.label, osdKey: osd.key)
+        return Tickets(number: number, login: login.label, osd: osd.label, osdKey: osd.key)
     }
 
     /// By the bits that name services.
@@ -174,10 +198,14 @@ final class ProvingClient {
 
     private func ticket(_ reader: inout ByteReader, _ seal: CephSeal) throws -> (label: Bytes, key: Secret) {
         _ = try reader.readU8()
-        var hidden = try seal.open(try reader.readBytes(atMost: 4096))
-        _ = try hidden.readRaw(1 + 2 + 8)
+        var hidden = try seal.open(try reader.readBytes(atMost: 4096), .ticketKey)
+        _ = try hidden.readU8()
+        let type = try hidden.readU16()
+        let cipher = try #require(Secret.Cipher(rawValue: type))
+        _ = try hidden.readU64()
         let size = Int(try hidden.readU16())
-        let key = try #require(Secret(try hidden.readRaw(size)))
+        let bytes = try hidden.readRaw(size)
+        let key = try #require(Secret(bytes, cipher: cipher))
         #expect(try hidden.readU32() >= 3600)
         #expect(try reader.readU8() == 0)
         var shown = ByteReader(try reader.readBytes(atMost: 4096))
@@ -187,17 +215,17 @@ final class ProvingClient {
 
     /// Shows an OSD its ticket. False when that does not take it.
     func show(_ tickets: Tickets, modes: [UInt32]) throws -> Bool {
-        let seal = CephSeal(tickets.osdKey)
+        let seal = gate.seal(tickets.osdKey)
         func claim(_ challenge: UInt64?) -> Bytes {
             .encoding { w in
                 w.writeU8(1)
-                w.writeU64(4001)
+                w.writeU64(tickets.number)
                 w.writeU32(4)
                 w.writeU8(1)
                 w.writeU64(1)
                 w.writeBytes(tickets.osd)
                 w.writeBytes(
-                    seal.seal { w in
+                    seal.seal(.authorizer) { w in
                         w.writeU8(2)
                         w.writeU64(99)
                         w.writeBool(challenge != nil)
@@ -209,7 +237,7 @@ final class ProvingClient {
         let question = try #require(try hear().first)
         guard question.tag == .authenticationMore else { return false }
         var words = ByteReader(question.first)
-        words = try seal.open(try words.readBytes(atMost: 4096))
+        words = try seal.open(try words.readBytes(atMost: 4096), .challenge)
         _ = try words.readU8()
         let challenge = try words.readU64()
         _ = try say(.authenticationAnswer, .encoding { $0.writeBytes(claim(challenge)) })
@@ -218,7 +246,7 @@ final class ProvingClient {
         var reader = ByteReader(done.first)
         _ = try reader.readRaw(8 + 4)
         reader = ByteReader(try reader.readBytes(atMost: 4096))
-        reader = try seal.open(try reader.readBytes(atMost: 4096))
+        reader = try seal.open(try reader.readBytes(atMost: 4096), .reply)
         let version = try reader.readU8()
         #expect(try reader.readU64() == 100)
         try sign(seal, version == 2 ? try reader.readBytes(atMost: 64) : .empty)
@@ -245,13 +273,13 @@ final class ProvingClient {
     }
 
     /// Says by which address it is known, and is open then.
-    func open() throws -> CephClient? {
-        let own = CephAddress(.second, try #require(CephAddress.Host("10.0.0.9")), port: 0, nonce: 77)
+    func open(at host: String = "10.0.0.9") throws -> CephClient? {
+        let own = CephAddress(.second, try #require(CephAddress.Host(host)), port: 0, nonce: 77)
         let events = try say(
             .clientIdentity,
             .encoding { w in
                 CephAddress.encode(own, into: &w)
-                CephAddress(.second, own.host, port: 6789, nonce: 0).encode(into: &w)
+                CephAddress(.second, own.host, port: 6789, nonce: nonce).encode(into: &w)
                 for value in [4001, 1, CephFeatures.all, 0, 1, 0] as [UInt64] { w.writeU64(value) }
             })
         guard case .opened(let client)? = events.first else { return nil }

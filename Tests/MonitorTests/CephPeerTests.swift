@@ -69,7 +69,7 @@ import Wire
         let actions = try peers.received(CephMessage(.managerCommand, tid: 3, front: front), from: session, leads: true)
         guard case .ask(let request, _)? = actions.first else { throw WireError("no question") }
         #expect(request.words == ["tell"])
-        #expect(request.arguments == ["who": "mon.\(World.identity.name)", "args": "mon_status"])
+        #expect(request.arguments == ["who": "mon.\(World.identity.name)", "args": "mon_status", "form": "ceph"])
         let reply = CommandReply(number: request.number, errno: 0, message: "", output: .empty)
         guard case .send(let answer, _)? = try peers.answered(reply, on: session, leads: true).first else {
             throw WireError("no answer")

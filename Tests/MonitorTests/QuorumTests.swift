@@ -142,6 +142,21 @@ import Wire
         #expect(try network.command("pool create", pool("first"), at: ["b"], within: 50).errno == 0)
     }
 
+    /// Ceph's clients are sent away by this, whether they wait for something or not.
+    @Test func aMonitorKnowsWhenClientsShouldLeave() throws {
+        let network = try three()
+        network.run(1000)
+        func outage(_ name: String) -> String? { network.hosts[name]?.monitor?.outage }
+        #expect(outage("a") == nil && outage("c") == nil)
+        network.kill("a")
+        network.kill("b")
+        network.run(6000)
+        #expect(outage("c")?.hasPrefix("no quorum: mon.c does not reach a at ") == true)
+        try network.start("a")
+        network.run(15_000)
+        #expect(outage("c") == nil)
+    }
+
     @Test func aMonitorWithoutMetricsSaysWhy() throws {
         let network = try three()
         network.run(1000)

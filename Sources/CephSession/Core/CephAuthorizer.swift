@@ -3,7 +3,7 @@ import CephWire
 import SecureTransport
 import Wire
 
-/// How a client of Ceph's shows its ticket to an OSD, and proves that it is its own.
+/// How a client of Ceph's shows its ticket to an OSD or the manager, and proves that it is its own.
 struct CephAuthorizer {
     /// What a client shows.
     struct Claim {
@@ -41,18 +41,20 @@ struct CephAuthorizer {
         challenge = gatekeeper.unguessable(8).withUnsafeBytes { $0.loadUnaligned(as: UInt64.self) }
     }
 
-    /// Nil for a ticket that is not valid.
+    /// Nil for a ticket that is not valid, or that of a client with another number.
     mutating func answer(to claim: Bytes, connectionSecret: Bytes) throws(WireError) -> Answer? {
         var reader = ByteReader(claim)
         let claim = try Claim(from: &reader)
-        guard let admission = gatekeeper.admission(for: claim.ticket) else { return nil }
-        let seal = CephSeal(admission.secret)
-        var proof = try seal.open(claim.proof)
+        guard let admission = gatekeeper.admission(for: claim.ticket), admission.permits(claim.number) else {
+            return nil
+        }
+        let seal = gatekeeper.seal(admission.secret)
+        var proof = try seal.open(claim.proof, .authorizer)
         _ = try proof.readU8()
         let nonce = try proof.readU64()
         guard try proof.readBool(), try proof.readU64() == challenge &+ 1 else {
             return .question(
-                seal.seal { w in
+                seal.seal(.challenge) { w in
                     w.writeU8(1)
                     w.writeU64(challenge)
                 })
@@ -61,11 +63,19 @@ struct CephAuthorizer {
         return .done(
             .encoding { w in
                 w.writeBytes(
-                    seal.seal { w in
+                    seal.seal(.reply) { w in
                         w.writeU8(connectionSecret.isEmpty ? 1 : 2)
                         w.writeU64(nonce &+ 1)
                         if !connectionSecret.isEmpty { w.writeBytes(connectionSecret) }
                     })
             })
+    }
+}
+
+extension Admission {
+    /// Whether the ticket is for the client with this number. Below `FormatLevel` 3, the tickets of Ceph's clients name
+    /// none. Those of our own clients never do, and must not pass for them: they have longer secrets.
+    fileprivate func permits(_ number: UInt64) -> Bool {
+        clientNumber.map { $0 == number } ?? (secret.bytes.count == Secret.clientSize)
     }
 }

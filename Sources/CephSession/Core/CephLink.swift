@@ -8,6 +8,9 @@ import Wire
 /// The ends say in turns: the version of the protocol (`banner`), what they are (`hello`), who the client is (`authentication`), that
 /// nobody between them has changed any of it (`signature`), and by which addresses they know each other (`identity`). Messages follow.
 ///
+/// Each monitor is also the manager, on the same port. A client's `hello` has the nonce of the address that it dials,
+/// so a monitor waits for that before it says what it is.
+///
 /// Nothing outlives the connection. Clients open another one, and send again what was not answered.
 public struct CephLink: ~Copyable {
     /// What the bytes have come to.
@@ -15,11 +18,13 @@ public struct CephLink: ~Copyable {
         /// The client has said who it is: messages follow.
         case opened(CephClient)
         case message(CephMessage)
+        /// The client is not let in, and only an administrator can help: a line for the log.
+        case refused(String)
     }
 
     private enum Stage { case banner, hello, authentication, signature, identity, open }
 
-    private let daemon: CephDaemon
+    private var daemon: CephDaemon
     private let peer: CephAddress
     private var stage = Stage.banner
     private var banner: [UInt8] = []
@@ -41,16 +46,15 @@ public struct CephLink: ~Copyable {
     private static let outputCapacity = 1024
     /// How often a client may try another way to say who it is.
     private static let mostRefusals = 8
+    private static let modeAdvice =
+        "it does not encrypt: allow `secure` in its ms_client_mode and ms_mon_client_mode, or map with ms_mode=prefer-crc"
 
     /// A client has connected to `daemon` from the address `peer`.
     public init(to daemon: CephDaemon, from peer: CephAddress, gatekeeper: any CephGatekeeper) {
         (self.daemon, self.peer) = (daemon, peer)
         proof = CephProof(to: daemon, isLocal: peer.host.isLoopback, gatekeeper: gatekeeper)
         write(CephBanner.own)
-        write(.hello) { w in
-            w.writeU8(daemon.service.rawValue)
-            peer.encode(into: &w)
-        }
+        if daemon.service != .monitor { greet() }
     }
 
     /// True when messages may be sent.
@@ -96,13 +100,17 @@ public struct CephLink: ~Copyable {
             if let answer = try proof.renewal(message) { send(answer) }
         case (.open, .keepAlive): write(.keepAliveAnswer) { $0.writeRaw(frame.first) }
         case (.open, .acknowledgement): break
-        case (.hello, .hello): stage = .authentication
+        case (.hello, .hello):
+            if daemon.service == .monitor { answerHello(frame.first) }
+            stage = .authentication
         case (.authentication, .authenticationRequest):
             var request = ByteReader(frame.first)
             let method = try request.readU32()
             let modes = try request.readArray(atMost: CephLimits.methods) { r throws(WireError) in try r.readU32() }
             let claim = try request.readBytes(atMost: CephLimits.proof)
-            try tell(try proof.request(method, modes, claim), method)
+            let answer = try proof.request(method, modes, claim)
+            try tell(answer, method)
+            if case .refused(.mode, _, _) = answer { return .refused(Self.modeAdvice) }
         case (.authentication, .authenticationAnswer):
             var words = ByteReader(frame.first)
             try tell(try proof.answer(try words.readBytes(atMost: CephLimits.proof)), CephMethod.tickets.rawValue)
@@ -117,16 +125,33 @@ public struct CephLink: ~Copyable {
         return nil
     }
 
+    private mutating func answerHello(_ hello: Bytes) {
+        var reader = ByteReader(hello)
+        if (try? reader.readU8()) != nil, (try? CephAddress(from: &reader))?.nonce == CephManager.nonce {
+            daemon = CephDaemon(.manager, number: CephManager.number, nonce: CephManager.nonce, seals: daemon.seals)
+            proof.daemon = daemon
+        }
+        greet()
+    }
+
+    private mutating func greet() {
+        let (service, address) = (daemon.service, peer)
+        write(.hello) { w in
+            w.writeU8(service.rawValue)
+            address.encode(into: &w)
+        }
+    }
+
     private mutating func tell(_ answer: CephProof.Answer, _ method: UInt32) throws(WireError) {
         switch answer {
         case .question(let question): write(.authenticationMore) { $0.writeBytes(question) }
         case .admitted(let admitted): try admit(admitted)
-        case .refused(let methods, let modes):
+        case .refused(let reason, let methods, let modes):
             refusals += 1
             guard refusals < Self.mostRefusals else { throw WireError("it does not prove who it is") }
             write(.wrongMethod) { w in
                 w.writeU32(method)
-                w.writeI32(CephMethod.refused)
+                w.writeI32(reason.result)
                 w.writeArray(methods) { $0.writeU32($1.rawValue) }
                 w.writeArray(modes) { $0.writeU32($1.rawValue) }
             }
@@ -144,7 +169,7 @@ public struct CephLink: ~Copyable {
         stage = .signature
         if !secret.isEmpty { sealed = CephSealedFrames(secret) }
         // Without a key there is nothing to sign with.
-        let nothing = Bytes(repeating: 0, count: 32), seal = admitted.key.map(CephSeal.init)
+        let nothing = Bytes(repeating: 0, count: 32), seal = proof.seal(of: admitted)
         expectedSignature = seal?.signature(of: Bytes(said)) ?? nothing
         let own = seal?.signature(of: Bytes(heard)) ?? nothing
         (heard, said) = ([], [])
@@ -157,10 +182,12 @@ public struct CephLink: ~Copyable {
         guard dialed.nonce == daemon.nonce else { throw WireError("it looks for another run of this daemon") }
         var address = addresses.first ?? .blank
         if address.host == .none { address.host = peer.host }
+        guard !CephRun.isOfOurs(address) else { throw WireError("it claims the address of one of Nacre's clients") }
+        let number = daemon.number
         write(.serverIdentity) { w in
             // Exactly as the client has dialed it.
             CephAddress.encode(dialed, into: &w)
-            w.writeI64(0)
+            w.writeI64(number)
             w.writeU64(1)
             w.writeU64(CephFeatures.all)
             w.writeU64(0)
@@ -171,8 +198,10 @@ public struct CephLink: ~Copyable {
         stage = .open
         parser.limit = CephLimits.frameBytes
         sealed?.limit = CephLimits.frameBytes
-        return CephClient(
-            number: admitted?.number ?? 0, address: address, dialed: dialed, proven: admitted?.peer)
+        var client = CephClient(number: admitted?.number ?? 0, address: address, dialed: dialed, proven: admitted?.peer)
+        client.entity = admitted?.peer?.entity ?? admitted?.claimed ?? ""
+        client.source = peer.host
+        return client
     }
 
     // MARK: Output

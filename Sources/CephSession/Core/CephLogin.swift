@@ -7,7 +7,10 @@ import Wire
 ///
 /// The monitor draws a challenge, the client another, and both show that they can encrypt the pair. Then the client is given a key for
 /// this session, and tickets with keys of their own. It asks for new ones before they are good no more.
-package struct CephLogin {
+///
+/// A client that comes back keeps its number if it shows the login ticket that it got with it. Otherwise it gets a new
+/// number.
+struct CephLogin {
     /// Bits by which clients name services.
     private enum Target: UInt32, CaseIterable {
         case monitor = 1
@@ -28,12 +31,13 @@ package struct CephLogin {
     private(set) var peer: ProvenPeer?
     private(set) var key: Secret?
     private let entity: Bytes
-    let number: UInt64
+    /// Until it has proven who it is, only what it claims; 0 for none.
+    private(set) var number: UInt64
     private let challenge: Bytes
-    private unowned let gatekeeper: any CephGatekeeper
+    private unowned let gatekeeper: any CephMonitorGatekeeper
 
-    /// A client says that it is `entity`, and gets this number.
-    init(_ entity: Bytes, number: UInt64, gatekeeper: any CephGatekeeper) {
+    /// A client says that it is `entity`, and has this number.
+    init(_ entity: Bytes, number: UInt64, gatekeeper: any CephMonitorGatekeeper) {
         (self.entity, self.number, self.gatekeeper) = (entity, number, gatekeeper)
         challenge = gatekeeper.unguessable(8)
     }
@@ -59,20 +63,28 @@ package struct CephLogin {
     private mutating func letIn(_ reader: inout ByteReader, _ connectionSecret: Bytes) throws(WireError) -> Bytes? {
         let version = try reader.readU8()
         let own = try reader.readRaw(8), shown = try reader.readU64()
-        // The ticket that it had before.
         _ = try reader.readRaw(1 + 8)
-        _ = try reader.readBytes(atMost: CephLimits.proof)
+        let former = try reader.readBytes(atMost: CephLimits.proof)
         let wanted = try version >= 2 && reader.remaining >= 4 ? reader.readU32() : 0
-        guard let admission = admission(shown, own) else { return nil }
-        let session = gatekeeper.sessionKey(), seal = CephSeal(session)
+        // As in Ceph, a key without any right at monitors does not log in.
+        guard let admission = admission(shown, own), admission.peer.capabilities.texts[.monitor] != nil else {
+            return nil
+        }
+        // An open session has its number already.
+        if peer == nil, number == 0 || !gatekeeper.isOwner(admission.peer, of: number, showing: former) {
+            number = gatekeeper.newNumber()
+        }
+        let session = gatekeeper.sessionKey(admission.secret.cipher), seal = gatekeeper.seal(session)
         (peer, key) = (admission.peer, session)
-        let further = try tickets(wanted, for: admission.peer, under: seal)
+        let label = gatekeeper.loginTicket(for: admission.peer, number: number)
+        let login = ticket(.login, label, session, Self.loginValidity, under: gatekeeper.seal(admission.secret))
+        let hidden = seal.seal(.connectionSecret) { $0.writeBytes(connectionSecret) }
+        let further = try tickets(wanted, for: admission.peer, under: session)
         return .encoding { w in
             w.writeU16(Self.loginRequest)
             w.writeI32(0)
-            w.writeRaw(
-                Self.list([ticket(.login, .empty, session, Self.loginValidity, under: CephSeal(admission.secret))]))
-            w.writeBytes(.encoding { $0.writeBytes(seal.seal { $0.writeBytes(connectionSecret) }) })
+            w.writeRaw(Self.list([login]))
+            w.writeBytes(.encoding { $0.writeBytes(hidden) })
             w.writeBytes(further)
         }
     }
@@ -80,24 +92,10 @@ package struct CephLogin {
     /// While a key takes the place of another, who comes may have either.
     private func admission(_ shown: UInt64, _ own: Bytes) -> Admission? {
         for _ in 0..<2 {
-            guard let admission = gatekeeper.admission(for: entity) else { return nil }
-            if Self.proof(of: CephSeal(admission.secret), challenge, own) == shown { return admission }
+            guard let admission = gatekeeper.admission(ofEntity: entity) else { return nil }
+            if gatekeeper.seal(admission.secret).proof(challenge, own) == shown { return admission }
         }
         return nil
-    }
-
-    /// The words of the encrypted pair, and of how long it is, folded into one.
-    package static func proof(of seal: CephSeal, _ challenge: Bytes, _ own: Bytes) -> UInt64 {
-        let sealed = Bytes.encoding { w in
-            w.writeBytes(
-                seal.seal { w in
-                    w.writeRaw(challenge)
-                    w.writeRaw(own)
-                })
-        }
-        var (reader, folded) = (ByteReader(sealed), UInt64(0))
-        while let word = try? reader.readU64() { folded ^= word }
-        return folded
     }
 
     /// What an open session is given that asks for new tickets; nil when it is to have none any more.
@@ -109,13 +107,12 @@ package struct CephLogin {
             throw WireError("it asks the monitor for 0x\(String(kind, radix: 16))")
         }
         let shown = try CephAuthorizer.Claim(from: &reader)
-        let seal = CephSeal(key)
-        _ = try seal.open(shown.proof)
+        _ = try gatekeeper.seal(key).open(shown.proof, .authorizer)
         _ = try reader.readU8()
         let wanted = try reader.readU32()
         // Its rights may be others by now, or its key gone.
-        guard let admission = gatekeeper.admission(for: entity) else { return nil }
-        let tickets = try tickets(wanted, for: admission.peer, under: seal)
+        guard let admission = gatekeeper.admission(ofEntity: entity) else { return nil }
+        let tickets = try tickets(wanted, for: admission.peer, under: key)
         return .encoding { w in
             w.writeU16(Self.ticketRequest)
             w.writeI32(0)
@@ -125,19 +122,20 @@ package struct CephLogin {
 
     // MARK: Tickets
 
-    private func tickets(_ wanted: UInt32, for peer: ProvenPeer, under seal: CephSeal) throws(WireError) -> Bytes {
+    /// Clients also name the login ticket here. A second one would replace the key of their session.
+    private func tickets(_ wanted: UInt32, for peer: ProvenPeer, under session: Secret) throws(WireError) -> Bytes {
         var tickets: [Bytes] = []
-        for target in Target.allCases where wanted & target.rawValue != 0 {
-            let secret = gatekeeper.sessionKey()
-            var label = Bytes.empty
+        for target in Target.allCases where target != .login && wanted & target.rawValue != 0 {
+            let secret = gatekeeper.sessionKey(session.cipher)
+            // Nobody reads the other tickets.
+            var label = Bytes.encoding { $0.writeU64(number) }
             if target == .osd || target == .manager {
-                guard let made = gatekeeper.ticket(for: peer, secret: secret) else {
+                guard let made = gatekeeper.ticket(for: peer, number: number, secret: secret) else {
                     throw WireError("there are no tickets yet")
                 }
                 label = made
             }
-            tickets.append(
-                ticket(target, label, secret, target == .login ? Self.loginValidity : Self.validity, under: seal))
+            tickets.append(ticket(target, label, secret, Self.validity, under: gatekeeper.seal(session)))
         }
         return Self.list(tickets)
     }
@@ -150,9 +148,9 @@ package struct CephLogin {
             w.writeU32(target.rawValue)
             w.writeU8(1)
             w.writeBytes(
-                seal.seal { w in
+                seal.seal(.ticketKey) { w in
                     w.writeU8(1)
-                    w.writeU16(1)
+                    w.writeU16(secret.cipher.rawValue)
                     w.writeU64(0)
                     w.writeU16(UInt16(secret.bytes.count))
                     w.writeRaw(secret.bytes)
@@ -164,8 +162,7 @@ package struct CephLogin {
                 .encoding { w in
                     w.writeU8(1)
                     w.writeU64(1)
-                    // The monitor that has made it reads it no more.
-                    w.writeBytes(label.isEmpty ? .encoding { $0.writeU64(number) } : label)
+                    w.writeBytes(label)
                 })
         }
     }

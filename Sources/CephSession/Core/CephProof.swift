@@ -12,7 +12,17 @@ struct CephProof {
         case question(Bytes)
         case admitted(Admitted)
         /// It may try another way, one of these.
-        case refused([CephMethod], [CephMode])
+        case refused(Refusal, [CephMethod], [CephMode])
+    }
+
+    /// Why a client is not let in.
+    enum Refusal {
+        case wrongProof
+        case method
+        case mode
+
+        /// Linux names the method or the mode only after EOPNOTSUPP.
+        var result: Int32 { self == .wrongProof ? -13 : -95 }
     }
 
     /// A client that may go on.
@@ -25,9 +35,11 @@ struct CephProof {
         /// For sealing frames; empty where they are sent as they are.
         var connectionSecret: Bytes = .empty
         var peer: ProvenPeer?
+        /// The entity that it names without proof.
+        var claimed = ""
     }
 
-    private let daemon: CephDaemon
+    var daemon: CephDaemon
     private let isLocal: Bool
     private unowned let gatekeeper: any CephGatekeeper
     private var modes: [CephMode] = []
@@ -50,9 +62,15 @@ struct CephProof {
         return modes.contains(.sealed) ? .sealed : nil
     }
 
-    private var refusal: Answer {
+    /// Nil at other daemons than monitors.
+    private var monitor: (any CephMonitorGatekeeper)? {
+        daemon.service == .monitor ? (gatekeeper as? any CephMonitorGatekeeper) : nil
+    }
+
+    private func refusal(_ reason: Refusal) -> Answer {
         .refused(
-            mayComeUnproven ? [.tickets, .none] : [.tickets], daemon.seals && !isLocal ? [.sealed] : [.sealed, .plain])
+            reason, mayComeUnproven ? [.tickets, .none] : [.tickets],
+            daemon.seals && !isLocal ? [.sealed] : [.sealed, .plain])
     }
 
     /// A client asks to be let in by a method, and names how it can send frames.
@@ -62,17 +80,17 @@ struct CephProof {
         switch CephMethod(rawValue: method) {
         case CephMethod.none? where mayComeUnproven: return try admit(claim)
         case .tickets?:
-            guard mode != nil else { return refusal }
-            guard daemon.service == .monitor else {
+            guard mode != nil else { return refusal(.mode) }
+            guard let monitor else {
                 authorizer = CephAuthorizer(gatekeeper)
                 return try answer(claim)
             }
-            guard gatekeeper.hasTickets else { return refusal }
+            guard monitor.hasTickets else { return refusal(.method) }
             let (entity, number) = try Self.claimed(claim)
-            let login = CephLogin(entity, number: number == 0 ? gatekeeper.newNumber() : number, gatekeeper: gatekeeper)
+            let login = CephLogin(entity, number: number, gatekeeper: monitor)
             self.login = login
             return .question(login.question)
-        default: return refusal
+        default: return refusal(.method)
         }
     }
 
@@ -87,19 +105,20 @@ struct CephProof {
     }
 
     private func admit(_ claim: Bytes) throws(WireError) -> Answer {
-        var number = try Self.claimed(claim).number
-        if number == 0 {
-            guard daemon.service == .monitor else { throw WireError("a client without a number") }
-            number = gatekeeper.newNumber()
+        let (entity, claimed) = try Self.claimed(claim)
+        guard let number = claimed == 0 ? monitor?.newNumber() : claimed else {
+            throw WireError("a client without a number")
         }
-        return .admitted(Admitted(number: number, answer: .empty))
+        return .admitted(Admitted(number: number, answer: .empty, claimed: String(entity)))
     }
 
     /// A client answers a question.
     mutating func answer(_ words: Bytes) throws(WireError) -> Answer {
         let secret: Bytes = mode == .sealed ? gatekeeper.unguessable(CephSealedFrames.secretSize) : .empty
         if login != nil {
-            guard let answer = try login?.answer(to: words, connectionSecret: secret), let login else { return refusal }
+            guard let answer = try login?.answer(to: words, connectionSecret: secret), let login else {
+                return refusal(.wrongProof)
+            }
             return .admitted(
                 Admitted(
                     number: login.number, answer: answer, key: login.key, connectionSecret: secret, peer: login.peer))
@@ -112,9 +131,12 @@ struct CephProof {
                 Admitted(
                     number: authorizer?.number ?? 0, answer: answer, key: authorizer?.key, connectionSecret: secret,
                     peer: authorizer?.peer))
-        case nil: return refusal
+        case nil: return refusal(.wrongProof)
         }
     }
+
+    /// With which both ends sign; nil where nothing was proven.
+    func seal(of admitted: Admitted) -> CephSeal? { admitted.key.map { gatekeeper.seal($0) } }
 
     /// The answer to an open session that asks a monitor for new tickets; nil where that has given none.
     mutating func renewal(_ message: CephMessage) throws(WireError) -> CephMessage? {
@@ -124,7 +146,7 @@ struct CephProof {
         let answer = try login?.renewed(try reader.readBytes(atMost: CephLimits.proof))
         let front = Bytes.encoding { w in
             w.writeU32(CephMethod.tickets.rawValue)
-            w.writeI32(answer == nil ? CephMethod.refused : 0)
+            w.writeI32(answer == nil ? Refusal.wrongProof.result : 0)
             w.writeU64(login?.number ?? 0)
             w.writeBytes(answer ?? .empty)
             w.writeString("")
@@ -137,9 +159,6 @@ struct CephProof {
 enum CephMethod: UInt32 {
     case none = 1
     case tickets = 2
-
-    /// What a client is told whose proof does not hold.
-    static let refused: Int32 = -13
 }
 
 /// Ways to send frames.

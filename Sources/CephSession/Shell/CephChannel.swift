@@ -79,6 +79,7 @@ final class CephChannel: ChannelInboundHandler {
             proven = client.proven
             door.owner.opened(id, by: client)
         case .message(let message): door.owner.received(message, from: id)
+        case .refused(let reason): door.logger.notice("refused a client of Ceph's at \(address): \(reason)")
         }
     }
 

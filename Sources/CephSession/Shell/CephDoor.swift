@@ -19,7 +19,10 @@ public protocol CephDoorOwner: AnyObject {
 
 /// The connections of Ceph's clients to a daemon. Confined to one event loop.
 public final class CephDoor {
-    let daemon: CephDaemon
+    /// What new connections are told.
+    public var daemon: CephDaemon
+    /// False while new connections are closed at once.
+    public var admitsClients = true
     let loop: any EventLoop
     let logger: Logger
     unowned let gatekeeper: any CephGatekeeper
@@ -52,6 +55,7 @@ public final class CephDoor {
 
     /// Takes over a connection on which a client has begun to speak, or will.
     public func accept(_ channel: any Channel) throws {
+        guard admitsClients else { throw CephDoorError("no clients are admitted now") }
         guard channels.count < SessionLimits.connections else { throw CephDoorError("too many clients") }
         lastNumber += 1
         let id = SessionID(Self.firstNumber | lastNumber)
@@ -60,7 +64,7 @@ public final class CephDoor {
         try channel.pipeline.syncOperations.addHandler(handler)
     }
 
-    /// Listens also here, until `shutdown`. Fails where the port is in use.
+    /// Listens also here, until `stopListening`. Fails where the port is in use.
     public func listen(host: String, port: UInt16) -> EventLoopFuture<Void> {
         let bound = NIOLoopBound(self, eventLoop: loop)
         return ServerBootstrap(group: loop)
@@ -72,13 +76,15 @@ public final class CephDoor {
             .bind(host: host, port: Int(port)).map { bound.value.listener = $0 }
     }
 
-    /// Where it listens, once it does.
-    public var port: UInt16? { listener?.localAddress?.port.map { UInt16($0) } }
+    /// Stops listening. Connections stay.
+    public func stopListening() {
+        listener?.close(promise: nil)
+        listener = nil
+    }
 
     /// Ends all connections, and stops listening.
     public func shutdown() {
-        listener?.close(promise: nil)
-        listener = nil
+        stopListening()
         for channel in Array(channels.values) {
             channel.flush()
             channel.close()

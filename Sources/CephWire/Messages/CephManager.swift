@@ -2,13 +2,18 @@ import Wire
 
 /// What Ceph's clients hear of a manager, and say to it. They speak to a single monitor in the same form.
 public enum CephManager {
+    /// The manager has the address and the port of a monitor, and this nonce.
+    public static let nonce: UInt32 = 0x006d_6772
+    /// Its number among managers.
+    public static let number: Int64 = 1
+
     /// Where the manager is, to be told by a monitor.
     public static func map(_ name: String, at address: CephAddress, epoch: UInt32) -> CephMessage {
         let front = Bytes.encoding { w in
             w.versioned(11, compatible: 6) { w in
                 w.writeU32(epoch)
                 CephAddress.encode(address, into: &w)
-                w.writeU64(1)
+                w.writeI64(number)
                 w.writeBool(true)
                 w.writeString(name)
                 // Others that stand by, modules and services: four empty lists.

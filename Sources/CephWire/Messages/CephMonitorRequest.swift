@@ -31,6 +31,8 @@ public enum CephMonitorRequest: Sendable {
         public var snap: SnapID
         /// That of a new pool.
         public var name: Name
+        /// The number of its CRUSH rule; nil for the default.
+        public var rule: Int32?
 
         /// A change with these values.
         public init(_ action: Action?, pool: PoolID, snap: SnapID = .none, name: Name = "") {
@@ -84,7 +86,13 @@ public enum CephMonitorRequest: Sendable {
             _ = try reader.readU64()
             let snap = SnapID(try reader.readU64())
             let name = try reader.readName(atMost: CephLimits.name)
-            self = .changePool(PoolChange(action, pool: pool, snap: snap, name: name))
+            var change = PoolChange(action, pool: pool, snap: snap, name: name)
+            if reader.remaining >= 3 {
+                _ = try reader.readU8()
+                let rule = Int16(bitPattern: try reader.readU16())
+                if rule >= 0 { change.rule = Int32(rule) }
+            }
+            self = .changePool(change)
         case .command:
             try reader.skipPaxos()
             let words = try reader.readArray(atMost: 64) { r throws(WireError) in
@@ -130,8 +138,16 @@ public enum CephMonitorAnswer {
         return CephMessage(.osdMap, version: 4, compatible: 3, front: front)
     }
 
-    /// No settings: clients keep their own.
-    public static let settings = CephMessage(.settings, front: .encoding { $0.writeU32(0) })
+    /// All settings of a client. It returns to its own value of one that is no longer among them.
+    public static func settings(_ values: [String: String]) -> CephMessage {
+        let front = Bytes.encoding { w in
+            w.writeArray(values.sorted { $0.key < $1.key }) { w, setting in
+                w.writeString(setting.key)
+                w.writeString(setting.value)
+            }
+        }
+        return CephMessage(.settings, front: front)
+    }
 
     /// The newest version of something.
     public static func version(_ newest: UInt64, handle: UInt64, tid: UInt64) -> CephMessage {

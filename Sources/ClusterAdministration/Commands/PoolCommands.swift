@@ -205,6 +205,13 @@ enum PoolCommands {
     static func delete(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
+        // Ceph's clients give the number. Their monitor adds the name that it knows, which may be another pool's by now.
+        if let id = try arguments.number("poolid", in: 0...Int64.max) {
+            guard let meant = draft.map.pools[PoolID(id)] else { return CommandResult("pool \(id) does not exist") }
+            guard meant.name == arguments.optional("pool").map({ Name($0) }) else {
+                throw CommandFailure(EAGAIN, "pool \(id) has just got the name '\(meant.name)': try again")
+            }
+        }
         let name = try arguments.name("pool")
         guard let pool = draft.map.pool(named: name) else {
             return CommandResult("pool '\(Text.short(name))' does not exist")

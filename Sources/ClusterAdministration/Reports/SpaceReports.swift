@@ -37,7 +37,7 @@ package struct SpaceReport: Report {
             /// The used share of what it could hold.
             package var percentUsed: Double
             /// How many bytes it can take before an OSD is full.
-            var maxAvail: UInt64
+            package var maxAvail: UInt64
             /// 0 for no quota.
             var quotaObjects: UInt64
             var quotaBytes: UInt64
@@ -51,7 +51,7 @@ package struct SpaceReport: Report {
         }
 
         package var name: Name
-        var id: Int64
+        package var id: Int64
         var pgNum: UInt32
         package var stats: Stats
     }

@@ -87,6 +87,8 @@ public final class QuorumMonitor {
     }
     /// True while it leads.
     public var leads: Bool { core != nil }
+    /// True while it leads, and no other monitor can have made a newer epoch.
+    var knowsNewestEpoch: Bool { leads && isServing }
 
     /// Advances the time. Must be called about every `MonitorTimes.tick`.
     public func tick() {
@@ -202,23 +204,26 @@ public final class QuorumMonitor {
 
     /// Disconnects clients that wait in vain. Another monitor may be connected to enough others.
     private func refuseWithoutQuorum() {
-        let now = process.nowMilliseconds
-        idleSince = isServing ? nil : idleSince ?? now
-        guard let idleSince, clients.isAnyWaiting else { return }
-        let reason: String
+        idleSince = isServing ? nil : idleSince ?? process.nowMilliseconds
+        guard clients.isAnyWaiting, let outage else { return }
+        for session in clients.waitingSessions { refuse(session, outage) }
+    }
+
+    /// Why clients should go to another monitor; nil while this one serves, or has not served only for a moment.
+    package var outage: String? {
+        guard let idleSince else { return nil }
+        let idle = process.nowMilliseconds - idleSince
         if let objection = quorum.objection {
             // Other monitors that are there have the rest here in a moment.
-            guard now - idleSince >= Self.longestWaitForQuorum else { return }
-            reason = objection
-        } else if let (since, missing) = quorum.missing {
-            guard since >= Self.longestWaitForQuorum else { return }
-            let names = missing.map { "\($0.name) at \($0.endpoint)" }.joined(separator: ", ")
-            reason = "no quorum: mon.\(identity.name) does not reach \(names)"
-        } else {
-            guard map.monitors.count > 1, now - idleSince >= Self.longestWaitForLeader else { return }
-            reason = "mon.\(identity.name) does not reach the monitor that leads"
+            return idle >= Self.longestWaitForQuorum ? objection : nil
         }
-        for session in clients.waitingSessions { refuse(session, reason) }
+        if let (since, missing) = quorum.missing {
+            guard since >= Self.longestWaitForQuorum else { return nil }
+            let names = missing.map { "\($0.name) at \($0.endpoint)" }.joined(separator: ", ")
+            return "no quorum: mon.\(identity.name) does not reach \(names)"
+        }
+        guard map.monitors.count > 1, idle >= Self.longestWaitForLeader else { return nil }
+        return "mon.\(identity.name) does not reach the monitor that leads"
     }
 
     // MARK: Other monitors

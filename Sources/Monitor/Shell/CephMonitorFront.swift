@@ -9,8 +9,8 @@ import Protocol
 import SecureTransport
 import Wire
 
-/// Ceph's clients at this monitor. They find it on its own port, and on the one that they expect where they are told none. Confined to the
-/// monitor's event loop.
+/// Ceph's clients at this monitor, which is their manager, too. They find it on its own port, and on the one that they
+/// expect where they are told none. Confined to the monitor's event loop.
 final class CephMonitorFront {
     private unowned let monitor: QuorumMonitor
     private unowned let messenger: Messenger<MonitorShell>
@@ -18,7 +18,6 @@ final class CephMonitorFront {
     private let logger: Logger
     private var door: CephDoor!
     private var peers: CephPeers
-    private var manager: CephManagerFront?
     /// Clients of which the monitor knows, since they have asked something.
     private var known: Set<SessionID> = []
     /// Commands that follow from an answer: the monitor cannot be asked while it gives one.
@@ -26,52 +25,53 @@ final class CephMonitorFront {
     /// Numbers of clients: what tells this run of the monitor from all others, and a count.
     private var lastNumber: UInt64
 
-    /// Where clients look for a monitor whose port they are not told.
-    private static let usualPort: UInt16 = 3300
+    /// The address at which the monitor listens.
+    private let host: String
+    private var usualPort = UsualPort.unused
+
+    /// Whether the door listens on `CephMonitorMap.usualPort`.
+    private enum UsualPort {
+        case unused
+        /// It listens, or is about to.
+        case taken
+        /// Another program had it at this time.
+        case busy(NIODeadline)
+    }
+
+    /// After how long a monitor tries again to get that port.
+    private static let portPause = TimeAmount.seconds(5)
 
     /// Opens the door.
     init(
-        _ monitor: QuorumMonitor, _ messenger: Messenger<MonitorShell>, gatekeeper: MonitorGatekeeper, logger: Logger
+        _ monitor: QuorumMonitor, _ messenger: Messenger<MonitorShell>, on host: String, gatekeeper: MonitorGatekeeper,
+        logger: Logger
     ) {
         (self.monitor, self.messenger, self.gatekeeper, self.logger) = (monitor, messenger, gatekeeper, logger)
+        self.host = host
         lastNumber = UInt64(UInt32.random(in: 1 ... .max)) << 20
-        peers = CephPeers(monitor.identity, monitor.map)
+        peers = CephPeers(monitor.identity, monitor.map, records: monitor.records)
         door = CephDoor(
-            of: CephDaemon(.monitor, seals: messenger.sealsFrames), gatekeeper: self, owner: self, on: messenger.loop,
-            logger: logger)
+            of: CephDaemon(.monitor, number: peers.rank, seals: messenger.sealsFrames), gatekeeper: self, owner: self,
+            on: messenger.loop, logger: logger)
         messenger.guest = GuestProtocol(firstByte: CephDoor.firstByte) { [unowned door] in try door!.accept($0) }
-        let host = monitor.identity.endpoint.host
-        openManager(on: host)
-        door.listen(host: host, port: Self.usualPort).assumeIsolated().whenFailure { [logger] _ in
-            logger.warning(
-                "port \(Self.usualPort) of \(host) is in use: Ceph's clients have to be told the port of this monitor")
-        }
-    }
-
-    private func openManager(on host: String) {
-        manager = CephManagerFront(
-            on: host, seals: messenger.sealsFrames, gatekeeper: gatekeeper, loop: messenger.loop, logger: logger,
-            wantsTurn: { [unowned messenger] in messenger.requestTurnEnd() },
-            listening: { [unowned self] port in
-                perform(peers.managerListens(at: port, nonce: CephManagerFront.nonce))
-            })
     }
 
     /// Ends all connections.
     func close() {
-        manager?.close()
         messenger.guest = nil
         door.shutdown()
     }
 
     /// Epochs are decided.
     func decided(_ entries: [MapLogEntry]) {
+        perform(peers.follow(monitor.records, after: entries.flatMap(\.records)))
         for entry in entries {
             // A monitor has read it before.
             let increment = try? OSDMap.Increment(decoding: entry.increment)
             perform(peers.follow(entry.map, increment))
         }
         perform(peers.tellLog(in: monitor.records))
+        door.daemon.number = peers.rank
     }
 
     /// What the monitor answers to commands.
@@ -98,15 +98,54 @@ final class CephMonitorFront {
 
     /// To be called several times a second.
     func tick() {
+        followQuorum()
+        followUsualPort()
         for session in door.sessions where !known.contains(session) {
             for request in peers.unanswered(session) { ask(request, session) }
         }
     }
 
     /// Has everything go out that clients were sent in this turn.
-    func flush() {
-        door.flush()
-        manager?.flush()
+    func flush() { door.flush() }
+
+    /// Ceph's clients go to another monitor only when their connection ends. They keep those to OSDs meanwhile.
+    private func followQuorum() {
+        let outage = monitor.outage, wasAdmitting = door.admitsClients
+        door.admitsClients = outage == nil
+        guard let outage, wasAdmitting else { return }
+        logger.notice("Ceph's clients have to use another monitor: \(outage)")
+        for session in door.sessions {
+            door.close(session)
+            closed(session)
+        }
+    }
+
+    /// Of several monitors at one address, the usual port belongs to the one that Ceph's programs are told it for.
+    private func followUsualPort() {
+        let own = monitor.identity.endpoint, told = Endpoint(host: own.host, port: CephMonitorMap.legacyPort)
+        let isEntitled = own == told
+        let isLeft = own.port == CephMonitorMap.usualPort || monitor.map.monitors.contains { $0.endpoint == told }
+        guard isEntitled || !isLeft else {
+            usualPort = .unused
+            return door.stopListening()
+        }
+        switch usualPort {
+        case .unused: takeUsualPort(warns: true)
+        case .busy(let time) where isEntitled && NIODeadline.now() >= time + Self.portPause: takeUsualPort(warns: false)
+        case .busy, .taken: break
+        }
+    }
+
+    private func takeUsualPort(warns: Bool) {
+        usualPort = .taken
+        let port = CephMonitorMap.usualPort
+        door.listen(host: host, port: port).assumeIsolated().whenFailure { [weak self] _ in
+            guard let self else { return }
+            usualPort = .busy(.now())
+            guard warns else { return }
+            let own = monitor.identity.endpoint
+            logger.warning("port \(port) of \(host) is in use: free it, or give Ceph's clients v2:\(own)")
+        }
     }
 
     // MARK: What is to be done
@@ -144,7 +183,7 @@ extension CephMonitorFront: CephDoorOwner {
     func received(_ message: CephMessage, from session: SessionID) {
         perform(
             attempt(session) { peers throws(WireError) in
-                try peers.received(message, from: session, leads: monitor.leads)
+                try peers.received(message, from: session, leads: monitor.knowsNewestEpoch)
             })
         if message.kind == CephMessage.Kind.subscribe.rawValue { perform(peers.tellLog(in: monitor.records)) }
     }
@@ -157,19 +196,35 @@ extension CephMonitorFront: CephDoorOwner {
     func wantsFlush() { messenger.requestTurnEnd() }
 }
 
-extension CephMonitorFront: CephGatekeeper {
+extension CephMonitorFront: CephMonitorGatekeeper {
     var admitsUnproven: Bool { gatekeeper.admitsUnproven }
 
-    func admission(for label: Bytes) -> Admission? { gatekeeper.admission(for: label) }
+    /// Clients show the manager a ticket of the kind that they have for OSDs.
+    func admission(for label: Bytes) -> Admission? {
+        gatekeeper.serviceKeys.flatMap { Ticket(opening: label, for: .osd, $0) }?.admission(to: .osd)
+    }
+
+    func admission(ofEntity name: Bytes) -> Admission? { gatekeeper.admission(for: name) }
 
     func isStillValid(_ peer: ProvenPeer) -> Bool { gatekeeper.isStillValid(peer) }
 
     var hasTickets: Bool { gatekeeper.serviceKeys != nil }
 
-    func ticket(for peer: ProvenPeer, secret: Secret) -> Bytes? {
+    func ticket(for peer: ProvenPeer, number: UInt64, secret: Secret) -> Bytes? {
         guard let keys = gatekeeper.serviceKeys, let entity = EntityName(peer.entity) else { return nil }
-        return Ticket(entity: entity, capability: peer.capabilities.texts[.osd] ?? "", secret: secret)
-            .sealed(for: .osd, keys, nonce: .unguessable(Sealing.nonceSize))
+        var ticket = Ticket(entity: entity, capability: peer.capabilities.texts[.osd] ?? "", secret: secret)
+        if monitor.map.level >= .third { ticket.clientNumber = number }
+        return ticket.sealed(for: .osd, keys, nonce: .unguessable(Sealing.nonceSize))
+    }
+
+    func loginTicket(for peer: ProvenPeer, number: UInt64) -> Bytes { logins.ticket(for: peer.entity, number: number) }
+
+    func isOwner(_ peer: ProvenPeer, of number: UInt64, showing ticket: Bytes) -> Bool {
+        logins.isOwner(peer.entity, of: number, showing: ticket)
+    }
+
+    private var logins: CephLoginTickets {
+        CephLoginTickets(monitor: monitor.identity.name, monitor.map, monitor.records)
     }
 
     func newNumber() -> UInt64 {

@@ -123,9 +123,10 @@ final class MonitorShell {
     /// Opens or closes the door for Ceph's clients, as it is set for OSDs, and has those be heard whose monitor has changed.
     private func letCephIn() {
         guard let monitor, let messenger, let gatekeeper else { return }
-        let isWanted = SettingTarget("osd").flatMap { monitor.records.setting(.cephClients, for: $0)?.value } == "true"
+        let isWanted = monitor.records.admitsCephClients
         if isWanted, ceph == nil {
-            ceph = CephMonitorFront(monitor, messenger, gatekeeper: gatekeeper, logger: logger)
+            ceph = CephMonitorFront(
+                monitor, messenger, on: configuration.listen.host, gatekeeper: gatekeeper, logger: logger)
         } else if !isWanted {
             ceph?.close()
             ceph = nil

@@ -1,3 +1,5 @@
+import Authentication
+import CRUSH
 import CephSession
 import CephWire
 import ClusterMap
@@ -21,7 +23,8 @@ package struct CephPeers {
     private enum Question {
         case command(String, CephCommand, isTold: Bool)
         case version(handle: UInt64)
-        case space
+        /// Of one pool, or of all disks.
+        case space(PoolID?)
         case ping
         case poolStatistics([Name])
         case pool
@@ -56,6 +59,8 @@ package struct CephPeers {
         /// What it follows, by name.
         var follows: [String: Subscription] = [:]
         var asked: [UInt64: Asked] = [:]
+        /// The settings that it was sent last; nil unless it follows them.
+        var settings: [String: String]?
     }
 
     private let identity: MonitorIdentity
@@ -65,15 +70,18 @@ package struct CephPeers {
     private var monitorsSince: Epoch
     private var clients: [SessionID: Client] = [:]
     private var log = CephLogFollowers()
-    private var manager: (port: UInt16, nonce: UInt32)?
+    private var records: MonitorRecords
+    private var settings: CephClientSettings
 
     /// A client that waits for more has lost count.
     private static let questions = 1024
     private static let epochWords = ["osd", "stat"]
 
     /// Nobody is connected to the monitor.
-    package init(_ identity: MonitorIdentity, _ map: OSDMap) {
+    package init(_ identity: MonitorIdentity, _ map: OSDMap, records: MonitorRecords = MonitorRecords()) {
         (self.identity, self.map, monitorsSince) = (identity, map, map.epoch)
+        self.records = records
+        settings = CephClientSettings(records)
         maps.follow(map, nil)
     }
 
@@ -102,6 +110,31 @@ package struct CephPeers {
         clients[session]?.asked.sorted { $0.key < $1.key }.map(\.value.request) ?? []
     }
 
+    /// Whether a client's key lets it see the state of the cluster.
+    private func mayRead(_ session: SessionID) -> Bool {
+        guard let proven = clients[session]?.client.proven else { return true }
+        return records.capabilities(of: proven).allowsMonitor(.read)
+    }
+
+    // MARK: Settings
+
+    /// The records are these now, after these changes.
+    package mutating func follow(_ next: MonitorRecords, after changes: [RecordChange]) -> [Action] {
+        records = next
+        guard changes.contains(where: { MonitorRecords.isSetting($0.key) }) else { return [] }
+        settings = CephClientSettings(next)
+        let followers = clients.filter { $0.value.settings != nil }.keys.sorted()
+        return followers.flatMap { tellSettings($0, ifChanged: true) }
+    }
+
+    private mutating func tellSettings(_ session: SessionID, ifChanged: Bool) -> [Action] {
+        guard let client = clients[session] else { return [] }
+        let values = settings.values(for: client.client.entity)
+        if ifChanged, values == client.settings { return [] }
+        clients[session]?.settings = values
+        return [.send(CephMonitorAnswer.settings(values), session)]
+    }
+
     // MARK: Maps
 
     /// Another epoch is decided.
@@ -119,40 +152,42 @@ package struct CephPeers {
     /// asks once for the next map, often before the monitors have decided on it, and never again.
     private mutating func tell(_ session: SessionID, _ subscription: Subscription) -> [Action] {
         let name = subscription.name
-        guard let version = newest(name), version >= subscription.start else {
-            if isServed(name) { clients[session]?.follows[name] = subscription }
+        // Every client may know its settings and the monitors.
+        if name == "config" { return tellSettings(session, ifChanged: false) }
+        guard let version = newest(name) else { return [] }
+        guard version >= subscription.start, name == "monmap" || mayRead(session) else {
+            clients[session]?.follows[name] = subscription
             return []
         }
         var next = subscription
         next.start = version + 1
         clients[session]?.follows[name] = subscription.isOnce ? nil : next
-        switch subscription.name {
+        switch name {
         case "osdmap": return maps.newest().map { [.send($0, session)] } ?? []
         case "monmap": return [.send(monitorMap(for: session), session)]
-        case "mgrmap": return managerMap(for: session).map { [.send($0, session)] } ?? []
-        default: return [.send(CephMonitorAnswer.settings, session)]
+        default: return managerMap(for: session).map { [.send($0, session)] } ?? []
         }
     }
 
-    private func isServed(_ name: String) -> Bool { ["osdmap", "monmap", "config", "mgrmap"].contains(name) }
-
-    /// Nil for what there is not yet, such as a manager, and for what there never is.
+    /// Nil for a map that does not exist here.
     private func newest(_ name: String) -> UInt64? {
         switch name {
         case "osdmap": UInt64(map.epoch.rawValue)
         case "monmap": UInt64(monitorsSince.rawValue)
-        // They never change.
-        case "config": 1
-        case "mgrmap": manager == nil ? nil : 1
+        // It never changes.
+        case "mgrmap": 1
         default: nil
         }
     }
 
+    /// This monitor's place among those that clients are told.
+    var rank: Int64 { Int64(map.monitors.firstIndex { $0.name == identity.name } ?? 0) }
+
     /// The client must find this monitor under the address that it has dialed, whichever that was.
     private func monitorMap(for session: SessionID, tid: UInt64 = 0) -> CephMessage {
-        let records =
+        let places =
             map.monitors.isEmpty ? [(identity.name, identity.endpoint)] : map.monitors.map { ($0.name, $0.endpoint) }
-        let monitors = records.compactMap { name, endpoint in
+        let monitors = places.compactMap { name, endpoint in
             let dialed = name == identity.name ? clients[session]?.client.dialed : nil
             return (dialed ?? CephAddress(endpoint)).map { (name: name, address: $0) }
         }
@@ -162,17 +197,9 @@ package struct CephPeers {
 
     /// The manager is where the client has found this monitor.
     private func managerMap(for session: SessionID) -> CephMessage? {
-        guard let manager, let dialed = clients[session]?.client.dialed else { return nil }
-        let address = CephAddress(.second, dialed.host, port: manager.port, nonce: manager.nonce)
+        guard let dialed = clients[session]?.client.dialed else { return nil }
+        let address = CephAddress(.second, dialed.host, port: dialed.port, nonce: CephManager.nonce)
         return CephManager.map(identity.name, at: address, epoch: 1)
-    }
-
-    /// A manager listens at this port from now on.
-    mutating func managerListens(at port: UInt16, nonce: UInt32) -> [Action] {
-        manager = (port, nonce)
-        return clients.keys.sorted().flatMap { session in
-            clients[session]?.follows["mgrmap"].map { tell(session, $0) } ?? []
-        }
     }
 
     /// Sends new lines of the log to those who follow it, and may read it. To be called with each epoch, and after a
@@ -196,35 +223,58 @@ package struct CephPeers {
         -> [Action]
     {
         let tid = message.tid
+        if clients[session]?.client.isAtManager == true { return try receivedByManager(message, from: session) }
         switch try CephMonitorRequest(message) {
         case .ping: return try ask(.ping, tid, session, ["health"])
         case .getMonitorMap: return [.send(monitorMap(for: session, tid: tid), session)]
         case .subscribe(let subscriptions):
             return subscriptions.flatMap { log.add(session, $0) ? [] : tell(session, $0) }
         case .getVersion(let name, let handle):
-            guard name == "osdmap", !leads else {
+            guard name == "osdmap", !leads, mayRead(session) else {
                 return [.send(CephMonitorAnswer.version(newest(name) ?? 0, handle: handle, tid: tid), session)]
             }
             return try ask(.version(handle: handle), tid, session, Self.epochWords)
-        case .getSpace: return try ask(.space, tid, session, ["df"])
+        case .getSpace(let pool): return try ask(.space(pool), tid, session, ["df"])
         case .changePool(let change): return try changePool(change, tid, session)
         case .command(let text, let input, let isTold):
-            if text.contains("get_command_descriptions") {
+            if CephCommand.words(of: text) == "get_command_descriptions" {
                 let answer = Self.answer(text, isTold, 0, "", CephSignature.descriptions, tid)
                 return [.send(answer, session)]
             }
-            let command: CephCommand
-            do throws(CephCommandError) {
-                command = try isTold ? CephCommand(text, to: "mon.\(identity.name)") : CephCommand(text)
-            } catch {
-                let answer = Self.answer(text, isTold, Errno.invalid, error.description, .empty, tid)
-                return [.send(answer, session)]
-            }
-            let question = Question.command(text, command, isTold: isTold)
-            return try ask(question, tid, session, command.words, command.arguments, input: input)
+            let daemon = isTold ? "mon.\(identity.name)" : nil
+            return try askCommand(text, to: daemon, isTold: isTold, tid, session, input: input)
         case .getPoolStatistics(let names): return try ask(.poolStatistics(names), tid, session, ["df"])
         case .unknown: return []
         }
+    }
+
+    /// Clients have some things done by a manager. Told that it knows no such command, they do them themselves.
+    private mutating func receivedByManager(
+        _ message: CephMessage, from session: SessionID
+    ) throws(WireError) -> [Action] {
+        // All else that they send to it are reports, which need no answer.
+        guard message.kind == CephMessage.Kind.managerCommand.rawValue else { return [] }
+        let text = try CephManager.command(message), words = CephCommand.words(of: text)
+        guard CephCommand.isForManager(words) else {
+            // Programs look for exactly this.
+            let refusal = "No handler found for '\(words)'"
+            return [.send(CephManager.answer(Errno.invalid, refusal, tid: message.tid), session)]
+        }
+        return try askCommand(text, to: nil, isTold: true, message.tid, session, input: .empty)
+    }
+
+    /// `daemon` is the one that a command is about, if it is about a single one.
+    private mutating func askCommand(
+        _ text: String, to daemon: String?, isTold: Bool, _ tid: UInt64, _ session: SessionID, input: Bytes
+    ) throws(WireError) -> [Action] {
+        let command: CephCommand
+        do throws(CephCommandError) {
+            if let daemon { command = try CephCommand(text, to: daemon) } else { command = try CephCommand(text) }
+        } catch {
+            return [.send(Self.answer(text, isTold, Errno.invalid, error.description, .empty, tid), session)]
+        }
+        let question = Question.command(text, command, isTold: isTold)
+        return try ask(question, tid, session, command.words, command.arguments, input: input)
     }
 
     private mutating func changePool(
@@ -236,13 +286,21 @@ package struct CephPeers {
         case .deleteSnap:
             let arguments = pool.merging(["snapid": "\(change.snap)"]) { $1 }
             return try ask(.pool, tid, session, ["osd", "pool", "selfmanaged-snap", "rm"], arguments)
-        case .create: return try ask(.pool, tid, session, ["osd", "pool", "create"], ["pool": change.name.text])
+        case .create:
+            var arguments = ["pool": change.name.text]
+            if let number = change.rule {
+                guard let rule = map.crush.rule(RuleID(rawValue: number)) else {
+                    return [.send(poolAnswer(Errno.noEntry, epoch: map.epoch, tid: tid), session)]
+                }
+                arguments["rule"] = rule.name
+            }
+            return try ask(.pool, tid, session, ["osd", "pool", "create"], arguments)
         case .delete:
             let name = map.pools[change.pool]?.name.text ?? ""
-            let arguments = ["pool": name, "pool2": name, "yes-i-really-really-mean-it": "true"]
+            let arguments = pool.merging(["pool": name, "pool2": name, "yes-i-really-really-mean-it": "true"]) { $1 }
             return try ask(.pool, tid, session, ["osd", "pool", "delete"], arguments)
-        case nil:
-            return [.send(poolAnswer(Errno.notSupported, epoch: map.epoch, tid: tid), session)]
+        // Snapshots of whole pools, and owners of pools.
+        case nil: return [.send(poolAnswer(Errno.notSupported, epoch: map.epoch, tid: tid), session)]
         }
     }
 
@@ -285,9 +343,10 @@ package struct CephPeers {
             answer = Self.answer(text, isTold, reply.errno, message, output, tid)
         case .version(let handle):
             answer = CephMonitorAnswer.version(UInt64(try reply.epoch.rawValue), handle: handle, tid: tid)
-        case .space:
+        case .space(let pool):
+            // The answer has no place for an error. Ceph, too, gives none to a client without the right.
             guard reply.errno == 0 else { return [] }
-            answer = try SpaceReport(json: reply.output).message(of: map.cluster, tid: tid)
+            answer = try SpaceReport(json: reply.output).message(for: pool, of: map.cluster, tid: tid)
         case .ping:
             let health = reply.errno == 0 ? JSONText(json: String(reply.output)) : nil
             answer = CephMonitorAnswer.ping(Bytes((["name": identity.name, "health": health] as JSONFields).json))
@@ -297,8 +356,9 @@ package struct CephPeers {
             answer = CephPoolStatistics.message(pools.map(\.forCeph), of: map.cluster, tid: tid)
         case .pool:
             let snap = UInt64(String(reply.output)).map { SnapID($0) }
-            guard reply.errno == 0, !leads else {
-                answer = poolAnswer(reply.errno, epoch: map.epoch, snap: snap, tid: tid)
+            guard reply.errno == 0, !leads, mayRead(session) else {
+                let errno = reply.errno == Errno.accessDenied ? Errno.notPermitted : reply.errno
+                answer = poolAnswer(errno, epoch: map.epoch, snap: snap, tid: tid)
                 break
             }
             return try ask(.poolEpoch(snap), tid, session, Self.epochWords)
@@ -314,8 +374,14 @@ extension CommandReply {
 }
 
 extension SpaceReport {
-    fileprivate func message(of cluster: UniqueID, tid: UInt64) -> CephMessage {
-        CephMonitorAnswer.space(
+    /// For a pool, the bytes that it stores and that it can still take. Otherwise the space of all disks.
+    fileprivate func message(for id: PoolID?, of cluster: UniqueID, tid: UInt64) -> CephMessage {
+        if let pool = pools.first(where: { $0.id == id?.rawValue }) {
+            let (used, free) = (pool.stats.stored >> 10, pool.stats.maxAvail >> 10)
+            return CephMonitorAnswer.space(
+                total: used + free, used: used, free: free, objects: pool.stats.objects, of: cluster, tid: tid)
+        }
+        return CephMonitorAnswer.space(
             total: stats.totalBytes >> 10, used: stats.totalUsedBytes >> 10, free: stats.totalAvailBytes >> 10,
             objects: pools.reduce(0) { $0 + $1.stats.objects }, of: cluster, tid: tid)
     }

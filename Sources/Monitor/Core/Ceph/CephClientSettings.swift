@@ -1,0 +1,21 @@
+import Protocol
+
+/// The settings that administrators have made for Ceph's clients.
+struct CephClientSettings {
+    /// Values by the names of their options, by target.
+    private var sections: [String: [String: String]] = [:]
+
+    init(_ records: MonitorRecords) {
+        for setting in records.settings {
+            guard let option = DaemonOption.named(setting.name), option.isForCeph else { continue }
+            sections[setting.target, default: [:]][setting.name] = option.valueForCeph(setting.value)
+        }
+    }
+
+    /// Those that apply to an entity. The most specific target takes precedence.
+    func values(for entity: String) -> [String: String] {
+        var values: [String: String] = [:]
+        for target in ["global", "client", entity] { values.merge(sections[target] ?? [:]) { $1 } }
+        return values
+    }
+}

@@ -1,0 +1,52 @@
+import Authentication
+import ClusterMap
+import SecureTransport
+import Wire
+
+/// Login tickets, by which one of Ceph's clients shows to any monitor that a number is its own.
+///
+/// A client may need its ticket after days, when the keys of other tickets have long been replaced. So the entity and
+/// the number are signed with keys that last: those of the monitors and of the administrator, who can read all keys
+/// anyway. The ticket is a list of these signatures. One is enough, so it outlasts the replacement of some keys.
+package struct CephLoginTickets {
+    private let keys: [Secret]
+    private let isRequired: Bool
+
+    /// Bytes of a signature. Linux has less than 500 bytes for its whole login.
+    private static let size = 16
+
+    /// The tickets of the monitor with this name.
+    package init(monitor name: String, _ map: OSDMap, _ records: MonitorRecords) {
+        let monitors = Set(map.monitors.map(\.name) + [name]).sorted().compactMap { EntityName.monitor($0) }
+        let entries = (monitors + [EntityName.administrator]).compactMap { records.entity($0) }
+        let signers = entries.filter { Capabilities(words: $0.capabilities).allowsMonitor([.read, .execute]) }
+        keys = signers.compactMap(\.secret)
+        // Clients may still have the tickets of earlier releases, which prove nothing.
+        isRequired = map.level >= .third && !signers.isEmpty
+    }
+
+    /// The ticket for a client of an entity.
+    package func ticket(for entity: String, number: UInt64) -> Bytes {
+        Bytes.encoding { w in
+            w.writeU64(number)
+            for signature in signatures(entity, number) { w.writeRaw(signature) }
+        }
+    }
+
+    /// Whether a client of an entity that shows this ticket may have the number.
+    package func isOwner(_ entity: String, of number: UInt64, showing ticket: Bytes) -> Bool {
+        guard isRequired else { return true }
+        let expected = signatures(entity, number)
+        var reader = ByteReader(ticket)
+        guard (try? reader.readU64()) == number else { return false }
+        while let shown = try? reader.readRaw(Self.size) {
+            if expected.contains(where: { $0.isSameSecret(as: shown) }) { return true }
+        }
+        return false
+    }
+
+    private func signatures(_ entity: String, _ number: UInt64) -> [Bytes] {
+        let statement = Bytes("login of \(entity) as client \(number)")
+        return keys.map { Digest.hmac(statement, key: $0.bytes)[0..<Self.size] }
+    }
+}
