@@ -26,7 +26,9 @@ final class CephFront {
         (self.messenger, self.gatekeeper, self.logger) = (messenger, gatekeeper, logger)
         guests = CephGuests(core, self)
         door = CephDoor(
-            of: CephDaemon(.osd, nonce: CephOSDMap.nonce(of: core.incarnation), seals: messenger.sealsFrames),
+            of: CephDaemon(
+                .osd, number: Int64(core.id.rawValue), nonce: CephOSDMap.nonce(of: core.incarnation),
+                seals: messenger.sealsFrames),
             gatekeeper: self, owner: self,
             on: messenger.loop, logger: logger)
         messenger.guest = GuestProtocol(firstByte: CephDoor.firstByte) { [unowned door] in try door!.accept($0) }
@@ -79,9 +81,4 @@ extension CephFront: CephGatekeeper {
     func admission(for label: Bytes) -> Admission? { gatekeeper.admission(for: label) }
 
     func isStillValid(_ peer: ProvenPeer) -> Bool { gatekeeper.isStillValid(peer) }
-
-    // Clients come with the number and the ticket that a monitor gave them.
-    func newNumber() -> UInt64 { preconditionFailure("an OSD gives no numbers") }
-    var hasTickets: Bool { false }
-    func ticket(for peer: ProvenPeer, secret: Secret) -> Bytes? { nil }
 }

@@ -83,7 +83,8 @@ package final class CephGuests<Environment: OSDEnvironment> {
     /// A client has connected. False if its address says nothing: then the connection has to be closed.
     package func opened(_ session: SessionID, by client: CephClient) -> Bool {
         guard requests.opened(session, by: client) else { return false }
-        core.opened(session, by: .client(client.name), proven: client.proven)
+        let addresses = [client.address.host, client.source].compactMap(\.numeric)
+        core.opened(session, by: .client(client.name), proven: client.proven, at: addresses)
         return true
     }
 
