@@ -342,7 +342,8 @@ struct OSDRunCommand: AsyncParsableCommand {
     var clusterNetwork: String?
     @Option(
         help: ArgumentHelp(
-            "Use the first free port of this range. Default: the system chooses.", valueName: "first-last"))
+            "Use the first free port of this range. Default: 6800-7568, and any on a loopback address.",
+            valueName: "first-last"))
     var ports: String?
     @Option(
         help: """

@@ -48,6 +48,13 @@ final class OSDShell {
         self.logger = logger
     }
 
+    /// Where other hosts can connect, an OSD without a port takes one from a range that firewalls can name.
+    private func listen(on endpoint: Endpoint, upTo last: UInt16?) -> EventLoopFuture<Endpoint> {
+        guard endpoint.port == 0, !endpoint.isLoopback else { return messenger.listen(on: endpoint, upTo: last) }
+        let ports = OSDConfiguration.usualPorts
+        return messenger.listen(on: Endpoint(host: endpoint.host, port: ports.lowerBound), upTo: ports.upperBound)
+    }
+
     /// Listens, then begins to look for a monitor. Returns the address where it listens.
     func start(incarnation: UInt64, _ configuration: OSDConfiguration) -> EventLoopFuture<Endpoint> {
         let identity = store.identity
@@ -56,10 +63,10 @@ final class OSDShell {
             gatekeeper: gatekeeper, encryption: configuration.encryption, handler: self, on: loop, logger: logger)
         monitor = MonitorClient(
             monitors: configuration.monitors, cluster: identity.cluster, gatekeeper: gatekeeper, environment: self)
-        return messenger.listen(on: configuration.listen, upTo: configuration.lastPort).assumeIsolated().flatMap {
+        return listen(on: configuration.listen, upTo: configuration.lastPort).assumeIsolated().flatMap {
             [self] bound -> EventLoopFuture<(Endpoint, Endpoint?)> in
             guard let door = configuration.clusterListen else { return loop.makeSucceededFuture((bound, nil)) }
-            return messenger.listen(on: door, upTo: configuration.lastPort).map { (bound, $0) }
+            return listen(on: door, upTo: configuration.lastPort).map { (bound, $0) }
         }.flatMapThrowing { [self] (bound: Endpoint, cluster: Endpoint?) in
             let endpoint = configuration.announced.map {
                 Endpoint(host: $0.host, port: $0.port == 0 ? bound.port : $0.port)
