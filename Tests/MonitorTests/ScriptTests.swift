@@ -130,7 +130,8 @@ import Wire
         #expect(try ask(world, "config set", letIn).reply.errno == 0)
         #expect(try ask(world, "osd blocklist add", client).reply.errno == 0)
         #expect(world.map.blocklist.keys.sorted() == [0x0a00_0001 << 32 | 12])
-        #expect(try ask(world, "osd blocklist add", ["client": "10.0.0.1:0/0"]).reply.message.contains("whole hosts"))
+        #expect(try ask(world, "osd blocklist add", ["client": "10.0.0.1:0/0"]).reply.errno == 0)
+        #expect(world.map.blockedAddresses.keys.map(\.description) == ["10.0.0.1"])
         #expect(try ask(world, "osd blocklist rm", client).reply.errno == 0 && world.map.blocklist.isEmpty)
     }
 

@@ -47,7 +47,7 @@ public struct CephLink: ~Copyable {
     /// How often a client may try another way to say who it is.
     private static let mostRefusals = 8
     private static let modeAdvice =
-        "it does not encrypt: allow `secure` in its ms_client_mode and ms_mon_client_mode, or map with ms_mode=prefer-crc"
+        "it does not encrypt: allow `secure` in ms_client_mode and ms_mon_client_mode, or map with ms_mode=prefer-crc"
 
     /// A client has connected to `daemon` from the address `peer`.
     public init(to daemon: CephDaemon, from peer: CephAddress, gatekeeper: any CephGatekeeper) {

@@ -138,8 +138,8 @@ package struct CephSignature: Sendable {
 
     // MARK: From the program
 
-    /// What was typed there, after `first`, by the names of the signature or by Ceph's, which many programs know by heart. Throws if there is an
-    /// argument that the command does not have here.
+    /// What was typed there, after `first`, by the names of the signature or by Ceph's, which many programs know by
+    /// heart. Throws if there is an argument that the command does not have here.
     func parse(_ given: [String: [String]], after first: [String] = []) throws -> any ClusterCommand {
         let values = try renamed(given)
         var words: [String] = [], ordered = first

@@ -205,7 +205,7 @@ enum PoolCommands {
     static func delete(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
-        // Ceph's clients give the number. Their monitor adds the name that it knows, which may be another pool's by now.
+        // Ceph's clients give the number. Their monitor adds the name, which may be another pool's by now.
         if let id = try arguments.number("poolid", in: 0...Int64.max) {
             guard let meant = draft.map.pools[PoolID(id)] else { return CommandResult("pool \(id) does not exist") }
             guard meant.name == arguments.optional("pool").map({ Name($0) }) else {

@@ -188,8 +188,11 @@ enum SettingCommands {
     }
 
     static func list(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        CommandResult(DaemonOption.all.map(\.name) + DaemonOption.ofCeph.keys.sorted())
+        CommandResult(names)
     }
+
+    /// Nacre's options, and then those of Ceph's clients.
+    private static var names: [String] { DaemonOption.all.map(\.name) + DaemonOption.ofCeph.keys.sorted() }
 
     struct Help: ClusterCommand {
         typealias Answer = OptionReport
@@ -240,9 +243,8 @@ extension SettingCommands {
             // Compares only the first characters. A name longer than any option is not a typo, and the time grows with
             // the square of the length.
             let typed = name.prefix(64)
-            let near = (DaemonOption.all + DaemonOption.ofCeph.values.sorted { $0.name < $1.name }).min {
-                $0.name.difference(from: typed).count < $1.name.difference(from: typed).count
-            }
+            let distances = names.map { (name: $0, distance: $0.difference(from: typed).count) }
+            let near = distances.min { $0.distance < $1.distance }
             throw CommandFailure(
                 ENOENT,
                 "there is no option '\(Text.short(name))', the nearest is '\(near?.name ?? "")': `config ls` names all")

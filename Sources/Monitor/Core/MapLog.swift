@@ -28,7 +28,7 @@ public struct MapLogError: Error, Hashable, CustomStringConvertible {
 ///
 /// | key | value |
 /// |---|---|
-/// | `m/identity` | cluster id, monitor's name; version 2 if other monitors vote, too, as programs that know of one monitor would decide alone; from `FormatLevel` 2 on, one more than the level |
+/// | `m/identity` | cluster id, monitor's name; its version refuses programs that could not vote here |
 /// | `m/last` | u32 newest epoch, u32 the last epoch until then that may have moved groups |
 /// | `m/full/` + u32 big-endian epoch | CRC-32C, encoded map: epoch 1 and every `MonitorBounds.epochsBetweenFullMaps`th |
 /// | `m/moved/` + u32 big-endian epoch | CRC-32C, u32 as in `m/last`: beside each whole map but the first |
@@ -115,7 +115,8 @@ public final class MapLog {
         return log
     }
 
-    /// The version of identities that a program must know to vote with this map.
+    /// The version of identities that a program must know to vote with this map: 2 if other monitors vote, too, as
+    /// programs that know of one monitor would decide alone. From `FormatLevel` 2 on, it is one more than the level.
     private static func version(of map: OSDMap, isAlone: Bool) -> UInt8 {
         map.level >= .second ? map.level.rawValue + 1 : isAlone ? 1 : 2
     }

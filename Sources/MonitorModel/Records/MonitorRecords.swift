@@ -14,7 +14,7 @@ import Wire
 /// | `host-removal` | `HostRemoval`; exists while a host is being removed |
 /// | `mon-volunteers/` + name | its address, or empty; exists for each monitor that gets a vote as soon as there are enough |
 /// | `config/` + option + `/` + target | the value that is set |
-/// | `blocklisted/` + instance id | the address of one of Ceph's clients, while it is blocklisted; from `FormatLevel` 3 on |
+/// | `blocklisted/` + instance id | the address of that client of Ceph's; from `FormatLevel` 3 on |
 /// | `mute/` + check | `HealthMute` |
 /// | `snapshots/` + pool + `/` + place | `SnapshotPlaces` |
 /// | `pool/` + number + `/` + name | an administrator's setting for a pool, such as `nodelete` |

@@ -56,7 +56,8 @@ public struct DaemonOption: Hashable, Sendable {
     /// The option of this name. Its words may be separated by underscores, hyphens or spaces.
     public static func named(_ name: String) -> DaemonOption? {
         let name = String(name.map { $0 == "-" || $0 == " " ? "_" : $0 })
-        return all.first { $0.name == name } ?? ofCeph[name] ?? unused.first { $0.name == name } ?? ofManager(name)
+        if let option = ofCeph[name] { return option }
+        return all.first { $0.name == name } ?? unused.first { $0.name == name } ?? ofManager(name)
     }
 
     /// The values that it accepts, in words.

@@ -6,8 +6,8 @@ import RADOS
 import Storage
 import Wire
 
-/// How librados and Linux choose the OSD for a request, and when they send it again. This is a model, because Ceph's own
-/// client cannot run in the simulation.
+/// How librados and Linux choose the OSD for a request, and when they send it again. This is a model, because
+/// Ceph's own clients cannot run in the simulation.
 ///
 /// A request keeps its number. It is sent again if
 /// - another OSD leads its group, or the group was split,
