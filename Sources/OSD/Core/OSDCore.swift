@@ -187,7 +187,8 @@ public final class OSDCore<Environment: OSDEnvironment> {
         if let proven { rights.opened(session, by: proven) }
         let other = osd(of: peer, proven)
         sessions.opened(session, by: peer, as: other)
-        if other == nil { fence.opened(session, at: addresses) }
+        // An OSD is also a client when it looks something up for a client of Ceph's.
+        if other == nil, proven?.entity.hasPrefix("osd.") != true { fence.opened(session, at: addresses) }
     }
 
     /// The OSD that a peer may speak for: only an OSD itself can do that.

@@ -99,6 +99,7 @@ package final class CephGuests<Environment: OSDEnvironment> {
     /// Why a lookup is not made. The OSD makes it with its own key, so the client's rights are checked here.
     private func objection(to lookup: CephLookup, for request: OperationRequest, on session: SessionID) -> Int32? {
         guard core.allows(request, on: session) else { return Errno.notPermitted }
+        core.fence.note(request.id.client, on: session)
         guard !core.isBlocklisted(request.id.client) else { return Errno.blocklisted }
         guard case .source(let place, let snap, _) = lookup else { return nil }
         guard let object = place.object, object != request.object || snap != .head else { return Errno.invalid }
