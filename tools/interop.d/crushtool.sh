@@ -69,7 +69,7 @@ refused() {
 }
 head -c 70000000 /dev/zero >large
 refused '64 MiB' large
-head -c 100000 /dev/urandom >noise
+noise 100000 >noise
 refused 'line 1' noise
 head -c 200 map >short
 refused 'at byte' short

@@ -46,7 +46,7 @@ n osd setcrushmap -i "$work/crush.txt"
 sed 's/step chooseleaf firstn 0 type.*/step chooseleaf firstn 0 type region/; s/step choose firstn 0 type osd/step choose firstn 0 type region/' \
   "$work/crush.txt" >"$work/nowhere.txt"
 refused 22 "would have no OSD" osd setcrushmap -i "$work/nowhere.txt"
-head -c 4096 /dev/urandom >"$work/noise"
+noise 4096 >"$work/noise"
 refused 22 "not valid" osd setcrushmap -i "$work/noise"
 refused 2 "$work/absent" osd setcrushmap -i "$work/absent"
 truncate -s 65M "$work/huge"

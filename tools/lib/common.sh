@@ -187,3 +187,6 @@ pick_port() {
 }
 
 need_nacre() { [[ -x $NACRE ]] || fail "$NACRE is not there: build it with \`swift build -c release\`, or set NACRE"; }
+
+# Prints so many bytes that mean nothing. They are always the same, because a message may depend on them.
+noise() { /usr/bin/python3 -c 'import random, sys; sys.stdout.buffer.write(random.Random(1).randbytes(int(sys.argv[1])))' "$1"; }

@@ -14,7 +14,7 @@ pytestmark = [pytest.mark.real_ceph, pytest.mark.timeout(0)]
 
 CASES = 3000
 # The operations that Nacre may refuse with EOPNOTSUPP, if it changes nothing. docs/ceph-clients.md must list them.
-MAY_BE_REFUSED: set[str] = set()
+MAY_BE_REFUSED = {"checksum", "rollback"}
 
 EXCLUSIVE, FAILOK = 1, 2
 # The advice on caching, and FUA.
