@@ -21,6 +21,8 @@ public enum ImageRequests {
             for step in steps { if let claim = try claim(step) { claims.append(claim) } }
             return claims
         }
+        // The way to the trash is a step of freeing space.
+        if object.array == ImageNaming.trash.bytes { return steps.contains(where: \.isWrite) ? [.tryWhenFull] : [] }
         guard isHeader(object) else { return [] }
         let records = steps.compactMap { step -> ObjectOperation? in
             switch step {

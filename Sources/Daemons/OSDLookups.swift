@@ -15,6 +15,16 @@ actor OSDLookups: CephLookups {
     private let key: @Sendable () -> Keyring.Entry?
     private var connection: Task<Cluster?, Never>?
     private var hasEnded = false
+    /// A diff lists the versions of every object, and most images need no check.
+    private var imagesWithoutGaps: Set<ImageKey> = []
+
+    private struct ImageKey: Hashable {
+        let pool: PoolID
+        let namespace: Bytes
+        let prefix: ArraySlice<UInt8>
+    }
+
+    private static let rememberedImages = 256
 
     init(for osd: OSDID, monitors: [Endpoint], key: @escaping @Sendable () -> Keyring.Entry?) {
         (name, self.monitors, self.key) = (ClientName.own("\(osd)"), monitors, key)
@@ -46,12 +56,13 @@ actor OSDLookups: CephLookups {
                 guard let name = ObjectName(place.name.array) else { return .failed(Errno.nameTooLong) }
                 return try await Self.copy(name, in: try await Self.pool(of: place, cluster), at: snap, version)
             case .copyUp(let place):
-                guard let (images, id, number) = try await Self.image(of: place, cluster) else { return .proceed }
-                return .context(try await images.copyUpContext(ofObject: number, inImage: id))
+                guard let object = try await Self.imageObject(at: place, cluster) else { return .proceed }
+                return .context(object.copyUpContext)
             case .rollback(let place, let snap):
-                guard let (images, id, number) = try await Self.image(of: place, cluster) else { return .proceed }
-                try await images.restoreParent(forObject: number, inImage: id, rolledBackTo: snap)
+                try await Self.imageObject(at: place, cluster)?.restoreParent(of: snap)
                 return .proceed
+            case .versions(let place):
+                return try await checkVersions(at: place, cluster)
             }
         } catch let error as RADOSError {
             // The pool may be newer than this client's map. If it is gone, the OSD refuses the next attempt itself.
@@ -80,14 +91,26 @@ actor OSDLookups: CephLookups {
         return try await cluster.pool(named: name, namespace: Name(namespace))
     }
 
-    /// The image that an object has data of; nil if its name says none, or names a pool that does not exist.
-    private static func image(
-        of place: CephLookup.Place, _ cluster: Cluster
-    ) async throws -> (images: Images, id: String, number: UInt64)? {
+    // MARK: Images
+
+    /// Nil if no image has this object.
+    private static func imageObject(at place: CephLookup.Place, _ cluster: Cluster) async throws -> ImageObject? {
         guard let found = ImageNaming.image(ofData: place.name) else { return nil }
         let pools = try await cluster.map().pools
         if let home = found.pool, pools[home] == nil, pools[place.pool] != nil { return nil }
-        return (Images(pool: try await pool(of: place, cluster, found.pool)), found.id, found.number)
+        let images = Images(pool: try await pool(of: place, cluster, found.pool))
+        return try await ImageObject(place.name, number: found.number, in: place.pool, ofImage: found.id, images)
+    }
+
+    private func checkVersions(at place: CephLookup.Place, _ cluster: Cluster) async throws -> CephLookup.Result {
+        let image = ImageKey(pool: place.pool, namespace: place.namespace, prefix: place.name.array.dropLast(16))
+        guard !imagesWithoutGaps.contains(image), let object = try await Self.imageObject(at: place, cluster) else {
+            return .proceed
+        }
+        if object.imageMayHaveGaps { return try await object.hasGap() ? .failed(Errno.notSupported) : .proceed }
+        if imagesWithoutGaps.count >= Self.rememberedImages { imagesWithoutGaps = [] }
+        imagesWithoutGaps.insert(image)
+        return .proceed
     }
 
     // MARK: Copies

@@ -30,7 +30,10 @@ struct PostponedWrites {
     mutating func obstacle(to request: OperationRequest) -> Int32? {
         guard !firsts.isEmpty, request.dialect != nil, request.watch == nil else { return nil }
         let key = Key(object: request.object, client: request.id.client)
-        if let first = firsts[key], first.number < request.id.number { return first.errno }
+        if let first = firsts[key], first.number < request.id.number {
+            // A write that does not wait for space may be the one that frees it.
+            return first.errno == Errno.awaitsSpace && request.dialect?.waitsForSpace == false ? nil : first.errno
+        }
         firsts[key] = nil
         return nil
     }

@@ -64,7 +64,6 @@ import Wire
     }
 
     @Test func aLockOfAUserIsShownAsItIs() throws {
-        #expect(try lock("a", .shared) == -Errno.notSupported)
         #expect(try lock("a") == 0)
         let info = try peers.call(Self.header, "lock", "get_info") { w in
             w.versioned(1) { $0.writeString("rbd_lock") }

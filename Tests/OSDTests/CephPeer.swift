@@ -173,7 +173,9 @@ final class CephPeers {
     }
 
     /// Those who have not sent again what they should have.
-    func overdue() -> [SessionID] { requests.overdue(now: osd.nowMicroseconds) { _ in Epoch(1) } }
+    func overdue(leading: Bool = true) -> [SessionID] {
+        requests.overdue(now: osd.nowMicroseconds, epoch: history.newest) { _ in leading ? Epoch(1) : nil }
+    }
 
     /// What the OSD reports of images.
     func uses() throws -> [ImageUse] {

@@ -51,6 +51,20 @@ import Wire
         #expect(peers.answers[request.tid]?.map(\.result) == [0] && peers.overdue().isEmpty)
     }
 
+    @Test func aRequestThatWaitsLongForItsMapIsAnswered() throws {
+        let peers = try CephPeers()
+        var request = peers.request("a", [append("x")])
+        request.epoch = Epoch(peers.history.newest.rawValue + 1)
+        try peers.send(request)
+        for _ in 0..<50 {
+            peers.osd.tick()
+            #expect(peers.overdue(leading: false).isEmpty)
+        }
+        #expect(peers.answers[request.tid] == nil)
+        peers.setQuota(isReached: false)
+        #expect(peers.osd.passes { peers.answers[request.tid]?.map(\.result) == [0] })
+    }
+
     private static let header = "rbd_header.1"
 
     /// Has a client use the lock of an image's writer, as librbd does.
@@ -209,7 +223,8 @@ import Wire
         let methods = CephClasses.all.names.filter { $0.className.hasPrefix("ceph.") }
         #expect(codes.count > 30 && methods.count > 60)
         let objects = ["rbd_header.1", "rbd_data.1.0", "rbd_id.a", "rbd_directory", "rbd_children", "x"]
-        let numbers: [UInt64] = [0, 1, 4, 22, 4096, 1 << 22, 1 << 25, 1 << 32, 1 << 62, 1 << 63, .max - 1, .max]
+        // A valid length must fit into this small store.
+        let numbers: [UInt64] = [0, 1, 4, 22, 4096, 1 << 22, 1 << 28, 1 << 32, 1 << 62, 1 << 63, .max - 1, .max]
         func input() -> Bytes {
             .encoding { w in
                 for _ in 0..<Int.random(in: 0...5, using: &random) {

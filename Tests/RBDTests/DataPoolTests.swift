@@ -36,14 +36,14 @@ import RBD
     @Test func headersAreThoseOfFormat2() async throws {
         let world = World()
         let info = try await world.create("x")
-        #expect(info.header.objectPrefix == "rbd_data.1.\(info.id)" && info.header.features == 128)
+        #expect(info.header.objectPrefix == "rbd_data.1.\(info.id)" && info.header.features == 128 | 32)
         let header = world.bench.pool.objects.object("rbd_header.\(info.id)")
         #expect(header?.omap[Bytes("data_pool_id")] == Bytes([2, 0, 0, 0, 0, 0, 0, 0]))
         #expect(try await world.images.info("x").header.dataPool == PoolID(2))
         // Its own pool is no other.
         let plain = try await world.images.create(
             "y", size: ByteCount(5), options: ImageOptions(layout: ImageLayout(), dataPool: "rbd"))
-        #expect(plain.header.dataPool == nil && plain.header.features == 0)
+        #expect(plain.header.dataPool == nil && plain.header.features == 32)
         let missing = ImageOptions(layout: ImageLayout(), dataPool: "none")
         let error = await #expect(throws: RBDError.self) {
             try await world.images.create("z", size: ByteCount(5), options: missing)

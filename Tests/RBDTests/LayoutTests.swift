@@ -161,7 +161,7 @@ import RBD
         let layout = try ImageLayout(order: 22, stripeUnit: 65_536, stripeCount: 16)
         let info = try await bench.images.create("x", size: ByteCount(1 << 30), options: ImageOptions(layout: layout))
         let omap = try #require(bench.pool.objects.object("rbd_header.\(info.id)")).omap
-        #expect(omap[Bytes("features")]?.array == [2, 0, 0, 0, 0, 0, 0, 0])
+        #expect(omap[Bytes("features")]?.array == [2 | 32, 0, 0, 0, 0, 0, 0, 0])
         #expect(omap[Bytes("stripe_unit")]?.array == [0, 0, 1, 0, 0, 0, 0, 0])
         #expect(omap[Bytes("stripe_count")]?.array == [16, 0, 0, 0, 0, 0, 0, 0])
         #expect(try await bench.images.info("x").header.layout == layout)

@@ -82,7 +82,7 @@ final class Counter: Sendable {
         #expect(header[Bytes("size")]?.array == [0, 0, 0, 128, 2, 0, 0, 0])
         #expect(header[Bytes("order")]?.array == [23])
         #expect(header[Bytes("object_prefix")]?.array == [25, 0, 0, 0] + Array("rbd_data.\(id)".utf8))
-        #expect(header[Bytes("features")]?.array == [UInt8](repeating: 0, count: 8))
+        #expect(header[Bytes("features")]?.array == [32, 0, 0, 0, 0, 0, 0, 0])
         #expect(header[Bytes("snap_seq")]?.array == [UInt8](repeating: 0, count: 8))
         #expect(header[Bytes("create_timestamp")]?.array == [1, 0, 0, 0, 2, 0, 0, 0])
         let name = ImageNaming.dataObject(prefix: Array("rbd_data.\(id)".utf8), number: 0x12ab)

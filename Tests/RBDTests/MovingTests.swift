@@ -226,7 +226,7 @@ import RBD
             try await world.check("old", comment)
             #expect(world.bench.bench.objects == before, comment)
             let info = try await world.images.info("old")
-            #expect(info.header.move == nil && info.header.features == 0, comment)
+            #expect(info.header.move == nil && info.header.features == 32, comment)
             #expect(info.header.snapshots.map(\.name) == ["first"], comment)
             request += 1
         }

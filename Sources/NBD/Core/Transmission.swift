@@ -211,7 +211,14 @@ package final class Transmission {
         replies = ReplyQueue(terms.form)
         forgetReplies()
         if !tookLeave { export.connectionLost(connection, hasAsked: !slots.isEmpty) }
-        if isWriter { export.writerLeft() }
+        endWriting(to: export)
+    }
+
+    /// No more changes will come from this connection.
+    package func endWriting(to export: some Export) {
+        guard isWriter else { return }
+        isWriter = false
+        export.writerLeft()
     }
 
     // MARK: For the other files

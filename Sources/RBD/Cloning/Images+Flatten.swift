@@ -75,10 +75,10 @@ extension Images {
         throw .contended(shown(info.name))
     }
 
-    /// Before an image with `deep-flatten` becomes smaller, its snapshots get what only they will show of the parent.
-    /// A later flatten would not reach it.
+    /// Before a clone becomes smaller, its snapshots get what only they will show of the parent. A later flatten would
+    /// not reach it, and Ceph's clients rely on it.
     func copyUp(beyond size: ByteCount, of info: ImageInfo, _ lease: ChangeLease) async throws(RBDError) {
-        guard info.header.flattensDeeply, let overlap = info.header.parent?.overlap.rawValue, size.rawValue < overlap,
+        guard info.header.hasWholeObjects, let overlap = info.header.parent?.overlap.rawValue, size.rawValue < overlap,
             !info.header.overlaps.isEmpty, let copy = try await copyUp(of: info)
         else { return }
         let (layout, images) = (info.header.layout, try await reaching(info.header, info.name))

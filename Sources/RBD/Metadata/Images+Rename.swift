@@ -32,8 +32,9 @@ extension Images {
             let now = try await self.info(name)
             guard now.id == info.id else { throw .contended(shown(name)) }
             try await refuseTrashed(info, lease)
-            try await markName(name, of: info.id)
+            // Ceph's clients do not find an image by a marked name, so the mark waits until the new name is free.
             try await takeName(other, for: info.id)
+            try await markName(name, of: info.id)
             let reserved = try await reservation(of: name, for: now, in: self, but: lease.cookie)
             if let reserved {
                 let steps = [lease.guardStep, .setOmap(entries: [reserved])]

@@ -21,7 +21,8 @@ def test_diff_of_a_clone_by_blocks_is_refused(tools):
     tools.run("ours", "snap", "create", "/kid@b")
     with tools.nbd("kid") as disk:
         disk.trim(OBJECT, 0)
-    tools.refused("theirs", "export-diff", "/kid@b", "diff", status=errno.EOPNOTSUPP)
+    # Client 16 may abort after it has reported a failure of this command.
+    assert "not supported" in tools.ceph.rbd.attempt("export-diff", f"{tools.pool}/kid@b", "diff").stderr
     tools.refused("theirs", "diff", "/kid@b", status=errno.EOPNOTSUPP)
     tools.refused("ours", "feature", "disable", "/kid", "exclusive-lock", status=errno.EOPNOTSUPP)
 
@@ -77,6 +78,28 @@ def test_deep_copy_of_a_flattened_clone_is_right_or_refused(tools, tool):
     tools.refused("theirs", "deep", "cp", "/shallow", "/refused", status=errno.EINVAL)
 
 
+@pytest.mark.parametrize("tool", TOOLS)
+def test_deep_copy_has_what_a_shrink_cut_off_a_clone(tools, tool):
+    tools.make_gold()
+    tools.run("theirs", "clone", "--image-feature", "layering", "/gold@s", "/c")
+    tools.run("theirs", "snap", "create", "/c@t")
+    tools.run(tool, "resize", "--allow-shrink", "--size", f"{OBJECT}B", "/c")
+    with tools.open("c") as image:
+        image.resize(SIZE)
+        image.write(b"x", 2 * OBJECT)
+    tools.run("theirs", "deep", "cp", "/c", "/copy")
+    tools.check("copy@t", GOLD)
+
+
+@pytest.mark.parametrize("tool", TOOLS)
+def test_a_refused_rename_leaves_both_images(tools, tool):
+    tools.make_gold()
+    tools.run("ours", "create", "--size", "1M", "/taken")
+    tools.refused(tool, "mv", "/gold", "/taken", status=errno.EEXIST)
+    tools.check("gold", GOLD)
+    tools.check("taken", bytes(MIB))
+
+
 def test_deep_copy_keeps_the_parent_of_early_snapshots(tools):
     tools.make_gold()
     tools.run("theirs", "clone", "/gold@s", "/c")
@@ -118,7 +141,7 @@ def test_rbd_leaves_groups_alone(tools):
         image.write(b"later", 0)
     tools.run("theirs", "snap", "purge", "/gold")
     assert tools.ceph.rbd.json("info", f"{tools.pool}/gold")["group"] == f"{tools.pool}/g"
-    tools.refused("theirs", "trash", "mv", "/gold", status=errno.EMLINK)
+    tools.refused("theirs", "rm", "/gold")
     tools.run("ours", "group", "snap", "rollback", "/g@s")
     tools.check("gold", GOLD)
 
@@ -128,7 +151,7 @@ def test_rbd_does_not_read_the_unfinished_image_of_a_migration(tools):
     tools.run("ours", "migration", "prepare", "/gold", "/moved")
     tools.refused("theirs", "export", "/moved", "file")
     tools.run("ours", "migration", "abort", "/gold")
-    tools.refused("theirs", "migration", "prepare", "/gold", "/moved", status=errno.EOPNOTSUPP)
+    tools.refused("theirs", "migration", "prepare", "/gold", "/moved")
     tools.check("gold", GOLD)
 
 

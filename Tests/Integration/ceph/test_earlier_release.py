@@ -55,6 +55,11 @@ def test_old_images_keep_their_meaning(tools):
     tools.cluster.nacre("config", "set", "mon", "mon_level_delay", "0")
     wait_until("the level rises", lambda: tools.cluster.nacre.json("osd", "dump")["require_osd_release"] == "0.3")
 
+    # librbd would take the objects that the snapshot lacks for zeros.
+    assert "not supported" in tools.ceph.rbd.attempt("deep", "cp", "written", "refused").stderr
+    tools.run("ours", "deep", "cp", "/written", "/copy")
+    tools.check("copy@t", GOLD)
+
     tools.run("theirs", "flatten", "/written")
     with tools.open("cut") as image:
         image.write(b"y", OBJECT)

@@ -81,7 +81,7 @@ def test_keys_decide_who_a_client_is(own_cluster, workspace):
     for name, caps in {"roles": ("mon", "profile role-definer"), "blind": ("osd", "allow *")}.items():
         cluster.nacre("auth", "get-or-create", f"client.{name}", *caps, "-o", workspace / f"{name}.keyring")
     ceph = CephClients(cluster, workspace, keyring=workspace / "$id.keyring")
-    assert "ermission denied" in ceph.rados.refused("--id", "blind", "lspools")
+    assert "failed to fetch mon config" in ceph.rados.refused("--id", "blind", "lspools")
     caps = ("mon", "profile rbd", "osd", "profile rbd")
     new = workspace / "new.keyring"
     ceph.ceph("--id", "roles", "auth", "get-or-create", "client.new", *caps, "--key-type", "aes256k", "-o", new)

@@ -66,5 +66,5 @@ def test_keys_limit_copies_listings_and_readers(own_cluster, workspace):
     assert copied.lines("ls").count("copy") == 1
     assert "not permitted" in copied.refused("--all", "ls")
     ceph.rbd("--id", "old", "clone", "images/gold@s", "rbd/clone")
-    ceph.rbd.refused("--id", "old", "resize", "--size", "2M", "images/gold", status=errno.EPERM)
+    ceph.rbd.refused("--id", "old", "resize", "--size", "2M", "images/gold", status=errno.EROFS)
     ceph.rbd("--id", "old", "rm", "rbd/clone")

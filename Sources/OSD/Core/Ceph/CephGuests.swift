@@ -73,7 +73,8 @@ package final class CephGuests<Environment: OSDEnvironment> {
     package func tick() {
         requests.boundWaiting()
         continueWaiting(of: nil)
-        for session in requests.overdue(now: core.nowMicroseconds, since: { core.interval(ofLed: $0) }) {
+        let (now, epoch) = (core.nowMicroseconds, core.epoch)
+        for session in requests.overdue(now: now, epoch: epoch, since: { core.interval(ofLed: $0) }) {
             end(session, because: "it has not sent a request again")
         }
     }

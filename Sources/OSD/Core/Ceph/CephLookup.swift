@@ -13,6 +13,8 @@ package enum CephLookup: Sendable {
     /// This object of an image is about to be rolled back. Ceph's clients never restore the image's parent, so that is
     /// done now if the snapshot needs it.
     case rollback(Place, to: SnapID)
+    /// The versions of this object of an image are about to be listed. Ceph's clients take a missing version for zeros.
+    case versions(Place)
 
     /// An object by its pool, namespace and name.
     package struct Place: Sendable {

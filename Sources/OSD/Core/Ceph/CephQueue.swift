@@ -4,7 +4,8 @@ import Storage
 import Wire
 
 /// The requests of one of Ceph's clients that have not been answered, and which of them a group may have now. Its
-/// requests on one object are done in order. Only reads and watches overtake a write that waits for space.
+/// requests on one object are done in order. A write that waits for space is overtaken only by reads, watches, and
+/// writes that ask not to wait.
 ///
 /// All times are in microseconds.
 struct CephQueue {
@@ -44,6 +45,8 @@ struct CephQueue {
         }
 
         var request: OperationRequest { translation.request }
+        /// It stays behind a write that waits for space.
+        fileprivate var waitsInLine: Bool { isOrdered && request.dialect?.waitsForSpace == true }
     }
 
     /// Which later requests on its object a request holds back.
@@ -91,7 +94,7 @@ struct CephQueue {
                 hold = max(hold, Self.hold(of: earlier.state))
             }
         }
-        if hold == .ordered, new.isOrdered {
+        if hold == .ordered, new.waitsInLine {
             new.state = .awaitsSpace(since: now)
         } else if hold == .all || new.translation.lookup != nil {
             new.state = .postponed
@@ -137,7 +140,7 @@ struct CephQueue {
         ) {
             let (object, hold) = (entry.request.object, holds[entry.request.object] ?? .none)
             var state = entry.state
-            if hold == .ordered, entry.isOrdered {
+            if hold == .ordered, entry.waitsInLine {
                 if state == .postponed { state = .awaitsSpace(since: now) }
             } else if hold != .all, !entry.isOrdered || number > lastSubmitted[object] ?? 0 {
                 switch state {
@@ -190,13 +193,13 @@ struct CephQueue {
 
     /// True if the client should have sent a request again and has not. What belongs to another OSD by now is sent
     /// there. `since` says in which epoch a group that is led here has begun anew, and forgotten its requests.
-    mutating func isOverdue(now: UInt64, since: (PGID) -> Epoch?) -> Bool {
+    mutating func isOverdue(now: UInt64, epoch: Epoch, since: (PGID) -> Epoch?) -> Bool {
         var isOverdue = false
-        for (number, entry) in pending {
+        // A request that waits for the map of its epoch has not been to its group yet.
+        for (number, entry) in pending where entry.request.epoch <= epoch {
             let interval = since(entry.request.group)
             guard case .dropped(let time) = entry.state else {
-                // A request that waits for the map of its epoch has not been to its group yet.
-                let isForgotten = interval.map { entry.request.epoch < $0 } ?? (entry.original == nil)
+                let isForgotten = interval.map { entry.request.epoch < $0 } ?? true
                 if isForgotten { pending[number]?.state = .dropped(at: now) }
                 continue
             }

@@ -275,8 +275,8 @@ package struct CephRequests {
 
     /// Sessions of clients that should have sent a request again and have not: on another connection they send all
     /// again. See `CephQueue.isOverdue`.
-    package mutating func overdue(now: UInt64, since: (PGID) -> Epoch?) -> [SessionID] {
-        clients.keys.sorted().filter { clients[$0]?.queue.isOverdue(now: now, since: since) == true }
+    package mutating func overdue(now: UInt64, epoch: Epoch, since: (PGID) -> Epoch?) -> [SessionID] {
+        clients.keys.sorted().filter { clients[$0]?.queue.isOverdue(now: now, epoch: epoch, since: since) == true }
     }
 }
 

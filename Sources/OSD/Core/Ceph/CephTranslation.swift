@@ -58,7 +58,8 @@ struct CephTranslation {
         switch found {
         case nil: lookup = Self.lookup(for: plan, on: place, request.context)
         case .context(let context)?: request.context = context
-        case .failed(let errno)? where !plan.hasCopy: request.steps = [CephSteps.fail(errno, changes: true)]
+        case .failed(let errno)? where !plan.hasCopy:
+            request.steps = [CephSteps.fail(errno, changes: request.isWrite)]
         default: break
         }
     }
@@ -106,6 +107,7 @@ struct CephTranslation {
         }
         guard ImageRequests.isData(place.name) else { return nil }
         if case .rollback(let snap)? = plan.steps.first { return .rollback(place, to: snap) }
+        if plan.steps.contains(.listSnaps) { return .versions(place) }
         return context.isNone && ImageRequests.onlyCopyUp(plan.steps) ? .copyUp(place) : nil
     }
 

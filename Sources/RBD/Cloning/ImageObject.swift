@@ -1,0 +1,114 @@
+import Protocol
+import RADOS
+import Storage
+import Wire
+
+/// An object with data of an image, as an OSD sees it before it does a request of one of Ceph's clients.
+///
+/// These clients assume that a snapshot has an object wherever the image has one, and wherever the image no longer
+/// shows the parent. That holds with `deep-flatten`. Images without it may have been written, flattened or made smaller
+/// by a release that left its snapshots to read the parent.
+package struct ImageObject: Sendable {
+    private let images: Images
+    private let id: String
+    private let header: ImageHeader
+    private let number: UInt64
+
+    /// Nil unless the image has this object in this pool. Any client can give an object in its own pool such a name.
+    package init?(
+        _ name: Bytes, number: UInt64, in pool: PoolID, ofImage id: String, _ images: Images
+    ) async throws(RBDError) {
+        guard let header = try await images.header(of: id, Name(id)) else { return nil }
+        (self.images, self.id, self.header, self.number) = (images, id, header, number)
+        guard header.dataPool ?? images.poolID == pool, object.bytes == name.array else { return nil }
+    }
+
+    private var object: ObjectName { ImageNaming.dataObject(prefix: Array(header.objectPrefix.utf8), number: number) }
+    private var name: Name { Name(id) }
+
+    /// See `ImageLayout.copyUpContext`.
+    package var copyUpContext: SnapContext { header.copyUpContext(of: number) }
+
+    // MARK: Rollback
+
+    /// Gives the image the parent of a snapshot, if this object would otherwise read differently after its rollback. Our
+    /// own clients that have the image open then fail, as after any rollback.
+    package func restoreParent(of snap: SnapID) async throws(RBDError) {
+        guard let snapshot = header.snapshots.first(where: { $0.id == snap }), try await differs(at: snapshot) else {
+            return
+        }
+        let steps: [ObjectOperation] = [
+            .assertExists, .compareOmap(key: ImageNaming.parent, expected: header.parent?.encoded),
+            .compareOmap(key: ImageNaming.snapshotKey(snap), expected: snapshot.encoded),
+            .removeOmap(keys: [ImageNaming.parent, ImageNaming.flattened]),
+            .setOmap(
+                entries: [KeyValue(ImageNaming.lastRollback, ImageNaming.number(images.drawID()))]
+                    + (snapshot.parent.map { [KeyValue(ImageNaming.parent, $0.encoded)] } ?? [])),
+        ]
+        guard try await images.performGuarded(steps, on: ImageNaming.header(id), name) else {
+            throw RBDError(errno: Errno.tryAgain, "image '\(images.shown(name))' has changed meanwhile")
+        }
+    }
+
+    /// True if the snapshot lacks the object, and only the snapshot or only the image shows data of the parent there.
+    private func differs(at snapshot: ImageSnapshot) async throws(RBDError) -> Bool {
+        let (then, now) = (shown(of: snapshot.parent), shown(of: header.parent))
+        guard then != now else { return false }
+        let isThere = try await images.reaching(header, name).performGuarded(
+            [.assertExists], on: object, name, in: SnapshotScope(snap: snapshot.id))
+        guard !isThere else { return false }
+        return try await hasData(snapshot.parent ?? header.parent, in: min(then, now)..<max(then, now))
+    }
+
+    // MARK: Versions
+
+    /// False if no object of the image has a gap, now or later.
+    package var imageMayHaveGaps: Bool {
+        !header.flattensDeeply && (header.parent != nil || header.snapshots.contains { $0.parent != nil })
+    }
+
+    /// True if the object has versions, but the image or a snapshot has none and shows data of the parent instead.
+    package func hasGap() async throws(RBDError) -> Bool {
+        guard let versions = try await versions() else { return false }
+        let kept = Set(versions.clones.lazy.flatMap(\.snaps))
+        let lacking = header.snapshots.filter { snapshot in
+            !snapshot.isBeingRemoved && !kept.contains(snapshot.id)
+                && (versions.headSize == nil || snapshot.id <= versions.sequence)
+        }
+        let parents = lacking.map(\.parent) + (versions.headSize == nil ? [header.parent] : [])
+        guard let widest = parents.max(by: { shown(of: $0) < shown(of: $1) }) else { return false }
+        return try await hasData(widest, in: 0..<shown(of: widest))
+    }
+
+    private func versions() async throws(RBDError) -> ObjectSnapshots? {
+        let pool = try await images.reaching(header, name).pool
+        let output: Bytes
+        do { output = try await pool.perform([.listSnaps], on: object).first ?? .empty } catch {
+            guard error.isAnswer, error.errno == Errno.noEntry else { throw RBDError(error, images.shown(name)) }
+            return nil
+        }
+        var reader = ByteReader(output)
+        do { return try ObjectSnapshots(from: &reader) } catch {
+            throw RBDError(errno: Errno.inputOutput, "the versions of \(object) cannot be read: \(error)")
+        }
+    }
+
+    // MARK: The parent
+
+    /// How many bytes of the object lie within the overlap.
+    private func shown(of parent: ImageParent?) -> UInt64 {
+        header.layout.bytes(of: number, before: parent?.overlap.rawValue ?? 0)
+    }
+
+    private func hasData(_ parent: ImageParent?, in bytes: Range<UInt64>) async throws(RBDError) -> Bool {
+        guard !bytes.isEmpty else { return false }
+        let layers = try await images.layers(from: parent, name)
+        do throws(RADOSError) {
+            let reader = try await images.reader(of: layers)
+            for range in header.layout.ranges(of: bytes, in: number) {
+                if try await reader.read(range).contains(where: { !$0.data.isAllZero }) { return true }
+            }
+            return false
+        } catch { throw RBDError(error, images.shown(name)) }
+    }
+}
