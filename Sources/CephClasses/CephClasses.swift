@@ -35,6 +35,9 @@ public enum CephClasses {
         return call.changes ? [.classWrite, .write] : .classRead
     }
 
+    /// True for a method that clients can call.
+    public static func has(_ className: String, _ method: String) -> Bool { all.has(prefix + className, method) }
+
     /// A client's call of a method as a step of ours.
     public static func call(_ className: String, _ method: String, _ input: Bytes) -> ObjectOperation {
         let name = prefix + className

@@ -64,9 +64,11 @@ enum CephLockClass {
     private static func registerReading(in classes: inout ObjectClasses) {
         classes.register(name, "get_info", changes: false) { context, input throws(ClassFailure) in
             let name = try arguments(input) { r throws(WireError) in try ObjectLock.name(&r) }
+            try context.perform(.assertExists)
             return encode(try shownState(name, context))
         }
         classes.register(name, "list_locks", changes: false) { context, _ throws(ClassFailure) in
+            try context.perform(.assertExists)
             let output = try run("list_locks", .empty, on: context)
             var names = try stored(output) { r throws(WireError) in
                 try r.readArray(atMost: OperationLimits.attributes) { r throws(WireError) in try ObjectLock.name(&r) }

@@ -36,6 +36,8 @@ public struct ObjectClasses: Sendable {
         methods.sorted { $0.key < $1.key }.flatMap { entry in entry.value.keys.sorted().map { (entry.key, $0) } }
     }
 
+    package func has(_ className: String, _ method: String) -> Bool { methods[className]?[method] != nil }
+
     func method(_ call: ClassCall) -> Method? { methods[call.className]?[call.method] }
 
     /// Runs a method on an object of any kind, for tests without groups.

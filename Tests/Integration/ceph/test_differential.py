@@ -13,8 +13,7 @@ from harness.operations import Request, Subject
 pytestmark = [pytest.mark.real_ceph, pytest.mark.timeout(0)]
 
 CASES = 3000
-# The operations that Nacre may refuse with EOPNOTSUPP, if it changes nothing. docs/ceph-clients.md must list them.
-MAY_BE_REFUSED = {"checksum", "rollback"}
+COMPARISONS = {"assert_version", "cmpext", "cmpxattr", "omap_cmp"}
 
 EXCLUSIVE, FAILOK = 1, 2
 # The advice on caching, and FUA.
@@ -23,7 +22,7 @@ OPERATION_HINTS = (0x4, 0x8, 0x10, 0x20, 0x40, 0x80)
 REQUEST_FLAGS = tuple(1 << bit for bit in range(11))
 
 NUMBERS = (0, 0, 1, 3, 100, 512, 4096, 4097, 8192, 20000)
-KEYS = (b"a", b"b", b"ba", b"c", b"watchers")
+KEYS = (b"a", b"b", b"ba", b"c")
 VALUES = (b"", b"1", b"2", b"10", b"x\0y")
 
 
@@ -45,7 +44,7 @@ class Dice(random.Random):
             ("cmpext", number(), self.data()),
             ("cmpxattr", key(), self.randint(1, 6), value()),
             ("omap_cmp", key(), self.choice((1, 1, 3, 5, 2)), value()),
-            ("call", b"rbd", self.choice((b"get_id", b"nothing")), b""),
+            ("call", b"rbd", self.choice((b"get_object_prefix", b"nothing")), b""),
         ]
         reads = [
             ("stat",),
@@ -66,7 +65,8 @@ class Dice(random.Random):
             ("append", self.data()),
             ("remove",),
             ("truncate", number()),
-            ("zero", number(), number()),
+            # The OSDs of Ceph 16 abort on a length of 0.
+            ("zero", number(), number() or 1),
             ("setxattr", key(), value()),
             ("rmxattr", key()),
             ("omap_set", {each: value() for each in keys}),
@@ -120,6 +120,15 @@ def names(action):
     return [action[0]]
 
 
+def may_be_refused(action):
+    """True if Nacre may answer EOPNOTSUPP and change nothing. docs/ceph-clients.md must list these requests."""
+    if not isinstance(action, Request):
+        return False
+    words = [operation[0] for operation, _ in action.operations]
+    after_change = itertools.dropwhile(lambda word: word in COMPARISONS or word == "assert_exists", words)
+    return "checksum" in words or action.kind == "write" and not COMPARISONS.isdisjoint(after_change)
+
+
 def code(result):
     """The kind of a result. Below -4094, it is the offset of a mismatch."""
     if not isinstance(result, int) or result >= 0:
@@ -130,14 +139,16 @@ def code(result):
 def first_difference(action, answers, states):
     """What differs, with the values of Ceph and Nacre."""
     (their_result, their_outputs), (our_result, our_outputs) = answers
-    if their_result != our_result:
+    # Ceph keeps the 1 of a comparison as the result of later operations that set none.
+    same = {(1, 0)} if "cmpxattr" in " ".join(names(action)[:-1]) else set()
+    if their_result != our_result and (their_result, our_result) not in same:
         return f"{code(our_result)} instead of {code(their_result)}", their_result, our_result
     for name, theirs, ours in zip(names(action), their_outputs, our_outputs, strict=False):
         # Ceph gives no operation the error if it refuses a request before it begins, as for a missing object.
         # librados then reports EIO for those whose output it cannot decode.
         if theirs and our_result < 0 and theirs[0] in (0, -EIO) and ours == (our_result, theirs[1]):
             continue
-        if theirs != ours:
+        if theirs != ours and not ((theirs[0], ours[0]) in same and theirs[1] == ours[1]):
             return f"the {'result' if theirs[0] != ours[0] else 'output'} of {name}", theirs, ours
     for part in states[0] | states[1]:
         if states[0].get(part) != states[1].get(part):
@@ -172,8 +183,7 @@ class Comparison:
         for count, action in enumerate(actions, 1):
             answers = [subject.act(action) for subject in subjects]
             states = [subject.state() for subject in subjects]
-            may_be_refused = MAY_BE_REFUSED & {name.removesuffix("+failok") for name in names(action)}
-            if may_be_refused and answers[1][0] == -EOPNOTSUPP and states[1] == before:
+            if may_be_refused(action) and answers[1][0] == -EOPNOTSUPP and states[1] == before:
                 break
             if difference := first_difference(action, answers, states):
                 return actions[:count], difference

@@ -166,7 +166,9 @@ class Batch:
         def attributes():
             name, value, length, found = c_char_p(), c_void_p(), c_size_t(), []
             while librados.rados_getxattrs_next(iterator, byref(name), byref(value), byref(length)) == 0 and name.value:
-                found.append((name.value, ctypes.string_at(value, length.value)))
+                # The stored form of a lock has times and addresses.
+                if not name.value.startswith(b"lock."):
+                    found.append((name.value, ctypes.string_at(value, length.value)))
             librados.rados_getxattrs_end(iterator)
             return found
 
@@ -242,8 +244,6 @@ class Subject:
         if result < 0:
             return {"existence": result}
         size, data, attributes, (omap, _) = (output for _, output in outputs)
-        # The stored form of a lock has times and addresses.
-        attributes = [each for each in attributes if not each[0].startswith(b"lock.")]
         return {"existence": 0, "size": size, "data": data, "attributes": attributes, "omap": omap}
 
     def state(self):

@@ -48,7 +48,11 @@ struct CephPlan {
         switch code {
         case .listObjects: false
         case .rollBack, .notify, .acknowledge: all.count == 1
-        case .read, .sparseRead, .write, .truncate, .zero, .compareExtent: !all[index].hasTruncation
+        case .read, .sparseRead, .write, .truncate, .zero: !all[index].hasTruncation
+        // Ceph compares with the object as it was before the request, but our steps see the changes before them.
+        case .compareAttribute, .compareOmap, .assertVersion: !all[..<index].contains(where: \.changes)
+        case .compareExtent: !all[index].hasTruncation && !all[..<index].contains(where: \.changesData)
+        case .call: (try? all[index].call).map { CephClasses.has($0.className, $0.method) } ?? true
         case .setOmapHeader: all[index].input.isEmpty
         case .copyFrom, .copyFromWithTruncation:
             (try? all[index].source)?.isPlain != false && !all[..<index].contains(where: \.copies)
@@ -293,10 +297,7 @@ struct CephPlan {
     }
 
     private mutating func addCall(_ operation: CephOperation) throws(WireError) -> CephOutput.Form {
-        var reader = ByteReader(operation.input)
-        let className = String(try reader.readRaw(operation.classCount))
-        let method = String(try reader.readRaw(operation.methodCount))
-        let input = try reader.readRaw(reader.remaining)
+        let (className, method, input) = try operation.call
         // What a clone shows of its parent comes with a call, as much as an object has.
         guard input.count <= StorageLimits.writeSize + OperationLimits.classData else {
             throw WireError("a call with \(input.count) bytes")
@@ -312,6 +313,19 @@ extension CephOperation.Code {
 
 extension CephOperation {
     fileprivate var copies: Bool { code == Code.copyFrom.rawValue || code == Code.copyFromWithTruncation.rawValue }
+
+    fileprivate var changesData: Bool {
+        copies
+            || [Code.write, .writeFull, .writeSame, .append, .zero, .truncate, .remove].contains { $0.rawValue == code }
+    }
+
+    fileprivate var call: (className: String, method: String, input: Bytes) {
+        get throws(WireError) {
+            var reader = ByteReader(input)
+            let names = (String(try reader.readRaw(classCount)), String(try reader.readRaw(methodCount)))
+            return (names.0, names.1, try reader.readRaw(reader.remaining))
+        }
+    }
 
     /// True for a write that creates a missing object, or fails the whole request.
     fileprivate var makesObject: Bool {

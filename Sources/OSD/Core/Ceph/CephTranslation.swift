@@ -66,8 +66,11 @@ struct CephTranslation {
 
     /// The steps that come before those of the operations.
     private static func guards(for asked: CephObjectRequest, _ plan: CephPlan, isWrite: Bool) -> [ObjectOperation] {
-        // A read of a missing object fails, even if its operations may.
-        guard isWrite else { return plan.outputs.contains(where: \.isOptional) ? [.assertExists] : [] }
+        guard isWrite else {
+            // A read of a missing object fails with ENOENT, even if its operations may fail, or would fail otherwise.
+            let hasVersion = asked.operations.contains { $0.code == CephOperation.Code.assertVersion.rawValue }
+            return hasVersion || plan.outputs.contains(where: \.isOptional) ? [.assertExists] : []
+        }
         return asked.flags.contains(.ordersSnapshots) && !asked.isAlone ? [CephSteps.assertNewest(asked.sequence)] : []
     }
 
