@@ -107,6 +107,8 @@ actor OSDLookups: CephLookups {
         guard !imagesWithoutGaps.contains(image), let object = try await Self.imageObject(at: place, cluster) else {
             return .proceed
         }
+        // All objects are refused, because `rbd export-diff` can hang if it fails after it has begun to read.
+        if object.imageHasBlocks { return .failed(Errno.notSupported) }
         if object.imageMayHaveGaps { return try await object.hasGap() ? .failed(Errno.notSupported) : .proceed }
         if imagesWithoutGaps.count >= Self.rememberedImages { imagesWithoutGaps = [] }
         imagesWithoutGaps.insert(image)

@@ -62,6 +62,9 @@ package struct ImageObject: Sendable {
 
     // MARK: Versions
 
+    /// True if the image is a clone by blocks, whose versions do not say where it shows the parent.
+    package var imageHasBlocks: Bool { !header.hasWholeObjects }
+
     /// False if no object of the image has a gap, now or later.
     package var imageMayHaveGaps: Bool {
         !header.flattensDeeply && (header.parent != nil || header.snapshots.contains { $0.parent != nil })

@@ -21,8 +21,7 @@ def test_diff_of_a_clone_by_blocks_is_refused(tools):
     tools.run("ours", "snap", "create", "/kid@b")
     with tools.nbd("kid") as disk:
         disk.trim(OBJECT, 0)
-    # Client 16 may abort after it has reported a failure of this command.
-    assert "not supported" in tools.ceph.rbd.attempt("export-diff", f"{tools.pool}/kid@b", "diff").stderr
+    tools.refused("theirs", "export-diff", "/kid@b", "diff", status=errno.EOPNOTSUPP)
     tools.refused("theirs", "diff", "/kid@b", status=errno.EOPNOTSUPP)
     tools.refused("ours", "feature", "disable", "/kid", "exclusive-lock", status=errno.EOPNOTSUPP)
 
