@@ -19,7 +19,14 @@ extension Images {
     /// During the copy, the command lends its `ChangeLease` from time to time, so that the image can get snapshots,
     /// another size or another name. After a crash, the repeated command continues.
     public func flatten(_ name: Name, progress: Progress? = nil) async throws(RBDError) {
-        let seen = try await info(name)
+        var seen = try await info(name)
+        // Ceph's clients cannot remove the hidden snapshots of a clone by blocks, and these would keep it one.
+        if !seen.header.hasWholeObjects, !seen.header.snapshots.isEmpty {
+            do throws(RBDError) { try await sweep(seen.id, name) } catch {
+                guard error.errno == Errno.busy else { throw error }
+            }
+            seen = try await again(seen)
+        }
         try refuseOrphan(seen)
         let copy = try await copyUp(of: seen)
         let lease = try await takeLease(on: seen)

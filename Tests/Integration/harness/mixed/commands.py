@@ -2,6 +2,7 @@
 
 import rbd
 
+from ..processes import wait_until
 from .model import Image, Layout, Refusal, Snapshot, assert_equal
 
 library = rbd.RBD()
@@ -246,6 +247,9 @@ def flatten_image(s, tool, image):
     # `nacre rbd flatten` also finishes the work for a former clone by blocks.
     if image.by_blocks and not image.parent:
         return
+    if image.by_blocks and not s.handles_of(image):
+        status = s.programs["nacre"].extended("status", s.spec(image))
+        wait_until("the gateway has closed the image", lambda: not status.json()["watchers"])
     refusals = s.conflicts(tool, image) | {Refusal.NO_PARENT: not image.parent}
     if s.run(tool, ["flatten", s.spec(image)], s.on(image, "flatten"), refusals):
         image.flatten()
