@@ -98,7 +98,7 @@ def clone(s):
     if s.chance(0.5):
         image.layout = parent.image.layout
     if tool == "nacre" and s.chance(0.4, "by-blocks"):
-        image.by_blocks = image.has_lock = True
+        image.by_blocks, image.has_lock, image.deep_flatten = True, True, False
     words, arguments = options(image)
     succeeded = s.run(
         tool,
