@@ -97,8 +97,11 @@ import Wire
             w.writeString(operand)
             w.writeI32(comparison)
         }
-        let answer = try peers.ask("a", [.write("data"), CephOperation(.compareOmap, input: assertions)])
-        #expect(answer.results == [0, holds ? 0 : -Errno.canceled])
+        let compare = CephOperation(.compareOmap, input: assertions)
+        #expect(try peers.ask("a", [.write("data"), compare]).result == -Errno.notSupported)
+        #expect(try peers.ask("a", [.read()]).result == -Errno.noEntry)
+        #expect(try peers.ask("a", [.write("data")]).result == 0)
+        #expect(try peers.ask("a", [.read(), compare]).results == [0, holds ? 0 : -Errno.canceled])
     }
 
     @Test func anOrderedWriteFailsUnderOlderSnapshots() throws {

@@ -187,7 +187,10 @@ import Wire
         #expect(try read(4096, 4096) == 0)
         #expect(try read(0, 4096) == -Errno.noEntry)
         #expect(try read(0, 8192) == -Errno.notSupported)
-        #expect(try peers.ask(name.description, [CephOperation(.listSnaps)]).result == -Errno.notSupported)
+        let listing = peers.request(name.description, [CephOperation(.listSnaps)])
+        try peers.send(listing)
+        try peers.endLookup(with: .proceed)
+        #expect(peers.answers[listing.tid]?.map(\.result) == [-Errno.notSupported])
     }
 
     @Test func watchersAreTold() throws {
