@@ -97,7 +97,7 @@ extension ImageClass {
 
     // MARK: In the parent
 
-    private static func child(_ input: Bytes) throws(ClassFailure) -> ImageChild {
+    static func child(_ input: Bytes) throws(ClassFailure) -> ImageChild {
         try given(input) { r throws(WireError) in
             let snap = SnapID(try r.readU64())
             return try r.versioned("child", supported: 2) { r, version throws(WireError) in

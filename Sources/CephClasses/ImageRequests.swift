@@ -52,6 +52,16 @@ public enum ImageRequests {
         return steps.dropFirst().allSatisfy { $0 == .create(exclusive: false) || $0 == .tryWhenFull }
     }
 
+    /// The clone that these steps take off the list of its parent, with the parent's snapshot.
+    public static func detachedClone(
+        _ steps: [ObjectOperation]
+    ) -> (pool: PoolID, namespace: Name, id: String, snap: SnapID)? {
+        for case .call(let call) in steps where call.className == ImageClass.name && call.method == "child_detach" {
+            return (try? ImageClass.child(call.input)).map { ($0.pool, $0.namespace, $0.id, $0.snap) }
+        }
+        return nil
+    }
+
     private static func begins(_ object: Bytes, with prefix: String) -> Bool {
         let prefix = Bytes(prefix)
         return object.count > prefix.count && object[0..<prefix.count] == prefix

@@ -63,6 +63,12 @@ actor OSDLookups: CephLookups {
                 return .proceed
             case .versions(let place):
                 return try await checkVersions(at: place, cluster)
+            case .detach(let clone, let parent, let snap):
+                guard try await cluster.map().pools[clone.pool] != nil else { return .proceed }
+                let isNeeded = try await Images(pool: try await Self.pool(of: clone, cluster)).clonesNeedParent(
+                    of: String(clone.name), header: parent.name, in: parent.pool, at: snap)
+                // librbd takes ENOENT for success, and keeps a parent that still has clones.
+                return isNeeded ? .failed(Errno.noEntry) : .proceed
             }
         } catch let error as RADOSError {
             // The pool may be newer than this client's map. If it is gone, the OSD refuses the next attempt itself.

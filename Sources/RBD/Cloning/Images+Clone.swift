@@ -181,6 +181,20 @@ extension Images {
         }
     }
 
+    /// True if an image has left the parent with this header, but a snapshot of it that has clones still shows it.
+    package func clonesNeedParent(
+        of id: String, header object: Bytes, in pool: PoolID, at snap: SnapID
+    ) async throws(RBDError) -> Bool {
+        func shows(_ parent: ImageParent?) -> Bool {
+            parent.map { $0.pool == pool && $0.snap == snap && ImageNaming.header($0.id).bytes == object.array } == true
+        }
+        guard let header = try await header(of: id, Name(id)), !shows(header.parent) else { return false }
+        for snapshot in header.snapshots where shows(snapshot.parent) {
+            if try await !clones(of: id, Name(id), at: snapshot.id).children.isEmpty { return true }
+        }
+        return false
+    }
+
     /// Removes an image from the children of a parent. A snapshot that was kept only for this image is removed.
     func leave(_ parent: ImageParent, _ id: String, _ name: Name) async throws(RBDError) {
         let there: Images

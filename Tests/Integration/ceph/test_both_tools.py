@@ -99,6 +99,22 @@ def test_a_refused_rename_leaves_both_images(tools, tool):
     tools.check("taken", bytes(MIB))
 
 
+@both_orders
+def test_a_hidden_snapshot_keeps_its_parent(tools, first, second):
+    tools.make_gold()
+    tools.run("theirs", "clone", "--image-feature", "layering", "/gold@s", "/middle")
+    tools.run("theirs", "snap", "create", "/middle@t")
+    tools.run("theirs", "flatten", "/middle")
+    tools.run("theirs", "clone", "/middle@t", "/leaf")
+    tools.run(first, "snap", "rm", "/middle@t")
+    tools.refused("theirs", "rm", "/middle")
+    tools.run(second, "snap", "rm", "/gold@s")
+    tools.refused(second, "rm", "/gold", status=errno.ENOTEMPTY)
+    tools.check("leaf", GOLD)
+    for name in ("/leaf", "/gold", "/middle"):
+        tools.run(first, "rm", name)
+
+
 def test_deep_copy_keeps_the_parent_of_early_snapshots(tools):
     tools.make_gold()
     tools.run("theirs", "clone", "/gold@s", "/c")

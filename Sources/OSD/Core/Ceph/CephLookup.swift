@@ -15,6 +15,9 @@ package enum CephLookup: Sendable {
     case rollback(Place, to: SnapID)
     /// The versions of this object of an image are about to be listed. Ceph's clients take a missing version for zeros.
     case versions(Place)
+    /// A clone, named by its id, is about to leave a snapshot of the image with this header. Ceph's clients do that
+    /// too early if they hide the last snapshot that shows the parent instead of removing it.
+    case detach(Place, from: Place, at: SnapID)
 
     /// An object by its pool, namespace and name.
     package struct Place: Sendable {

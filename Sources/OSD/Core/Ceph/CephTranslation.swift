@@ -108,6 +108,11 @@ struct CephTranslation {
             let place = CephLookup.Place(pool: source.pool, namespace: source.namespace, name: source.name)
             return .source(place, at: source.snap, version: source.version)
         }
+        if let clone = ImageRequests.detachedClone(plan.steps) {
+            let child = CephLookup.Place(
+                pool: clone.pool, namespace: Bytes(clone.namespace.text), name: Bytes(clone.id))
+            return .detach(child, from: place, at: clone.snap)
+        }
         guard ImageRequests.isData(place.name) else { return nil }
         if case .rollback(let snap)? = plan.steps.first { return .rollback(place, to: snap) }
         if plan.steps.contains(.listSnaps) { return .versions(place) }
