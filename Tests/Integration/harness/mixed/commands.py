@@ -376,9 +376,10 @@ def rename_snapshot(s):
 def restore_content(s, tool, snapshot):
     image = snapshot.image
     image.data = bytearray(snapshot.data)
-    # Nacre may give a flattened clone the parent of its snapshot again.
-    if tool == "nacre" and image.parent is not snapshot.parent and s.has_parent(image):
-        image.parent = snapshot.parent or image.parent
+    # Nacre also restores the parent, or its absence.
+    if tool == "nacre":
+        image.parent = snapshot.parent
+        s.model.release()
 
 
 def rollback(s):
