@@ -436,6 +436,9 @@ def move_to_trash(s):
     if len(s.model.live) < 3 or len(s.model.trashed) > 1:
         return False
     image, tool = s.pick(s.model.live), s.tool()
+    # Client 16 moves a member of a group to the trash, in Ceph too.
+    if image in s.model.members:
+        tool = "nacre"
     s.close(handle for handle in s.handles_of(image) if handle.view is not image)
     clear_mostly(s, image)
     refusals = may_be_open(s, image) | s.by_blocks(tool, image) | {Refusal.IN_GROUP: image in s.model.members}
