@@ -66,8 +66,14 @@ final class SimulatedCephDoor: CephConnections {
         notice(of: connection, at: client)
     }
 
+    /// Simulated objects belong to no image, so a lookup only takes time.
     func lookUp(_ lookup: CephLookup, _ ticket: CephRequests.Ticket) {
-        preconditionFailure("no simulated client copies an object or uses an image")
+        if case .source = lookup { preconditionFailure("no simulated client copies an object") }
+        cluster.events.after(cluster.network.latency()) { [weak self] in
+            guard let self, connections[ticket.session] != nil else { return }
+            osd.requestTurn()
+            guests.lookedUp(ticket, .proceed)
+        }
     }
 
     func report(_ line: String) { osd.note(line) }
