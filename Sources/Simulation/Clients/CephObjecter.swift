@@ -212,9 +212,9 @@ final class CephObjecter {
             }
             guard let request = requests[answer.tid], answer.attempt == request.content.attempt - 1 else { return }
             requests[answer.tid] = nil
+            let errno = Self.ownErrno(-min(0, answer.result), for: request.content, under: map)
             let reply = OperationReply(
-                number: answer.tid, outcome: .done(errno: -min(0, answer.result)), version: answer.version,
-                outputs: answer.outputs)
+                number: answer.tid, outcome: .done(errno: errno), version: answer.version, outputs: answer.outputs)
             let isWrite = request.content.flags.contains(.write)
             owner.check(
                 reply, of: isWrite ? request.content.group : nil, by: connection.osd,
@@ -223,10 +223,20 @@ final class CephObjecter {
         default: break
         }
     }
+
+    /// What our own clients are told in this case. Ceph's also get ENOENT for a removed snapshot, and for a comparison
+    /// with the omap of a missing object.
+    private static func ownErrno(_ errno: Int32, for request: CephObjectRequest, under map: OSDMap?) -> Int32 {
+        guard errno == Errno.noEntry else { return errno }
+        if request.operations.first?.code == CephOperation.Code.compareOmap.rawValue { return Errno.canceled }
+        let removed = map?.pools[SimulatedCluster.pool]?.snapshots?.removed
+        return request.snap <= .last && removed?.contains(request.snap) == true ? Errno.stale : errno
+    }
 }
 
 extension CephOperation {
-    /// An operation in the words of Ceph's clients; nil if they have none that does exactly the same.
+    /// An operation in the words of Ceph's clients; nil if they have none that does exactly the same. Their `zero` also
+    /// shortens an object.
     init?(for operation: ObjectOperation) {
         switch operation {
         case .read(let offset, let length): self.init(.read, (offset, UInt64(length), 0, 0))
@@ -260,7 +270,6 @@ extension CephOperation {
         case .create(let isExclusive): self.init(.create, flags: isExclusive ? Self.exclusive : 0)
         case .write(let offset, let data): self.init(.write, (offset, UInt64(data.count), 0, 0), input: data)
         case .writeFull(let data): self.init(.writeFull, (0, UInt64(data.count), 0, 0), input: data)
-        case .zero(let offset, let length): self.init(.zero, (offset, length, 0, 0))
         case .truncate(let size): self.init(.truncate, (size, 0, 0, 0))
         case .remove: self.init(.remove)
         case .rollback(let snap): self.init(.rollBack, (snap.rawValue, 0, 0, 0))
