@@ -47,9 +47,10 @@ final class CephObjecter {
     func submit(_ operations: [CephOperation], on name: ObjectName, scope: SnapshotScope, token: RequestToken) {
         lastNumber += 1
         let isWrite = operations.contains { $0.code & 0x2000 != 0 }
+        // The model expects a read to follow its client's writes, also those that wait for space.
         var content = CephObjectRequest(
             tid: lastNumber, group: PGID(pool: SimulatedCluster.pool, seed: 0), epoch: .none, name: Bytes(name.bytes),
-            operations, flags: isWrite ? [.write] : [])
+            operations, flags: isWrite ? [.write] : [.isOrdered])
         (content.snap, content.sequence) = (scope.snap, scope.context.sequence)
         content.snaps = scope.context.snaps
         requests[lastNumber] = Request(content: content, token: token)
