@@ -130,6 +130,8 @@ extension PlacementGroup {
             // Both the request and its resend may have waited here.
             if isRepeated(request, client) { return settleFailed(request.object) }
             write(request, client)
+        } else if let errno = postponed.obstacle(to: request) {
+            answer(request, client, errno: errno)
         } else {
             requests.beginRead(of: request.object)
             read(request, client, outputs: [], step: 0)

@@ -1,8 +1,8 @@
 import Protocol
 import Storage
 
-/// Writes of Ceph's clients that were refused for now, and that the OSD will submit again. A later write of the same
-/// client to the same object may be on its way already. It is refused, too, so that it does not overtake.
+/// Writes of Ceph's clients that were refused for now, and that the OSD will submit again. A later write or ordered read
+/// of the same client to the same object may be on its way already. It is refused, too, so that it does not overtake.
 struct PostponedWrites {
     private struct Key: Hashable {
         var object: ObjectID
@@ -26,15 +26,17 @@ struct PostponedWrites {
             number: request.id.number, errno: errno, since: now)
     }
 
-    /// The errno of an earlier write that this one must wait for. If there is none, this one is no longer postponed.
+    /// The errno of an earlier write that this request must wait for. A write that has none is no longer postponed.
     mutating func obstacle(to request: OperationRequest) -> Int32? {
-        guard !firsts.isEmpty, request.dialect != nil, request.watch == nil else { return nil }
+        guard !firsts.isEmpty, let dialect = request.dialect, request.watch == nil,
+            request.isWrite || dialect.followsWrites
+        else { return nil }
         let key = Key(object: request.object, client: request.id.client)
         if let first = firsts[key], first.number < request.id.number {
             // A write that does not wait for space may be the one that frees it.
-            return first.errno == Errno.awaitsSpace && request.dialect?.waitsForSpace == false ? nil : first.errno
+            return first.errno == Errno.awaitsSpace && !dialect.waitsForSpace ? nil : first.errno
         }
-        firsts[key] = nil
+        if request.isWrite { firsts[key] = nil }
         return nil
     }
 

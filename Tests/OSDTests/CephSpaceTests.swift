@@ -51,6 +51,18 @@ import Wire
         #expect(try peers.ask("a", [.read(1)]).outputs == [Bytes("c")])
     }
 
+    @Test func anOrderedReadOnItsWayDoesNotOvertakeAWriteThatWaits() throws {
+        let peers = try atQuota()
+        let compare = CephOperation(.compareExtent, (0, 1, 0, 0), input: Bytes("a"))
+        var read = peers.request("a", [.read(1)])
+        read.flags.insert(.isOrdered)
+        try peers.send(together: [peers.request("a", [compare, append("1"), .write("b")]), read])
+        #expect(peers.answers[read.tid] == nil)
+        peers.setQuota(isReached: false)
+        peers.continueWaiting()
+        #expect(peers.answers[read.tid]?.map(\.outputs) == [[Bytes("b")]])
+    }
+
     @Test func aClientThatAsksForItGetsTheError() throws {
         let peers = try atQuota()
         var request = peers.request("a", [append(block + block)])

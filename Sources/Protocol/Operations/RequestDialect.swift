@@ -7,6 +7,8 @@ import Wire
 package struct RequestDialect: Sendable {
     /// If a step needs space that is not there, the request fails with `Errno.awaitsSpace` and gets no log entry.
     package var waitsForSpace = false
+    /// A read that must not overtake a postponed write of its client to the same object.
+    package var followsWrites = false
     /// Runs of steps whose failure ends only that run. The output of each of these steps begins with its errno.
     package var optionalSteps: [Range<Int>] = []
     /// The time that a changed object gets, in nanoseconds since 1970; nil for the time at the primary.

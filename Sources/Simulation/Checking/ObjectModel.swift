@@ -34,6 +34,8 @@ public struct ObjectModel: Hashable, Sendable {
         /// The object has these blocks and no others.
         case writeFull(Int, UInt64)
         case zero(Range<Int>)
+        /// The `zero` of Ceph's clients, which shortens the object if the range reaches its end.
+        case discard(Range<Int>)
         case truncate(Int)
         /// Fails when there is no object.
         case remove
@@ -122,6 +124,9 @@ public struct ObjectModel: Hashable, Sendable {
             blocks = Array(repeating: value, count: count)
         case .zero(let range):
             for index in range.clamped(to: 0..<blocks.count) { blocks[index] = 0 }
+        case .discard(let range):
+            let isTail = range.upperBound >= blocks.count
+            return change(by: isTail ? .truncate(min(range.lowerBound, blocks.count)) : .zero(range))
         case .truncate(let count):
             guard exists else { return nil }
             blocks.removeLast(max(0, blocks.count - count))

@@ -236,8 +236,7 @@ final class CephObjecter {
 }
 
 extension CephOperation {
-    /// An operation in the words of Ceph's clients; nil if they have none that does exactly the same. Their `zero` also
-    /// shortens an object.
+    /// An operation in the words of Ceph's clients; nil if they have none for it.
     init?(for operation: ObjectOperation) {
         switch operation {
         case .read(let offset, let length): self.init(.read, (offset, UInt64(length), 0, 0))
@@ -271,6 +270,7 @@ extension CephOperation {
         case .create(let isExclusive): self.init(.create, flags: isExclusive ? Self.exclusive : 0)
         case .write(let offset, let data): self.init(.write, (offset, UInt64(data.count), 0, 0), input: data)
         case .writeFull(let data): self.init(.writeFull, (0, UInt64(data.count), 0, 0), input: data)
+        case .zero(let offset, let length): self.init(.zero, (offset, length, 0, 0))
         case .truncate(let size): self.init(.truncate, (size, 0, 0, 0))
         case .remove: self.init(.remove)
         case .rollback(let snap): self.init(.rollBack, (snap.rawValue, 0, 0, 0))

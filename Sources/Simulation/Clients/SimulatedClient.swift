@@ -143,6 +143,8 @@ final class SimulatedClient: ObjecterEnvironment, MonitorClientEnvironment, Netw
     private static let orders = UInt64.max
 
     private func start(_ request: Workload.Request, on object: Int, in slot: PoolSlot) {
+        var request = request
+        if ceph != nil, case .zero(let range)? = request.steps.first { request.steps[0] = .discard(range) }
         let (steps, scope) = (request.steps, request.scope)
         let operations = cluster.workload.operations(steps, on: object)
         let cephOperations = operations.compactMap { CephOperation(for: $0) }

@@ -141,7 +141,8 @@ struct Workload {
             case .write(let range, let value):
                 .write(offset: UInt64(range.lowerBound * grain), data: Self.content(value, range.count, grain))
             case .writeFull(let count, let value): .writeFull(data: Self.content(value, count, grain))
-            case .zero(let range): .zero(offset: UInt64(range.lowerBound * grain), length: UInt64(range.count * grain))
+            case .zero(let range), .discard(let range):
+                .zero(offset: UInt64(range.lowerBound * grain), length: UInt64(range.count * grain))
             case .truncate(let count): .truncate(size: UInt64(count * grain))
             case .remove: .remove
             case .setAttribute(let value): .setAttribute(name: Self.attribute, value: Self.encoded(value))

@@ -4,8 +4,8 @@ import Storage
 import Wire
 
 /// The requests of one of Ceph's clients that have not been answered, and which of them a group may have now. Its
-/// requests on one object are done in order. A write that waits for space is overtaken only by reads, watches, and
-/// writes that ask not to wait.
+/// requests on one object are done in order. A write that waits for space is overtaken only by unordered reads,
+/// watches, and writes that ask not to wait.
 ///
 /// All times are in microseconds.
 struct CephQueue {

@@ -52,6 +52,7 @@ struct CephTranslation {
         try setSnapshots(of: asked)
         dialect.optionalSteps = outputs.filter(\.isOptional).map(\.steps)
         dialect.waitsForSpace = asked.flags.isDisjoint(with: [.triesWhenFull, .insistsWhenFull])
+        dialect.followsWrites = asked.flags.contains(.isOrdered)
         // Commands take the time of a header for that of the image's last use, which no client's clock may decide.
         if asked.modified != 0, !ImageRequests.isHeader(asked.name) { dialect.modified = asked.modified }
         request.dialect = dialect
