@@ -97,12 +97,15 @@ def clone(s):
     image.data, image.parent, image.was_clone = bytearray(parent.data), parent, True
     if s.chance(0.5):
         image.layout = parent.image.layout
-    if tool == "nacre" and s.chance(0.4, "by-blocks"):
-        image.by_blocks, image.has_lock, image.deep_flatten = True, True, False
+    asks_for_blocks = tool == "nacre" and s.chance(0.4, "by-blocks")
+    if asks_for_blocks:
+        image.has_lock, image.deep_flatten = True, False
+    # A clone of a clone by blocks is one too, if its features allow that.
+    image.by_blocks = (asks_for_blocks or parent.image.by_blocks) and image.has_lock and not image.deep_flatten
     words, arguments = options(image)
     succeeded = s.run(
         tool,
-        ["clone", *words, *["--by-blocks"] * image.by_blocks, s.spec(parent), s.spec(image)],
+        ["clone", *words, *["--by-blocks"] * asks_for_blocks, s.spec(parent), s.spec(image)],
         lambda: library.clone(s.io, parent.image.name, parent.name, s.io, image.name, **arguments),
         s.by_blocks(tool, parent.image),
     )
