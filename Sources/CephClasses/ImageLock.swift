@@ -49,9 +49,11 @@ struct ImageLock {
             let openings = try context.openings().filter { !$0.record.isOfCeph }
             if let owner = try header.owner {
                 if let own = try ownLock?.holders.first { return own }
-                // Hosts that share an image write all at once: any of them stands for all.
+                // Hosts that share an image write all at once: any of them stands for all. One that has only read would
+                // not answer a request for the lock.
                 let owners = openings.filter {
-                    $0.record.client == owner.client || owner.isShared && $0.watcher?.isOfCeph != true
+                    $0.record.client == owner.client
+                        || owner.isShared && $0.record.mayHaveWritten && $0.watcher?.isOfCeph != true
                 }
                 if let one = owners.first(where: { $0.watcher != nil }) ?? owners.first {
                     return holder(one.record.client, one.cookie)

@@ -90,3 +90,17 @@ def test_deep_flatten_releases_the_parent_under_open_clones(tools, tool):
         assert_same(image.read(0, SIZE), content)
     tools.check("c@t", content)
     tools.check("c", patched(content, 0, b"x")[: 200 * 1024])
+
+
+@each_tool
+@pytest.mark.parametrize("has_lock", [True, False])
+def test_a_former_writer_that_only_reads_does_not_hold_the_lock(tools, tool, has_lock):
+    tools.run(tool, "create", "--size", "1M", *["--image-shared"] * (not has_lock), "/a")
+    with tools.nbd("a") as disk:
+        disk.pwrite(b"x", 0)
+    if not has_lock:
+        tools.run(tool, "feature", "enable", "/a", "exclusive-lock")
+    with tools.nbd("a") as disk:
+        assert disk.pread(1, 0) == b"x"
+        tools.ceph.qemu_io("-c", "write -P 0x79 0 512", f"rbd:{tools.pool}/a")
+        assert disk.pread(1, 0) == b"y"
