@@ -194,7 +194,11 @@ public enum CephSteps {
             }
             guard let value = try context.attribute(OwnBlocks.attribute) else { return .empty }
             guard let runs = try? OwnBlocks(attribute: value).runs(in: range) else { throw .errno(Errno.inputOutput) }
-            guard runs.contains(where: \.isOwn) else { throw .errno(Errno.noEntry) }
+            guard runs.contains(where: \.isOwn) else {
+                // Once a clone is flattened, writes to it mark nothing, even if snapshots keep it a clone by blocks.
+                let data = try context.extents(offset: range.lowerBound, length: UInt64(range.count))
+                throw .errno(data.isEmpty ? Errno.noEntry : Errno.notSupported)
+            }
             guard runs.count == 1 else { throw .errno(Errno.notSupported) }
             return .empty
         }

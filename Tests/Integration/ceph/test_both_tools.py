@@ -26,6 +26,22 @@ def test_diff_of_a_clone_by_blocks_is_refused(tools):
     tools.refused("ours", "feature", "disable", "/kid", "exclusive-lock", status=errno.EOPNOTSUPP)
 
 
+def test_data_of_a_flattened_clone_by_blocks_is_not_read_as_zeros(tools):
+    tools.run("ours", "create", "--size", "1M", "/empty")
+    tools.run("ours", "snap", "create", "/empty@s")
+    tools.run("ours", "clone", "--by-blocks", "/empty@s", "/kid")
+    with tools.nbd("kid") as disk:
+        disk.pwrite(b"x" * 4096, 0)
+    tools.run("ours", "snap", "create", "/kid@b")
+    tools.run("ours", "flatten", "/kid")
+    with tools.nbd("kid") as disk:
+        disk.pwrite(b"y" * 4096, 8192)
+    with tools.open("kid", read_only=True) as image:
+        assert image.read(4096, 4096) == bytes(4096)
+        with pytest.raises(rbd.OperationNotSupported):
+            image.read(8192, 4096)
+
+
 def test_our_clones_work_with_librbd(tools):
     tools.make_gold()
     tools.run("ours", "clone", "/gold@s", "/kid")
