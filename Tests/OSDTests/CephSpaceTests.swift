@@ -54,9 +54,10 @@ import Wire
     @Test func anOrderedReadOnItsWayDoesNotOvertakeAWriteThatWaits() throws {
         let peers = try atQuota()
         let compare = CephOperation(.compareExtent, (0, 1, 0, 0), input: Bytes("a"))
+        let write = peers.request("a", [compare, append("1"), .write("b")])
         var read = peers.request("a", [.read(1)])
         read.flags.insert(.isOrdered)
-        try peers.send(together: [peers.request("a", [compare, append("1"), .write("b")]), read])
+        try peers.send(together: [write, read])
         #expect(peers.answers[read.tid] == nil)
         peers.setQuota(isReached: false)
         peers.continueWaiting()
