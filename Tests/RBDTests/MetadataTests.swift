@@ -171,8 +171,7 @@ final class Counter: Sendable {
         let data = bench.objects.filter { $0.contains("rbd_data") }
         #expect(data.count == 3, "objects 0, 1 and the part of 2")
         let last = try #require(bench.pool.objects.object(data[2]))
-        #expect(Array(last.data[..<1808]) == [UInt8](repeating: 7, count: 1808))
-        #expect(last.data[1808..<4096].allSatisfy { $0 == 0 })
+        #expect(Array(last.data) == [UInt8](repeating: 7, count: 1808))
         // A client that has not noticed writes beyond the end; growing must not show it.
         try await bench.putData(info, [3, 4])
         try await bench.images.resize("x", to: ByteCount(1 << 40))

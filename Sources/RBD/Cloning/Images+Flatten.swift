@@ -284,11 +284,11 @@ extension Images {
     /// If the image is striped, only one of its objects is cut within a block.
     func cutSteps(_ info: ImageInfo, at inside: UInt64) async throws(RBDError) -> [ObjectOperation] {
         let header = info.header
+        // Ceph's `deep cp` fails on an object that is longer than its part of the image.
+        guard let parent = header.parent, !header.hasWholeObjects else { return [.truncate(size: inside)] }
         let zero = ObjectOperation.zero(offset: inside, length: header.objectSize - inside)
         let (end, block) = (header.size.rawValue, OwnBlocks.block)
-        // What is not there ends with what shows of the parent.
-        if header.hasWholeObjects { return [zero] }
-        guard let parent = header.parent, end < parent.overlap.rawValue, inside % block != 0 else { return [zero] }
+        guard end < parent.overlap.rawValue, inside % block != 0 else { return [zero] }
         let range = end / block * block..<min(parent.overlap.rawValue, end / block * block + block)
         do {
             let pieces = try await reader(of: try await layers(from: parent, info.name)).read(range)

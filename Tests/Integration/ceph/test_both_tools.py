@@ -131,6 +131,16 @@ def test_a_hidden_snapshot_keeps_its_parent(tools, first, second):
         tools.run(first, "rm", name)
 
 
+@pytest.mark.parametrize("tool", TOOLS)
+def test_deep_copy_of_a_striped_image_that_was_shrunk(tools, tool):
+    tools.run("theirs", "create", "--size=256K", "--object-size=64K", "--stripe-unit=8K", "--stripe-count=3", "/a")
+    with tools.open("a") as image:
+        image.write(GOLD, 0)
+    tools.run(tool, "resize", "--allow-shrink", "--size", "32308B", "/a")
+    tools.run("theirs", "deep", "cp", "/a", "/copy")
+    tools.check("copy", GOLD[:32308])
+
+
 def test_deep_copy_keeps_the_parent_of_early_snapshots(tools):
     tools.make_gold()
     tools.run("theirs", "clone", "/gold@s", "/c")
