@@ -49,6 +49,16 @@ public struct S3Administration: Sendable {
         }
     }
 
+    /// Bytes that the pool of contents can still take; nil when the monitors do not say.
+    package static func freeSpace(in cluster: Cluster) async -> UInt64? {
+        guard let reply = try? await cluster.command(["df"], timeout: ClusterConnection.commandTime), reply.errno == 0,
+            let report = try? SpaceReport(json: reply.output),
+            let stats = report.pools.first(where: { $0.name == S3Store.dataPool })?.stats
+        else { return nil }
+        guard stats.quotaBytes > 0 else { return stats.maxAvail }
+        return min(stats.maxAvail, stats.quotaBytes - min(stats.quotaBytes, stats.stored))
+    }
+
     private func run(_ body: (S3Users) async throws(RADOSError) -> Void) async throws(CommandError) {
         let users = S3Users(index: try await Self.pools(of: cluster).index)
         do throws(RADOSError) { try await body(users) } catch { throw CommandError(error) }
@@ -119,7 +129,9 @@ public struct S3Administration: Sendable {
             keys: user.keys.map { S3KeyReport(user: name, accessKey: $0.access, secretKey: $0.secret) },
             buckets: user.buckets, maxObjects: user.quota.objects ?? 0, maxSize: user.quota.bytes ?? 0,
             usage: try await withStore { store throws(S3Error) in try await store.usage(of: name) }.map {
-                S3BucketReport(bucket: $0.bucket, objects: $0.objects, size: $0.bytes.rawValue)
+                S3BucketReport(
+                    bucket: $0.bucket, objects: $0.objects, size: $0.bytes, uploads: $0.uploads,
+                    uploadSize: $0.uploadBytes, replacedSize: $0.replacedBytes)
             })
         output.show(report, as: XMLNames("user")) { $0.text }
     }
@@ -178,7 +190,10 @@ struct S3UserReport: Report, Hashable, Sendable {
         if maxSize > 0 { text += "max size      \(Layout.bytes(maxSize))\n" }
         text += "buckets       \(buckets.map(\.text).joined(separator: " "))\n"
         for bucket in usage {
-            text += "\(bucket.bucket): \(bucket.objects) objects, \(Layout.bytes(bucket.size))\n"
+            text += "\(bucket.bucket): \(bucket.objects) objects, \(Layout.bytes(bucket.size))"
+            if bucket.uploads > 0 { text += "; \(bucket.uploads) open uploads, \(Layout.bytes(bucket.uploadSize))" }
+            if bucket.replacedSize > 0 { text += "; \(Layout.bytes(bucket.replacedSize)) replaced or removed" }
+            text += "\n"
         }
         return text
     }
@@ -189,6 +204,10 @@ struct S3BucketReport: Report, Hashable, Sendable {
     var bucket: Name
     var objects: UInt64
     var size: UInt64
+    var uploads: UInt64
+    var uploadSize: UInt64
+    /// Bytes that were replaced or removed, and whose space is not free yet.
+    var replacedSize: UInt64
 }
 
 /// Lines that have clients use a key.

@@ -107,7 +107,8 @@ private actor S3Daemon {
         let report: @Sendable (String) -> Void = { [logger] in logger.warning("\($0)") }
         let store = S3Store(
             index: pools.index, data: pools.data, run: number, now: { S3Administration.now },
-            executor: LoopExecutor(cluster.loop), report: report)
+            executor: LoopExecutor(cluster.loop), freeSpace: { await S3Administration.freeSpace(in: cluster) },
+            report: report)
         let watch: ObjectWatch
         do {
             watch = try await pools.index.watch(try await store.beginRun()) { [weak self] event in

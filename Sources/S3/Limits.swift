@@ -14,11 +14,19 @@ public enum S3Limits {
     static let details = 32 << 10
     /// Bytes of contents up to which digests are computed where the connections are.
     static let digestedHere: UInt64 = 1 << 20
-    /// Bytes of contents that are on their way from and to the cluster at a time; what would be more waits, but not for longer than this. Contents
-    /// of a few bytes do not wait.
-    static let contentsInMemory = 512 << 20
-    static let memoryPatience: Duration = .seconds(10)
-    static let smallContent = 64 << 10
+    /// Bytes of the two shares of `MemoryBudget`.
+    package static let memoryOfClients = 352 << 20
+    package static let memoryOfBuffers = 224 << 20
+    /// How long a long document waits for memory.
+    static let memoryTimeout: Duration = .seconds(10)
+    /// Bytes of the buffer that every request has.
+    package static let smallBuffer = 32 << 10
+    /// Bytes that a name is expected to take in a list.
+    static let listedBytes = 512
+    /// How long the cluster may take to answer a health check.
+    static let healthTimeout: Duration = .seconds(2)
+    /// Bytes that a gateway stores, at least, before it looks for replaced data again.
+    static let storedBetweenReclaims: UInt64 = 8 << 20
     /// Names that a list, and a request to remove several, has at most.
     static let listed = 1000
     /// Names that are read first behind a common prefix.

@@ -16,6 +16,7 @@ final class GatewayState {
     private var listeners: [any Channel] = []
     private(set) var isStopping = false
     private var whenStopped: EventLoopPromise<Void>?
+    private var hasReportedRefusal = false
     private var looking: RepeatedTask?
     /// The time of day for answers, as of the last look or later.
     private var today: (text: String, until: NIODeadline) = ("", .uptimeNanoseconds(0))
@@ -38,24 +39,33 @@ final class GatewayState {
         let period = TimeAmount.seconds(GatewayLimits.lookSeconds)
         let state = NIOLoopBound(self, eventLoop: loop)
         looking = loop.scheduleRepeatedTask(initialDelay: period, delay: period) { _ in
-            let now = NIODeadline.now()
-            for connection in Array(state.value.connections.values) { connection.look(now) }
+            let (now, isCrowded) = (NIODeadline.now(), state.value.service.memory.isCrowded)
+            state.value.hasReportedRefusal = false
+            for connection in Array(state.value.connections.values) { connection.look(now, isCrowded: isCrowded) }
         }
     }
 
     /// What sends for a connection that was accepted, and its handler; nil when there are too many.
     func accept() throws -> (outlet: Outlet, connection: S3Connection)? {
-        guard !isStopping, connections.count < limit else {
-            if !isStopping { report("a client was turned away: there are \(limit) connections, which is the limit") }
+        guard !isStopping else { return nil }
+        let size = GatewayLimits.connectionMemory + (encryption == nil ? 0 : GatewayLimits.encryptionMemory)
+        guard connections.count < limit, let lease = service.memory.admit(size) else {
+            refusedClient()
             return nil
         }
         let session = try encryption.map { context in
             try TLSSession(acceptor: context, choose: { $0.firstIndex(of: "http/1.1") })
         }
         let outlet = Outlet(session)
-        let connection = S3Connection(self, outlet)
+        let connection = S3Connection(self, outlet, lease)
         connections[ObjectIdentifier(connection)] = connection
         return (outlet, connection)
+    }
+
+    /// Logs that the gateway is overloaded, once between two looks.
+    func refusedClient() {
+        if !hasReportedRefusal { report("clients are refused: \(connections.count) connections are too many") }
+        hasReportedRefusal = true
     }
 
     func ended(_ connection: S3Connection) {

@@ -8,6 +8,8 @@ final class Outlet {
     /// Nil for a connection that is not encrypted.
     let session: TLSSession?
     private var socket: DirectSocket?
+    /// Bytes that were sent, before encryption.
+    private(set) var sentBytes = 0
 
     init(_ session: TLSSession?) { self.session = session }
 
@@ -16,7 +18,11 @@ final class Outlet {
         if socket == nil { socket = DirectSocket(below: context) }
     }
 
+    /// Bytes that were sent and that the client has not acknowledged.
+    func unacknowledgedBytes(on context: ChannelHandlerContext) -> Int { socket?.unacknowledgedBytes(on: context) ?? 0 }
+
     func send(_ payload: Payload, on context: ChannelHandlerContext) {
+        sentBytes += payload.count
         guard let session else {
             socket?.send(payload, on: context)
             return
@@ -35,30 +41,5 @@ final class Outlet {
     /// Sends what TLS itself has to say.
     func sendEncrypted(on context: ChannelHandlerContext) {
         session?.takeOutput { socket?.send($0, on: context) }
-    }
-}
-
-/// Decrypts what comes, for the handlers behind it.
-final class Decryption: ChannelInboundHandler {
-    typealias InboundIn = ByteBuffer
-    typealias InboundOut = ByteBuffer
-
-    private let outlet: Outlet
-
-    init(_ outlet: Outlet) { self.outlet = outlet }
-
-    func handlerAdded(context: ChannelHandlerContext) { outlet.begin(below: context) }
-
-    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        guard let session = outlet.session else { return context.fireChannelRead(data) }
-        let bytes = unwrapInboundIn(data)
-        var said = ByteBuffer()
-        let result = bytes.withUnsafeReadableBytes { bytes in
-            Result { () throws(TLSError) in try session.receive(bytes) { said.writeBytes($0) } }
-        }
-        outlet.sendEncrypted(on: context)
-        if said.readableBytes > 0 { context.fireChannelRead(wrapInboundOut(said)) }
-        if case .failure = result { return context.close(promise: nil) }
-        if session.isEnded { context.close(promise: nil) }
     }
 }

@@ -5,7 +5,7 @@ import Wire
 /// The body of a request while it comes. Confined to the connection's event loop.
 final class RequestStream: ContentSource, @unchecked Sendable {
     private var buffers: [ByteBuffer] = []
-    /// Bytes that wait to be taken.
+    /// The memory of what waits to be taken. A few bytes can keep a whole buffer alive.
     private(set) var unread = 0
     /// All of it has come.
     private(set) var isEnded = false
@@ -29,7 +29,7 @@ final class RequestStream: ContentSource, @unchecked Sendable {
             }
         }
         let all = buffers
-        let bytes = Bytes.encoding(capacity: unread) { writer in
+        let bytes = Bytes.encoding(capacity: all.reduce(0) { $0 + $1.readableBytes }) { writer in
             for buffer in all { buffer.withUnsafeReadableBytes { writer.writeRaw($0) } }
         }
         buffers = []
@@ -41,7 +41,7 @@ final class RequestStream: ContentSource, @unchecked Sendable {
     func received(_ buffer: ByteBuffer) {
         guard buffer.readableBytes > 0 else { return }
         buffers.append(buffer)
-        unread += buffer.readableBytes
+        unread += buffer.storageCapacity
         wake()
     }
 

@@ -12,8 +12,8 @@ enum ResponseHead {
         507: "Insufficient Storage",
     ]
 
-    /// The lines, with the empty one that ends them.
-    static func text(_ response: S3Response, closes: Bool, date: String) -> String {
+    /// The lines, with the empty one that ends them. `connection` is the value of that header, if it needs one.
+    static func text(_ response: S3Response, connection: String?, date: String) -> String {
         var text = "HTTP/1.1 \(response.status) \(reasons[response.status] ?? "Status")\r\n"
         for (name, value) in response.fields { text += "\(name): \(value)\r\n" }
         let count: UInt64
@@ -23,7 +23,7 @@ enum ResponseHead {
         }
         if response.status != 204, response.status != 304 { text += "Content-Length: \(count)\r\n" }
         text += "Date: \(date)\r\nServer: Nacre\r\n"
-        if closes { text += "Connection: close\r\n" }
+        if let connection { text += "Connection: \(connection)\r\n" }
         return text + "\r\n"
     }
 }

@@ -15,10 +15,19 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
         /// The client waits for a word before it sends the body.
         var expectsWord: Bool
         let isLast: Bool
+        /// A client of HTTP/1.0 has to be told that the connection stays.
+        let isOld: Bool
+        /// Memory for reading ahead of the task that takes the body.
+        var buffer: MemoryBudget.Lease?
 
-        init(_ stream: RequestStream, expectsWord: Bool, isLast: Bool) {
-            (self.stream, self.expectsWord, self.isLast) = (stream, expectsWord, isLast)
+        init(_ stream: RequestStream, _ head: HTTPRequestHead, _ fields: HeaderFields) {
+            self.stream = stream
+            expectsWord = fields["expect"]?.lowercased() == "100-continue"
+            (isLast, isOld) = (!head.isKeepAlive || fields["upgrade"] != nil, head.version == .http1_0)
         }
+
+        /// How many reads may wait to be taken. Each is copied once more.
+        var reads: Int { max(1, (buffer?.size ?? 0) / (2 * GatewayLimits.read)) }
     }
 
     private let server: GatewayState
@@ -32,13 +41,30 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
     /// The last answer is out, or on its way, and what still comes is of no interest.
     private var isLeaving = false
     private var room: CheckedContinuation<Void, Never>?
-    /// Since when the client is waited for, and what it has sent or taken since then.
-    private var waitingSince: NIODeadline
-    private var progress = 0
+    /// The client has closed its side. It still gets its answers.
+    private var isInputClosed = false
+    private var timeout = ClientTimeout()
+    private var receivedBytes = 0
+    /// So many of the bytes that were sent had reached the client at the last look.
+    private var acknowledgedBytes = 0
+    private let lease: MemoryBudget.Lease
+    /// From the first byte of a request to the end of its answer.
+    private var requestLease: MemoryBudget.Lease?
 
-    init(_ server: GatewayState, _ outlet: Outlet) {
-        (self.server, self.outlet) = (server, outlet)
-        waitingSince = .now()
+    init(_ server: GatewayState, _ outlet: Outlet, _ lease: MemoryBudget.Lease) {
+        (self.server, self.outlet, self.lease) = (server, outlet, lease)
+    }
+
+    /// Bytes have come. False if they are not to be decoded.
+    func admits(_ count: Int) -> Bool {
+        guard !isLeaving else { return false }
+        receivedBytes += count
+        if requestLease == nil { requestLease = server.service.memory.admit(GatewayLimits.requestMemory) }
+        guard requestLease == nil else { return true }
+        server.refusedClient()
+        refusal = MemoryBudget.slowDown
+        refuse()
+        return false
     }
 
     // MARK: Events of the channel
@@ -62,8 +88,20 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {
         guard context.channel.isWritable else { return }
-        progress += GatewayLimits.leastBytes
         goOnSending()
+    }
+
+    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        guard case .inputClosed? = event as? ChannelEvent else { return }
+        isInputClosed = true
+        if isLeaving { closeWhenSent() } else { endInput() }
+    }
+
+    /// After the last request that has come, the client sends nothing more.
+    private func endInput() {
+        guard isInputClosed, early.isEmpty else { return }
+        guard let exchange else { return leave() }
+        exchange.stream.fail(S3Error(.incompleteBody, "The connection was closed"))
     }
 
     func channelInactive(context: ChannelHandlerContext) {
@@ -89,7 +127,7 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
     private func refuse() {
         guard let refusal, early.isEmpty, !isLeaving else { return }
         if let exchange { return exchange.stream.fail(refusal) }
-        send(S3Response(refusal, resource: "", requestID: "", isHead: false), closes: true)
+        send(S3Response(refusal, resource: "", requestID: "", isHead: false), connection: "close")
         leave()
     }
 
@@ -104,9 +142,7 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
     private func handle(_ part: HTTPServerRequestPart) {
         switch part {
         case .head(let head): begin(head)
-        case .body(let buffer):
-            progress += buffer.readableBytes
-            exchange?.stream.received(buffer)
+        case .body(let buffer): exchange?.stream.received(buffer)
         case .end: exchange?.stream.end()
         }
     }
@@ -116,26 +152,34 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
         for (name, value) in head.headers { fields.add(name, value) }
         var request = S3Request(method: head.method.rawValue, target: head.uri, fields: fields)
         request.isEncrypted = outlet.session != nil
-        let stream = RequestStream { [unowned self] in receive() }
-        let exchange = Exchange(
-            stream, expectsWord: fields["expect"]?.lowercased() == "100-continue",
-            isLast: !head.isKeepAlive || fields["upgrade"] != nil)
+        let stream = RequestStream { [weak self] in self?.receive() }
+        let exchange = Exchange(stream, head, fields)
         self.exchange = exchange
-        // The time before it is not the request's.
-        waitingSince = .now()
-        progress = 0
+        timeout.restart()
         let service = server.service
-        Task(executorPreference: server.executor) { [request] in
-            let response = await service.answer(request, stream)
-            await self.answer(response, to: exchange)
+        let length = fields["transfer-encoding"] == nil ? fields["content-length"].flatMap { Int($0) } ?? 0 : .max
+        if length > GatewayLimits.read {
+            exchange.buffer = service.memory.buffer(
+                upTo: 2 * min(length, GatewayLimits.readsAhead * GatewayLimits.read))
+            setReads(exchange.reads)
         }
+        Task(executorPreference: server.executor) { [request] in
+            await self.answer(await service.answer(request, stream), to: exchange)
+        }
+    }
+
+    /// The channel keeps a buffer for each read of a turn.
+    private func setReads(_ count: Int) {
+        try? context?.channel.syncOptions?.setOption(.maxMessagesPerRead, value: UInt(count))
     }
 
     /// Receives more where it is wanted.
     private func receive() {
         guard let context else { return }
         if let exchange {
-            guard !exchange.stream.isEnded, exchange.stream.unread < GatewayLimits.unread else { return }
+            guard !exchange.stream.isEnded, exchange.stream.unread < exchange.reads * GatewayLimits.read / 2 else {
+                return
+            }
             if exchange.expectsWord {
                 // Not before somebody wants the body: the client may be refused without sending it.
                 guard exchange.stream.isAwaited else { return }
@@ -150,18 +194,20 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
 
     private func answer(_ response: S3Response, to exchange: Exchange) async {
         let closes = exchange.isLast || !exchange.stream.isEnded || server.isStopping
-        send(response, closes: closes)
+        if exchange.buffer.take() != nil { setReads(1) }
+        send(response, connection: closes ? "close" : exchange.isOld ? "keep-alive" : nil)
         var isWhole = true
-        if case .stream(let count, let source) = response.content {
-            isWhole = await send(count, of: source)
+        switch response.content {
+        case .stream(let count, let source): isWhole = await send(count, of: source)
+        case .bytes(let bytes): await flush(holding: bytes.count)
+        case .head: await flush()
         }
-        await flush()
         guard let context else { return }
         guard isWhole else { return context.close(promise: nil) }
         self.exchange = nil
-        waitingSince = .now()
-        progress = 0
+        timeout.restart()
         if closes { return leave() }
+        if early.isEmpty { requestLease = nil }
         let parts = early
         early = []
         for (index, part) in parts.enumerated() {
@@ -172,11 +218,12 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
             handle(part)
         }
         refuse()
+        endInput()
         receive()
     }
 
-    private func send(_ response: S3Response, closes: Bool) {
-        let head = Bytes(ResponseHead.text(response, closes: closes, date: server.date))
+    private func send(_ response: S3Response, connection: String?) {
+        let head = Bytes(ResponseHead.text(response, connection: connection, date: server.date))
         guard case .bytes(let content) = response.content, !content.isEmpty else { return send(Payload(head)) }
         var writer = ByteWriter(ofPayload: head.count + min(content.count, Payload.shortestRun))
         writer.writeRaw(head)
@@ -205,11 +252,13 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
         if let context { outlet.send(payload, on: context) }
     }
 
-    /// Returns when the client has taken most of what was sent, or is gone.
-    private func flush() async {
+    /// Returns when the socket has taken all that was sent, or the client is gone. `holding` are bytes that the caller keeps
+    /// meanwhile without a lease.
+    private func flush(holding count: Int = 0) async {
         guard let context, !context.channel.isWritable else { return }
-        waitingSince = .now()
-        progress = 0
+        // The channel has a copy.
+        let lease = server.service.memory.take(2 * count)
+        defer { withExtendedLifetime(lease) {} }
         await withCheckedContinuation { room = $0 }
     }
 
@@ -217,14 +266,18 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
     /// answer.
     private func leave() {
         guard let context, !isLeaving else { return }
-        isLeaving = true
-        waitingSince = .now()
-        early = []
+        (isLeaving, early, requestLease) = (true, [], nil)
         outlet.end(on: context)
+        closeWhenSent()
+    }
+
+    private func closeWhenSent() {
+        guard let context else { return }
         let sent = context.eventLoop.makePromise(of: Void.self)
         context.writeAndFlush(wrapOutboundOut(ByteBuffer()), promise: sent)
         sent.futureResult.assumeIsolated().whenComplete { [self] _ in
             guard let context = self.context else { return }
+            guard !isInputClosed else { return context.close(promise: nil) }
             context.close(mode: .output, promise: nil)
             context.read()
         }
@@ -238,30 +291,25 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
     func abandon() { context?.close(promise: nil) }
 
     /// Ends what a client lets wait for too long.
-    func look(_ now: NIODeadline) {
-        guard context != nil else { return }
-        let waited = now - waitingSince
-        if isLeaving {
-            if waited > .seconds(GatewayLimits.farewellSeconds) { abandon() }
-        } else if let exchange {
-            guard exchange.stream.isAwaited || room != nil else {
-                waitingSince = now
-                progress = 0
-                return
-            }
-            guard waited > .seconds(GatewayLimits.patienceSeconds) else { return }
-            if progress < GatewayLimits.leastBytes {
-                guard room == nil else { return abandon() }
-                exchange.stream.fail(
-                    S3Error(
-                        .requestTimeout,
-                        "Your socket connection to the server was not read from or written to within the timeout period."
-                    ))
-            }
-            waitingSince = now
-            progress = 0
-        } else if waited > .seconds(GatewayLimits.idleSeconds) {
-            abandon()
+    func look(_ now: NIODeadline, isCrowded: Bool) {
+        guard let context else { return }
+        if acknowledgedBytes < outlet.sentBytes {
+            acknowledgedBytes = outlet.sentBytes - outlet.unacknowledgedBytes(on: context)
         }
+        let (isSending, isReceiving) = (acknowledgedBytes < outlet.sentBytes, exchange?.stream.isAwaited == true)
+        let phase: ClientTimeout.Phase =
+            if isSending || isReceiving { .transferring } else if isLeaving { .closing } else if exchange != nil {
+                .working
+            } else { .idle }
+        guard timeout.isOver(in: phase, transferred: receivedBytes + acknowledgedBytes, isCrowded: isCrowded, at: now)
+        else { return }
+        guard isReceiving, !isSending else {
+            if isSending { server.report("an answer was cut off: its client has stopped receiving") }
+            return abandon()
+        }
+        exchange?.stream.fail(
+            S3Error(
+                .requestTimeout,
+                "Your socket connection to the server was not read from or written to within the timeout period."))
     }
 }

@@ -32,21 +32,24 @@ public final class S3Server: Sendable {
         limits.maxHeaderFieldSize = GatewayLimits.header
         limits.maxHeaderListSize = GatewayLimits.headers
         limits.maxHeaderFieldCount = GatewayLimits.headerCount
-        let marks = ChannelOptions.Types.WriteBufferWaterMark(
-            low: GatewayLimits.unsent.low, high: GatewayLimits.unsent.high)
+        // An answer goes on when the socket has taken all before it, so the budget knows what waits here.
+        let marks = ChannelOptions.Types.WriteBufferWaterMark(low: 1, high: 1)
+        let reads = AdaptiveRecvByteBufferAllocator(minimum: 2048, initial: 2048, maximum: GatewayLimits.read)
         let bootstrap = ServerBootstrap(group: loop)
             .serverChannelOption(.backlog, value: 1024)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .childChannelOption(.autoRead, value: false)
             .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
             .childChannelOption(.socketOption(.so_keepalive), value: 1)
-            .childChannelOption(.maxMessagesPerRead, value: 4)
+            .childChannelOption(.allowRemoteHalfClosure, value: true)
+            .childChannelOption(.recvAllocator, value: reads)
+            .childChannelOption(.maxMessagesPerRead, value: 1)
             .childChannelOption(.writeBufferWaterMark, value: marks)
             .childChannelInitializer { [limits] channel in
                 channel.eventLoop.makeCompletedFuture {
                     guard let (outlet, connection) = try state.value.accept() else { throw TurnedAway() }
                     let pipeline = channel.pipeline.syncOperations
-                    if outlet.session != nil { try pipeline.addHandler(Decryption(outlet)) }
+                    try pipeline.addHandler(Inlet(outlet) { [unowned connection] in connection.admits($0) })
                     try pipeline.addHandler(ByteToMessageHandler(HTTPRequestDecoder(limitConfiguration: limits)))
                     try pipeline.addHandler(connection)
                 }

@@ -15,7 +15,7 @@ import Wire
         _ text: String, _ form: String, _ fields: [String: String] = [:], decoded: Int = 74, pieces: Int = 7
     ) async throws -> String {
         var request = S3Request(method: "PUT", target: "/", fields: HeaderFields())
-        request.fields.add("x-amz-decoded-content-length", "\(decoded)")
+        if form.hasPrefix("STREAMING") { request.fields.add("x-amz-decoded-content-length", "\(decoded)") }
         for (name, value) in fields { request.fields.add(name, value) }
         let signer = SignatureV4(
             secret: "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY", date: "20270131T120000Z",
@@ -23,7 +23,7 @@ import Wire
         let body = try RequestBody(
             Pieces(Array(text.utf8), pieces), of: request, try RequestBody.Form(form),
             ChunkDecoder.Signatures(by: signer, previous: String(repeating: "a", count: 64)))
-        return String(try await body.document())
+        return String(try await body.document(within: MemoryBudget()))
     }
 
     @Test(arguments: [1, 7, 1000]) func signedChunksAreTakenApart(pieces: Int) async throws {
@@ -45,8 +45,16 @@ import Wire
             "46;chunk-signature=\(s[0])\r\n\(x)\r\n4;chunk-signature=\(s[1])\r\ntail\r\n0;chunk-signature=\(s[2])\r\n"
             + "x-amz-checksum-crc32:AAAAAA==\n\r\nx-amz-trailer-signature:\(signature)\r\n\r\n"
         let form = "STREAMING-AWS4-HMAC-SHA256-PAYLOAD-TRAILER"
-        #expect(try await read(text, form) == x + "tail", "a trailer that nobody has announced says nothing")
-        await #expect(throws: S3Error.self) { try await read(text.replacing(signature, with: s[0]), form) }
+        let announced = ["x-amz-trailer": "x-amz-checksum-crc32"]
+        // The signature is right, and the checksum that it covers is wrong.
+        let signed = await #expect(throws: S3Error.self) { try await read(text, form, announced) }
+        #expect(signed?.code == .badDigest)
+        let forged = await #expect(throws: S3Error.self) {
+            try await read(text.replacing(signature, with: s[0]), form, announced)
+        }
+        #expect(forged?.code == .signatureDoesNotMatch)
+        let unannounced = await #expect(throws: S3Error.self) { try await read(text, form) }
+        #expect(unannounced?.code == .invalidRequest)
     }
 
     @Test func unsignedChunksBringTheirChecksum() async throws {

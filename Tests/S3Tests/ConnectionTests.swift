@@ -15,9 +15,11 @@ import Testing
     }
 
     /// Everything that a client is answered which sends these bytes and then waits.
-    private func answers(to bytes: String) async throws -> String {
+    private func answers(to bytes: String, closingOutput: Bool = false, at gateway: Fixture? = nil) async throws
+        -> String
+    {
         let loop = MultiThreadedEventLoopGroup.singleton.next()
-        let server = await S3Server(fixture.service, connections: 1, on: loop) { _ in }
+        let server = await S3Server((gateway ?? fixture).service, connections: 1, on: loop) { _ in }
         let address = try await server.listen(at: Endpoint(host: "127.0.0.1", port: 0))
         let client = try await ClientBootstrap(group: loop).connect(host: address.host, port: Int(address.port)) {
             channel in
@@ -27,6 +29,7 @@ import Testing
         }
         let answers = try await client.executeThenClose { answers, requests in
             try await requests.write(ByteBuffer(string: bytes))
+            if closingOutput { try await client.channel.close(mode: .output) }
             return try await answers.reduce(into: "") { $0 += String(buffer: $1) }
         }
         await server.stop(within: .seconds(10))
@@ -37,6 +40,23 @@ import Testing
         let request = fixture.signed("PUT", "/mails/\(name)", [:], length: announced.utf8.count)
         let fields = request.fields.all.map { "\($0.name): \($0.value)\r\n" }.joined()
         return "PUT /mails/\(name) HTTP/1.1\r\n\(fields)\r\n\(announced)"
+    }
+
+    @Test func aClientThatHasClosedItsSideIsAnswered() async throws {
+        let answers = try await answers(to: put("a", "hello") + put("b", "again"), closingOutput: true)
+        #expect(answers.matches(of: #/HTTP/1.1 (\d+)/#).map(\.1) == ["200", "200"])
+    }
+
+    @Test func oldClientsAndClientsOfProxiesAreUnderstood() async throws {
+        let request = put("a", "hello").replacing(
+            "/mails/a HTTP/1.1", with: "http://s3.example.com/mails/a HTTP/1.0\r\nConnection: keep-alive")
+        let answer = try await answers(to: request, closingOutput: true)
+        #expect(answer.hasPrefix("HTTP/1.1 200") && answer.contains("Connection: keep-alive"))
+    }
+
+    @Test func aRequestWithoutMemoryIsToldToSlowDown() async throws {
+        let gateway = fixture.another(memory: MemoryBudget(clients: 64 << 10))
+        #expect(try await answers(to: put("a", "hello"), at: gateway).contains("<Code>SlowDown</Code>"))
     }
 
     @Test func whatFollowsABodyIsAnotherRequest() async throws {

@@ -29,14 +29,21 @@ struct Fixture {
         var wallNanoseconds: UInt64 { UInt64(Int64(now.milliseconds) + skew.withLock { $0 } * 1000) * 1_000_000 }
     }
 
-    private init(_ index: MemoryPool, _ data: MemoryPool, _ clock: Clock, _ leafSizes: LeafSizes, run: UInt64) {
+    private init(
+        _ index: MemoryPool, _ data: MemoryPool, _ clock: Clock, _ leafSizes: LeafSizes, run: UInt64,
+        memory: MemoryBudget = MemoryBudget(), freeSpace: UInt64? = nil
+    ) {
         (self.index, self.data, self.clock, self.leafSizes) = (index, data, clock, leafSizes)
-        store = S3Store(index: index, data: data, run: run, now: { clock.now }, leafSizes: leafSizes)
+        store = S3Store(
+            index: index, data: data, run: run, now: { clock.now }, leafSizes: leafSizes, memory: memory,
+            freeSpace: { freeSpace })
         service = S3Service(store)
     }
 
     /// Another gateway of the same cluster.
-    func another() -> Fixture { Fixture(index, data, clock, leafSizes, run: 8) }
+    func another(memory: MemoryBudget = MemoryBudget(), freeSpace: UInt64? = nil) -> Fixture {
+        Fixture(index, data, clock, leafSizes, run: 8, memory: memory, freeSpace: freeSpace)
+    }
 
     init(leafSizes: LeafSizes = LeafSizes()) async throws {
         let clock = Clock()
@@ -49,7 +56,9 @@ struct Fixture {
     func signed(_ method: String, _ target: String, _ fields: [String: String], length: Int) -> S3Request {
         var request = S3Request(method: method, target: target, fields: HeaderFields())
         request.fields.add("host", "s3.example.com")
-        if fields["content-length"] == nil { request.fields.add("content-length", "\(length)") }
+        if fields["content-length"] == nil, fields["transfer-encoding"] == nil {
+            request.fields.add("content-length", "\(length)")
+        }
         for (name, value) in fields { request.fields.add(name, value) }
         RequestSigner.sign(&request, key, at: clock.now, content: fields["x-amz-content-sha256"] ?? "UNSIGNED-PAYLOAD")
         return request
@@ -69,6 +78,21 @@ struct Fixture {
         -> String
     {
         try await ask(method, target, Array(body.utf8), fields).text
+    }
+
+    /// Begins an upload, and returns the target of its requests.
+    func beginUpload(_ path: String, _ fields: [String: String] = [:]) async throws -> String {
+        let answer = try await text("POST", "\(path)?uploads", "", fields)
+        return "\(path)?uploadId=\(try #require(answer.firstMatch(of: #/<UploadId>([^<]*)</#)).1)"
+    }
+
+    /// Completes an upload with the part 1. `more` are further elements of that part.
+    func complete(_ upload: String, _ tag: String?, _ fields: [String: String] = [:], more: String = "") async
+        -> S3Response
+    {
+        let part = "<Part><PartNumber>1</PartNumber><ETag>\(tag ?? "")</ETag>\(more)</Part>"
+        return await ask(
+            "POST", upload, Array("<CompleteMultipartUpload>\(part)</CompleteMultipartUpload>".utf8), fields)
     }
 }
 

@@ -69,7 +69,7 @@ import Wire
 
     @Test func oldSignaturesAreTaken() async throws {
         let header = request(
-            "PUT", "/bucket/a%20b/x%2By?partNumber=2&uploadId=00ff&x=1",
+            "PUT", "/bucket/a%20b/x%2By?partNumber=2&uploadId=00ff&x-id=UploadPart",
             [
                 ("x-amz-meta-b", "2"), ("x-amz-meta-a", "1"), ("Content-Type", "text/plain"),
                 ("Date", "Sun, 31 Jan 2027 12:00:00 GMT"),
@@ -87,7 +87,7 @@ import Wire
         #expect(try await answer(address) == "SignatureDoesNotMatch")
         // The text that is signed would be the same.
         var folded = header
-        folded.target = "/bucket/a%20b/x%2By?partNumber=2%26uploadId=00ff&x=1"
+        folded.target = "/bucket/a%20b/x%2By?partNumber=2%26uploadId=00ff&x-id=UploadPart"
         #expect(try await answer(folded) == "SignatureDoesNotMatch")
         var added = header
         added.fields.add("x-amz-copy-source", "/bucket/other")

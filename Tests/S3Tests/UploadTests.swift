@@ -33,8 +33,8 @@ import Wire
         let upload = try await begin()
         let content = [UInt8](repeating: 1, count: 3000)
         let tag = try #require(await put(content, in: upload)["etag"])
-        // Before the request that makes the object, the fifth.
-        fixture.index.interpose(before: 4) { [self] in
+        // Before the request that makes the object, the sixth.
+        fixture.index.interpose(before: 5) { [self] in
             #expect(await put([UInt8](repeating: 2, count: 3000), in: upload).status == 200)
         }
         #expect(await complete(upload, tag).status == 200)

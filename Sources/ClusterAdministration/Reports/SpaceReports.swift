@@ -40,7 +40,7 @@ package struct SpaceReport: Report {
             package var maxAvail: UInt64
             /// 0 for no quota.
             var quotaObjects: UInt64
-            var quotaBytes: UInt64
+            package var quotaBytes: UInt64
             /// The space that all copies of these bytes would need.
             var availRaw: UInt64?
             /// Reads and writes of clients, and their bytes, since the OSDs started.

@@ -15,6 +15,9 @@ package enum ChecksumKind: String, CaseIterable, Sendable {
     /// The header that has it.
     var field: String { "x-amz-checksum-" + rawValue.lowercased() }
 
+    /// The element of a document that has it.
+    var element: String { "Checksum" + rawValue }
+
     /// Bytes of it.
     var size: Int {
         switch self {
@@ -24,6 +27,25 @@ package enum ChecksumKind: String, CaseIterable, Sendable {
         case .sha256: 32
         }
     }
+
+    /// True for a text that has the form of such a checksum.
+    func isValue(_ text: String) -> Bool { Base64.decode(text)?.count == size }
+
+    var mismatch: S3Error {
+        S3Error(.badDigest, "The \(rawValue) you specified did not match the calculated checksum.")
+    }
+}
+
+extension HeaderFields {
+    /// The checksum that a request states.
+    func statedChecksum() throws(S3Error) -> (kind: ChecksumKind, value: String)? {
+        let stated = ChecksumKind.allCases.flatMap { kind in Set(values(kind.field)).map { (kind: kind, value: $0) } }
+        guard stated.count <= 1 else {
+            throw S3Error(
+                .invalidRequest, "Expecting a single x-amz-checksum- header. Multiple checksum Types are not allowed.")
+        }
+        return stated.first
+    }
 }
 
 extension ObjectDetails {
@@ -32,10 +54,19 @@ extension ObjectDetails {
         ChecksumKind.allCases.first { kind in fields.contains { $0.name == kind.field } }
     }
 
+    /// Its value; empty for none.
+    var checksum: String { fields.first { $0.name == checksumKind?.field }?.value ?? "" }
+
     /// Whether it is that of the content, or of the checksums of parts.
-    var checksumType: String {
-        let value = fields.first { $0.name == checksumKind?.field }?.value ?? ""
-        return value.contains("-") ? "COMPOSITE" : "FULL_OBJECT"
+    var checksumType: String { checksum.contains("-") ? "COMPOSITE" : "FULL_OBJECT" }
+}
+
+extension XMLDocument {
+    /// The checksum of an object, if it has one.
+    mutating func addChecksum(of details: ObjectDetails) {
+        guard let kind = details.checksumKind else { return }
+        add(kind.element, details.checksum)
+        add("ChecksumType", details.checksumType)
     }
 }
 

@@ -18,6 +18,9 @@ final class ContentReader: ContentSource, @unchecked Sendable {
     private var extents: ArraySlice<Extent>
     /// What is read ahead, in its order: the cluster works while the client takes what came before.
     private var ahead: [Task<Result<Ahead, S3Error>, Never>] = []
+    /// The memory of the bytes that were returned last. The client may take long to receive them.
+    private var current: MemoryBudget.Lease?
+    private var returned: Bytes?
 
     /// Bytes that wait to be taken, and their memory.
     private struct Ahead: Sendable {
@@ -31,20 +34,24 @@ final class ContentReader: ContentSource, @unchecked Sendable {
     }
 
     func next() async throws(S3Error) -> Bytes? {
-        let part = ahead.isEmpty ? takePart() : nil
-        while ahead.count < S3Limits.readsAhead, !extents.isEmpty, let lease = store.memory.spare(S3Limits.transfer),
-            let part = takePart()
-        {
+        if let bytes = returned.take() { return bytes }
+        current = nil
+        let first = ahead.isEmpty ? takePart(mayBeSmall: true) : nil
+        while ahead.count < S3Limits.readsAhead, let (part, lease) = takePart(mayBeSmall: false) {
             ahead.append(Task(executorPreference: store.executor) { await self.read(part, ahead: lease) })
         }
-        if let part {
-            let lease = try await store.memory.lease(Int(part.length))
-            defer { withExtendedLifetime(lease) {} }
+        if let (part, lease) = first {
+            current = lease
             return try await read(part)
         }
         guard !ahead.isEmpty else { return nil }
-        return try await ahead.removeFirst().value.get().bytes
+        let next = try await ahead.removeFirst().value.get()
+        current = next.lease
+        return next.bytes
     }
+
+    /// Has `next` return what it has just returned.
+    func putBack(_ bytes: Bytes) { returned = bytes }
 
     private func read(_ part: Extent, ahead lease: MemoryBudget.Lease) async -> Result<Ahead, S3Error> {
         do throws(S3Error) { return .success(Ahead(bytes: try await read(part), lease: lease)) } catch {
@@ -52,18 +59,21 @@ final class ContentReader: ContentSource, @unchecked Sendable {
         }
     }
 
-    /// The next bytes that one request reads; nil at the end.
-    private func takePart() -> Extent? {
+    /// The next bytes that one request reads, and their memory; nil at the end.
+    private func takePart(mayBeSmall: Bool) -> (Extent, MemoryBudget.Lease)? {
         guard var part = extents.first else { return nil }
         let (_, start) = S3Store.place(of: part.offset, in: part.body, order: part.order)
-        part.length = min(part.length, UInt64(S3Limits.transfer), 1 << UInt64(part.order) - start)
+        let wanted = min(part.length, UInt64(S3Limits.transfer), 1 << UInt64(part.order) - start)
+        let lease = store.memory.buffer(upTo: Int(wanted))
+        guard mayBeSmall || !lease.isSmall else { return nil }
+        part.length = UInt64(lease.size)
         if part.length == extents[extents.startIndex].length {
             extents.removeFirst()
         } else {
             extents[extents.startIndex].offset += part.length
             extents[extents.startIndex].length -= part.length
         }
-        return part
+        return (part, lease)
     }
 
     private func read(_ part: Extent) async throws(S3Error) -> Bytes {
@@ -84,4 +94,27 @@ final class ContentReader: ContentSource, @unchecked Sendable {
         error.isGone = true
         return error
     }()
+}
+
+extension S3Store {
+    /// A range of an object's content, as the body of a copy.
+    func body(of object: Object, _ range: Range<UInt64>) async throws(S3Error) -> RequestBody {
+        let source: any ContentSource =
+            object.entry.place == .leaf
+            ? SingleContent(object.inLeaf[Int(range.lowerBound)..<Int(range.upperBound)])
+            : ContentReader(self, try await extents(of: object.entry, range))
+        return RequestBody(copying: source, length: range.upperBound - range.lowerBound)
+    }
+
+    /// Reads a part for its checksum.
+    func checksum(_ kind: ChecksumKind, of part: PartRecord) async throws(S3Error) -> String {
+        var extents: [ContentReader.Extent] = []
+        if case .body(let body, let order) = part.place {
+            extents = [ContentReader.Extent(body: body, order: order, offset: 0, length: part.size)]
+        }
+        let body = RequestBody(copying: ContentReader(self, extents), length: part.size)
+        body.compute(kind)
+        while try await body.next() != nil {}
+        return body.checksums[kind] ?? ""
+    }
 }

@@ -12,7 +12,12 @@ struct StoredContent: Sendable {
     var inLeaf = Bytes.empty
     /// The MD5.
     var digest: Bytes
-    var checksum: (kind: ChecksumKind, value: String)?
+    var checksums: [ChecksumKind: String] = [:]
+
+    /// The checksums as headers.
+    var checksumFields: [(name: String, value: String)] {
+        ChecksumKind.allCases.compactMap { kind in checksums[kind].map { (kind.field, $0) } }
+    }
 }
 
 extension ContentOwner {
@@ -20,87 +25,100 @@ extension ContentOwner {
     fileprivate var mayBeInLeaf: Bool { if case .object = self { true } else { false } }
 }
 
+/// Bytes of a body, and their memory.
+private struct Buffer: Sendable {
+    var offset: UInt64
+    var bytes: Bytes
+    var lease: MemoryBudget.Lease
+}
+
+/// Cuts a body into the buffers that are written to the cluster. Used by one task at a time.
+private final class BodyBuffers: @unchecked Sendable {
+    private let body: RequestBody
+    private let memory: MemoryBudget
+    /// What has come behind the last buffer.
+    private var rest = Bytes.empty
+    /// Where the next buffer begins.
+    private(set) var offset: UInt64 = 0
+
+    init(_ body: RequestBody, _ memory: MemoryBudget) { (self.body, self.memory) = (body, memory) }
+
+    /// As many of the next bytes as there are, up to the end of their piece and to what memory allows; none at the end.
+    func next() async throws(S3Error) -> Buffer {
+        let piece: UInt64 = 1 << UInt64(S3Limits.pieceOrder)
+        // A byte more than was announced, so that the end of the body is read and checked.
+        let left = body.length.map { $0 - offset + 1 } ?? .max
+        let lease = memory.buffer(upTo: Int(min(UInt64(S3Limits.transfer), piece - offset % piece, left)))
+        if rest.isEmpty { rest = try await body.next() ?? .empty }
+        var writer = ByteWriter(capacity: rest.isEmpty ? 1 : lease.size)
+        while !rest.isEmpty {
+            let count = min(rest.count, lease.size - writer.count)
+            writer.writeRaw(rest[0..<count])
+            rest = count == rest.count ? .empty : rest[count..<rest.count]
+            if writer.count == lease.size { break }
+            rest = try await body.next() ?? .empty
+        }
+        let buffer = Buffer(offset: offset, bytes: writer.finish(), lease: lease)
+        offset += UInt64(buffer.bytes.count)
+        return buffer
+    }
+}
+
 extension S3Store {
     /// Stores what a request brings. Once this returns, it is on disk in all copies; when it throws, nothing of it is left, or the cluster
     /// could not say so.
-    func store(_ body: RequestBody, for owner: ContentOwner) async throws(S3Error) -> StoredContent {
-        var rest = Bytes.empty
-        // What is shorter than one request may have is all there is.
-        let first = try await gather(body, atMost: S3Limits.transfer, &rest)
-        if first.isEmpty || owner.mayBeInLeaf && first.count <= S3FormatLimits.content {
+    func store(
+        _ body: RequestBody, for owner: ContentOwner, within reservation: Reservation
+    ) async throws(S3Error) -> StoredContent {
+        let buffers = BodyBuffers(body, memory)
+        var first: Buffer? = try await buffers.next()
+        // What is shorter than its buffer is all there is.
+        if let bytes = first?.bytes, bytes.isEmpty || owner.mayBeInLeaf && bytes.count <= S3FormatLimits.content {
+            try await reservation.cover(body.received)
             return StoredContent(
-                size: body.received, place: .leaf, inLeaf: first, digest: body.digest, checksum: body.verified)
+                size: body.received, place: .leaf, inLeaf: bytes, digest: body.digest, checksums: body.checksums)
         }
         let id = try await newBody()
         let place = ContentPlace.body(id, order: S3Limits.pieceOrder)
-        if let failure = await write(first, rest, body, of: owner, to: id) {
+        if let failure = await write(&first, buffers, of: owner, to: id, within: reservation) {
             abandon(place, after: failure)
             throw failure
         }
-        return StoredContent(size: body.received, place: place, digest: body.digest, checksum: body.verified)
+        noteStored(body.received)
+        return StoredContent(size: body.received, place: place, digest: body.digest, checksums: body.checksums)
     }
 
-    /// Stores a range of an object's content once more.
-    func copy(
-        _ object: Object, _ range: Range<UInt64>, for owner: ContentOwner
-    ) async throws(S3Error) -> StoredContent {
-        let source: any ContentSource =
-            object.entry.place == .leaf
-            ? SingleContent(object.inLeaf[Int(range.lowerBound)..<Int(range.upperBound)])
-            : ContentReader(self, try await extents(of: object.entry, range))
-        return try await store(
-            RequestBody(copying: source, length: range.upperBound - range.lowerBound), for: owner)
-    }
-
-    /// The next bytes of a body in one piece, as many as there are up to a limit; none at its end.
-    private func gather(_ source: any ContentSource, atMost limit: Int, _ rest: inout Bytes) async throws(S3Error)
-        -> Bytes
-    {
-        var parts: [Bytes] = []
-        var count = 0
-        while count < limit {
-            if rest.isEmpty {
-                guard let next = try await source.next() else { break }
-                rest = next
-            }
-            let part = rest[0..<min(rest.count, limit - count)]
-            rest = rest[part.count..<rest.count]
-            parts.append(part)
-            count += part.count
-        }
-        guard parts.count != 1 else { return parts[0] }
-        return .encoding(capacity: count) { writer in for part in parts { writer.writeRaw(part) } }
-    }
-
-    /// Writes a body while it comes, a few requests at a time; `first` and `rest` have come already. Returns when all of them have been
-    /// answered, with what went wrong.
+    /// Writes a body while it comes, a few requests at a time. `next` has come already, and is taken so that its memory
+    /// is freed. Returns when all requests have been answered, with what went wrong.
     private func write(
-        _ first: Bytes, _ rest: Bytes, _ body: RequestBody, of owner: ContentOwner, to id: BodyID
+        _ next: inout Buffer?, _ buffers: BodyBuffers, of owner: ContentOwner, to id: BodyID,
+        within reservation: Reservation
     ) async -> S3Error? {
         await withTaskGroup(of: S3Error?.self) { group in
-            var (offset, underWay, part, rest): (UInt64, Int, Bytes, Bytes) = (0, 0, first, rest)
-            var failure: S3Error?
+            var (underWay, failure): (Int, S3Error?) = (0, nil)
             // A write that may still happen decides what is to be done afterwards.
             func note(_ error: S3Error?) {
                 if let error, failure == nil || error.isUncertain { failure = error }
             }
             do throws(S3Error) {
-                while !part.isEmpty, failure == nil {
-                    if underWay == S3Limits.transfersInFlight, let ended = await group.next() {
+                while next?.bytes.isEmpty == false, failure == nil {
+                    // The request's own memory covers one small buffer in flight.
+                    if underWay >= (next?.lease.isSmall == true ? 1 : S3Limits.transfersInFlight) {
+                        note(await group.next() ?? nil)
                         underWay -= 1
-                        note(ended)
                         continue
                     }
-                    let (object, start) = Self.place(of: offset, in: id, order: S3Limits.pieceOrder)
-                    let lease = try await memory.lease(part.count)
-                    let owner = offset == 0 ? owner : nil
-                    group.addTask { [part] in
-                        defer { withExtendedLifetime(lease) {} }
-                        return await self.write(part, at: start, to: object, of: owner)
+                    try await reservation.cover(buffers.offset)
+                    if let buffer = next.take() {
+                        let (object, start) = Self.place(of: buffer.offset, in: id, order: S3Limits.pieceOrder)
+                        group.addTask {
+                            defer { withExtendedLifetime(buffer) {} }
+                            return await self.write(
+                                buffer.bytes, at: start, to: object, of: buffer.offset == 0 ? owner : nil)
+                        }
+                        underWay += 1
                     }
-                    offset += UInt64(part.count)
-                    underWay += 1
-                    part = try await gather(body, atMost: S3Limits.transfer, &rest)
+                    next = try await buffers.next()
                 }
             } catch {
                 note(error)

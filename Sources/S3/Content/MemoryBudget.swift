@@ -1,54 +1,96 @@
 import Synchronization
 
-/// How much memory contents may take at a time on their way from and to the cluster. Who wants more than is left waits for a turn.
-final class MemoryBudget: Sendable {
-    /// Memory that was lent, as long as this is there.
-    final class Lease: Sendable {
+/// The memory of a gateway's connections and requests, in both directions.
+///
+/// One share is for what each connection and request needs at least, which includes a small buffer. The other share is
+/// for large buffers, which only make transfers faster, and for long documents. So clients that stall cannot keep others
+/// from going on, until there are too many for the first share.
+package final class MemoryBudget: Sendable {
+    /// Memory that is in use as long as this exists.
+    package final class Lease: Sendable {
+        /// Bytes that its holder may use.
+        package let size: Int
         private let budget: MemoryBudget
-        private let count: Int
+        private let charge: Amounts
 
-        fileprivate init(_ budget: MemoryBudget, _ count: Int) { (self.budget, self.count) = (budget, count) }
+        fileprivate init(_ budget: MemoryBudget, size: Int, _ charge: Amounts) {
+            (self.budget, self.size, self.charge) = (budget, size, charge)
+        }
 
-        deinit { budget.release(count) }
+        /// True for the small buffer that every request has.
+        package var isSmall: Bool { size <= S3Limits.smallBuffer }
+
+        deinit { if charge.clients + charge.buffers > 0 { budget.release(charge) } }
+    }
+
+    fileprivate struct Amounts {
+        var clients = 0
+        var buffers = 0
     }
 
     private struct State {
-        /// Less than nothing when small contents have more.
-        var free: Int
+        /// `buffers` is negative while answers have taken more.
+        var free: Amounts
         /// In the order in which they came.
         var waiting: [(number: UInt64, count: Int, continuation: CheckedContinuation<Bool, Never>)] = []
         var lastNumber: UInt64 = 0
     }
 
     private let state: Mutex<State>
-    private let size: Int
+    private let size: Amounts
 
-    init(_ size: Int) {
-        self.size = size
+    package init(clients: Int = S3Limits.memoryOfClients, buffers: Int = S3Limits.memoryOfBuffers) {
+        size = Amounts(clients: clients, buffers: buffers)
         state = Mutex(State(free: size))
     }
 
-    /// To be held only while the cluster works, never while a client is waited for. Throws SlowDown when it is nobody's turn for too long. Small
-    /// contents do not wait.
-    func lease(_ wanted: Int) async throws(S3Error) -> Lease {
-        let count = min(wanted, size)
-        let isThere = state.withLock { state in
-            guard count <= S3Limits.smallContent || (state.waiting.isEmpty && state.free >= count) else { return false }
-            state.free -= count
+    package static let slowDown = S3Error(.slowDown, "Please reduce your request rate.")
+
+    /// Bytes that are leased.
+    package var used: Int { state.withLock { size.clients + size.buffers - $0.free.clients - $0.free.buffers } }
+
+    // MARK: Connections and requests
+
+    /// Memory for a connection or a request; nil when there are too many.
+    package func admit(_ count: Int) -> Lease? {
+        let isFree = state.withLock { state in
+            guard state.free.clients >= count, state.free.buffers > -size.buffers / 4 else { return false }
+            state.free.clients -= count
             return true
         }
-        if !isThere, await !isTurn(of: count) { throw S3Error(.slowDown, "Please reduce your request rate.") }
-        return Lease(self, count)
+        return isFree ? Lease(self, size: count, Amounts(clients: count)) : nil
     }
 
-    /// Memory for contents that may have to wait for their client. Nil unless half of all memory is left to others.
-    func spare(_ wanted: Int) -> Lease? {
-        let isThere = state.withLock { state in
-            guard state.waiting.isEmpty, state.free - wanted >= size / 2 else { return false }
-            state.free -= wanted
-            return true
+    /// True when idle connections should make room.
+    package var isCrowded: Bool { state.withLock { $0.free.clients < size.clients / 8 } }
+
+    // MARK: Buffers
+
+    /// A buffer that may be held while a client is waited for. Buffers get smaller as memory runs out, down to the small
+    /// one, and leave a quarter of their share to documents.
+    package func buffer(upTo wanted: Int) -> Lease {
+        let count = state.withLock { state in
+            let fair = state.waiting.isEmpty ? (state.free.buffers - size.buffers / 4) / 32 : 0
+            let count = wanted <= fair ? wanted : fair - fair % S3Limits.smallBuffer
+            guard count > S3Limits.smallBuffer else { return 0 }
+            state.free.buffers -= count
+            return count
         }
-        return isThere ? Lease(self, wanted) : nil
+        return Lease(self, size: max(count, min(wanted, S3Limits.smallBuffer)), Amounts(buffers: count))
+    }
+
+    /// Accounts for an answer that exists already.
+    package func take(_ count: Int) -> Lease {
+        let charged = max(0, count - S3Limits.smallBuffer)
+        state.withLock { $0.free.buffers -= charged }
+        return Lease(self, size: count, Amounts(buffers: charged))
+    }
+
+    /// Memory for a document, as soon as it is free. Throws SlowDown when that takes too long.
+    func lease(_ wanted: Int) async throws(S3Error) -> Lease {
+        let count = min(wanted, size.buffers)
+        guard await isTurn(of: count) else { throw Self.slowDown }
+        return Lease(self, size: wanted, Amounts(buffers: count))
     }
 
     /// Waits for so much. False when that takes too long.
@@ -57,15 +99,14 @@ final class MemoryBudget: Sendable {
             state.lastNumber += 1
             return state.lastNumber
         }
-        let patience = Task {
-            do { try await Task.sleep(for: S3Limits.memoryPatience) } catch { return }
+        let timeout = Task {
+            do { try await Task.sleep(for: S3Limits.memoryTimeout) } catch { return }
             giveUp(number)
         }
-        defer { patience.cancel() }
+        defer { timeout.cancel() }
         return await withCheckedContinuation { continuation in
             state.withLock { $0.waiting.append((number, count, continuation)) }
-            // Some may have come back in between.
-            release(0)
+            release(Amounts())
         }
     }
 
@@ -76,18 +117,22 @@ final class MemoryBudget: Sendable {
         }
         given?.resume(returning: false)
         // The next may want less.
-        release(0)
+        release(Amounts())
     }
 
-    private func release(_ count: Int) {
+    /// Those who wait get what is free. One that wants more than that does not hold up the others.
+    private func release(_ amounts: Amounts) {
         let next = state.withLock { state -> [CheckedContinuation<Bool, Never>] in
-            state.free += count
+            state.free.clients += amounts.clients
+            var free = state.free.buffers + amounts.buffers
             var next: [CheckedContinuation<Bool, Never>] = []
-            while let first = state.waiting.first, first.count <= state.free {
-                state.free -= first.count
-                next.append(first.continuation)
-                state.waiting.removeFirst()
+            state.waiting.removeAll { waiter in
+                guard waiter.count <= free else { return false }
+                free -= waiter.count
+                next.append(waiter.continuation)
+                return true
             }
+            state.free.buffers = free
             return next
         }
         for continuation in next { continuation.resume(returning: true) }

@@ -42,14 +42,16 @@ package final class RequestBody: ContentSource, @unchecked Sendable {
     private let sha256: Digest?
     private let expectedSHA256: String?
     private let expectedMD5: Bytes?
-    private var checksum: ContentChecksum?
-    /// Nil when it comes behind the content.
-    private var expectedChecksum: String?
+    private var computing: [ContentChecksum] = []
+    /// The checksum that the client states. Its value is nil when it comes behind the content.
+    private var stated: (kind: ChecksumKind, value: String?)?
+    /// The memory of a long document.
+    private var lease: MemoryBudget.Lease?
 
     /// The content's MD5, once all of it has come.
     private(set) var digest = Bytes.empty
-    /// The checksum that the client has sent, once all has come and it was right.
-    private(set) var verified: (kind: ChecksumKind, value: String)?
+    /// The checksum that the client has sent and those of `compute`, once all has come and it was right.
+    private(set) var checksums: [ChecksumKind: String] = [:]
 
     /// `signatures` are those of a request whose header was signed.
     package init(
@@ -62,7 +64,11 @@ package final class RequestBody: ContentSource, @unchecked Sendable {
         case .whole(let digest):
             expectedSHA256 = digest
             sha256 = digest == nil ? nil : Digest(.sha256)
-            length = try Self.number(fields["content-length"])
+            let decoded = try Self.number(fields["x-amz-decoded-content-length"])
+            length = try Self.number(fields["content-length"]) ?? decoded
+            guard decoded ?? length == length else {
+                throw S3Error(.invalidRequest, "x-amz-decoded-content-length is not the length of the body")
+            }
             guard length ?? 0 <= S3Limits.content else { throw Self.tooLarge }
         case .chunks(let isSigned, let hasTrailers):
             (expectedSHA256, sha256) = (nil, nil)
@@ -98,26 +104,27 @@ package final class RequestBody: ContentSource, @unchecked Sendable {
     }
 
     private func findChecksum(_ fields: HeaderFields) throws(S3Error) {
-        let sent = ChecksumKind.allCases.filter { fields[$0.field] != nil }
-        guard sent.count <= 1 else {
-            throw S3Error(
-                .invalidRequest, "Expecting a single x-amz-checksum- header. Multiple checksum Types are not allowed.")
-        }
-        if let kind = sent.first {
-            expectedChecksum = fields[kind.field]
-            guard expectedChecksum.flatMap(Base64.decode)?.count == kind.size else {
-                throw S3Error(.badDigest, "Value for \(kind.field) header is invalid.")
-            }
-            checksum = ContentChecksum(kind)
+        if let (kind, value) = try fields.statedChecksum() {
+            guard kind.isValue(value) else { throw S3Error(.badDigest, "Value for \(kind.field) header is invalid.") }
+            stated = (kind, value)
         } else if let trailer = fields["x-amz-trailer"]?.lowercased() {
             guard let kind = ChecksumKind.allCases.first(where: { $0.field == trailer }) else {
                 throw S3Error(.invalidRequest, "The value specified in the x-amz-trailer header is not supported")
             }
-            checksum = ContentChecksum(kind)
+            stated = (kind, nil)
         } else if let name = fields["x-amz-sdk-checksum-algorithm"], ChecksumKind(rawValue: name.uppercased()) == nil {
             throw S3Error(
                 .invalidRequest, "The algorithm type you specified in x-amz-sdk-checksum-algorithm is invalid.")
         }
+        if let statedKind { compute(statedKind) }
+    }
+
+    /// The kind of the checksum that the client sends.
+    var statedKind: ChecksumKind? { stated?.kind }
+
+    /// Adds a kind to `checksums`. To be called before the content is read.
+    func compute(_ kind: ChecksumKind) {
+        if !computing.contains(where: { $0.kind == kind }) { computing.append(ContentChecksum(kind)) }
     }
 
     package func next() async throws(S3Error) -> Bytes? {
@@ -152,7 +159,7 @@ package final class RequestBody: ContentSource, @unchecked Sendable {
         guard received <= S3Limits.content else { throw Self.tooLarge }
         md5.add(bytes)
         sha256?.add(bytes)
-        checksum?.add(bytes)
+        for index in computing.indices { computing[index].add(bytes) }
         ready.append(bytes)
     }
 
@@ -173,25 +180,35 @@ package final class RequestBody: ContentSource, @unchecked Sendable {
         if let expectedMD5, expectedMD5 != digest {
             throw S3Error(.badDigest, "The Content-MD5 you specified did not match what we received.")
         }
-        guard let checksum else { return }
-        guard let expected = expectedChecksum ?? trailers?[checksum.kind.field] else {
-            throw S3Error(.invalidRequest, "The \(checksum.kind.field) that x-amz-trailer announces did not come")
-        }
-        let value = checksum.finish()
-        guard value == expected else {
-            throw S3Error(
-                .badDigest, "The \(checksum.kind.rawValue) you specified did not match the calculated checksum.")
-        }
-        verified = (checksum.kind, value)
+        for checksum in computing { checksums[checksum.kind] = checksum.finish() }
+        try checkStated(trailers ?? HeaderFields())
     }
 
-    /// All of it, where it is a document.
-    package func document() async throws(S3Error) -> Bytes {
+    private func checkStated(_ trailers: HeaderFields) throws(S3Error) {
+        for (name, _) in trailers.all where name != statedKind?.field {
+            throw S3Error(.invalidRequest, "The trailer \(name) is not the one that x-amz-trailer announces")
+        }
+        guard let (kind, inHeader) = stated else { return }
+        let values = trailers.all.map(\.value) + (inHeader.map { [$0] } ?? [])
+        guard !values.isEmpty else {
+            throw S3Error(.invalidRequest, "The \(kind.field) that x-amz-trailer announces did not come")
+        }
+        guard values.allSatisfy({ $0 == checksums[kind] }) else { throw kind.mismatch }
+    }
+
+    /// All of it, where it is a document. Its memory is leased as long as this body exists.
+    package func document(within memory: MemoryBudget) async throws(S3Error) -> Bytes {
         guard length ?? 0 <= S3Limits.document else { throw Self.tooLong }
         var parts: [UInt8] = []
         while let part = try await next() {
             guard parts.count + part.count <= S3Limits.document else { throw Self.tooLong }
-            parts += part.array
+            if lease == nil, parts.count + part.count > S3Limits.smallBuffer {
+                let size = length.map { Int($0) } ?? S3Limits.document
+                // Its elements take about as much again.
+                lease = try await memory.lease(2 * size)
+                parts.reserveCapacity(size)
+            }
+            part.withUnsafeBytes { parts += $0 }
         }
         return Bytes(parts)
     }

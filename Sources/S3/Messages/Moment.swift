@@ -58,6 +58,9 @@ public struct Moment: Hashable, Comparable, Sendable {
         return "\(day)T\(time).\(Self.padded(Int64(milliseconds % 1000), 3))Z"
     }
 
+    /// Without its milliseconds, which headers cannot show. Clients compare the times in documents with those.
+    var inWholeSeconds: Moment { Moment(milliseconds: milliseconds - milliseconds % 1000) }
+
     /// As headers have it: `Sun, 31 Jan 2027 12:00:00 GMT`.
     package var header: String {
         let (date, clock) = (Self.date(ofDay: seconds / 86_400), clock)

@@ -28,6 +28,14 @@ enum PercentCoding {
         return String(validating: bytes, as: UTF8.self)
     }
 
+    /// Encodes only the characters that XML cannot carry, for text that repeats a part of the request.
+    static func encodeForXML(_ text: String) -> String {
+        text.unicodeScalars.map { scalar in
+            let isControl = scalar.value < 0x20 && !"\t\n\r".unicodeScalars.contains(scalar)
+            return isControl || (0xfffe...0xffff).contains(scalar.value) ? encode(String(scalar)) : String(scalar)
+        }.joined()
+    }
+
     /// The form that signatures are made over, where all stands for itself that never means anything else.
     static func encode(_ text: String, keepsSlashes: Bool = false) -> String {
         func isPlain(_ byte: UInt8) -> Bool {

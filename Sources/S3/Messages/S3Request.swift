@@ -16,6 +16,12 @@ public struct HeaderFields: Sendable {
     public subscript(name: String) -> String? { all.first { $0.name == name }?.value }
 
     func values(_ name: String) -> [String] { all.filter { $0.name == name }.map(\.value) }
+
+    func removing(where isRemoved: (_ name: String, _ value: String) -> Bool) -> HeaderFields {
+        var fields = self
+        fields.all.removeAll { isRemoved($0.name, $0.value) }
+        return fields
+    }
 }
 
 /// What a client asks for, before its body.
@@ -31,6 +37,36 @@ public struct S3Request: Sendable {
     public init(method: String, target: String, fields: HeaderFields) {
         (self.method, self.target, self.fields) = (method, target, fields)
     }
+
+    /// The request without the scheme and host that clients of a proxy put before the path.
+    var inOriginForm: S3Request {
+        guard !target.hasPrefix("/"), let scheme = ["http://", "https://"].first(where: target.lowercased().hasPrefix)
+        else { return self }
+        var request = self
+        let host = target.dropFirst(scheme.count).prefix { $0 != "/" && $0 != "?" }
+        let rest = target[host.endIndex...]
+        request.target = rest.hasPrefix("/") ? String(rest) : "/\(rest)"
+        if fields["host"] == nil { request.fields.add("host", String(host)) }
+        return request
+    }
+
+    /// The headers, with those that the query stands for. SDKs put a checksum into a presigned URL before they know the
+    /// body, so that one is left out.
+    func fields(with address: Address) throws(S3Error) -> HeaderFields {
+        var all = fields
+        for (name, value) in address.headers.all {
+            let isChecksum = name.hasPrefix("x-amz-checksum-") && !Self.aboutChecksums.contains(name)
+            if isChecksum || name == "x-amz-content-sha256" && value == "UNSIGNED-PAYLOAD" { continue }
+            if fields[name] == nil {
+                all.add(name, value)
+            } else if !fields.values(name).contains(value), name.hasPrefix("x-amz-"), name != "x-amz-date" {
+                throw S3Error(.invalidArgument, "The query and the headers have different values for \(name)")
+            }
+        }
+        return all
+    }
+
+    private static let aboutChecksums = ["x-amz-checksum-algorithm", "x-amz-checksum-mode", "x-amz-checksum-type"]
 }
 
 /// The path and the query of a request, decoded.
@@ -59,6 +95,30 @@ package struct Address: Sendable {
 
     subscript(name: String) -> String? { query.first { $0.name == name }?.value }
     func has(_ name: String) -> Bool { query.contains { $0.name == name } }
+
+    /// The items of the query that stand for headers.
+    var headers: HeaderFields {
+        var fields = HeaderFields()
+        for (word, value) in query {
+            let name = word.lowercased()
+            let isHeader = name.hasPrefix("x-amz-") || word == "content-md5" || word == "content-type"
+            if isHeader, !Self.ofSignature.contains(name) { fields.add(name, value) }
+        }
+        return fields
+    }
+
+    private static let ofSignature: Set<String> = [
+        "x-amz-algorithm", "x-amz-credential", "x-amz-expires", "x-amz-signature", "x-amz-signedheaders",
+    ]
+
+    /// A number that limits a list, or says where it begins; nil when it is not there.
+    func count(_ name: String) throws(S3Error) -> Int? {
+        guard let text = self[name], !text.isEmpty else { return nil }
+        guard let count = Int32(text), count >= 0 else {
+            throw S3Error(.invalidArgument, "Argument \(name) must be an integer between 0 and \(Int32.max)")
+        }
+        return Int(count)
+    }
 
     /// What is the name of an object, or the beginning of one; empty when it is not there. Throws KeyTooLongError when no name is that long.
     func key(_ name: String) throws(S3Error) -> Name {

@@ -46,8 +46,8 @@ public struct S3Response: Sendable {
     public init(_ error: S3Error, resource: String, requestID: String, isHead: Bool) {
         let document = XMLDocument("Error", hasNamespace: false) { xml in
             xml.add("Code", error.code.rawValue)
-            xml.add("Message", error.description)
-            xml.add("Resource", resource)
+            xml.add("Message", PercentCoding.encodeForXML(error.description))
+            xml.add("Resource", PercentCoding.encodeForXML(resource))
             xml.add("RequestId", requestID)
         }
         let hasBody = !isHead && error.code != .notModified

@@ -8,15 +8,26 @@ struct Conditions: Sendable {
     private let isModifiedSince: Moment?
     private let isUnmodifiedSince: Moment?
 
+    /// A date that cannot be read counts as no condition, as HTTP demands for reads.
     init(_ fields: HeaderFields, prefix: String = "") {
-        matches = fields["\(prefix)if-match"]
-        matchesNot = fields["\(prefix)if-none-match"]
+        func list(_ name: String) -> String? {
+            fields[prefix + name] == nil ? nil : fields.values(prefix + name).joined(separator: ",")
+        }
+        (matches, matchesNot) = (list("if-match"), list("if-none-match"))
         isModifiedSince = fields["\(prefix)if-modified-since"].flatMap { Moment(header: $0) }
         isUnmodifiedSince = fields["\(prefix)if-unmodified-since"].flatMap { Moment(header: $0) }
     }
 
-    /// Whether there are any that a writing request goes by.
-    var areForWriting: Bool { matches != nil || matchesNot != nil }
+    /// The conditions of a request that changes something. It must not go on without one that cannot be read.
+    init(ofChange fields: HeaderFields, prefix: String = "") throws(S3Error) {
+        self.init(fields, prefix: prefix)
+        for name in ["\(prefix)if-modified-since", "\(prefix)if-unmodified-since"] {
+            guard let text = fields[name], !text.isEmpty, Moment(header: text) == nil else { continue }
+            throw S3Error(.invalidArgument, "\(name) is no date like 'Sun, 31 Jan 2027 12:00:00 GMT'")
+        }
+    }
+
+    var isEmpty: Bool { matches == nil && matchesNot == nil && isModifiedSince == nil && isUnmodifiedSince == nil }
 
     fileprivate static let failed = S3Error(
         .preconditionFailed, "At least one of the pre-conditions you specified did not hold")
@@ -32,7 +43,7 @@ struct Conditions: Sendable {
     }
 
     /// Throws PreconditionFailed, or NotModified where a reader has the object already.
-    func check(_ entry: ObjectEntry, isCopy: Bool = false) throws(S3Error) {
+    func check(_ entry: ObjectEntry, isRead: Bool = false) throws(S3Error) {
         let modified = Int64(entry.modified / 1000)
         if let matches {
             guard Self.names(matches, entry.tag) else { throw Self.failed }
@@ -48,7 +59,7 @@ struct Conditions: Sendable {
             isKnown = false
         }
         guard isKnown else { return }
-        if isCopy { throw Self.failed }
+        guard isRead else { throw Self.failed }
         var error = S3Error(.notModified, "Not Modified")
         error.fields = [
             ("ETag", "\"\(entry.tag)\""), ("Last-Modified", Moment(milliseconds: entry.modified).header),
@@ -65,22 +76,33 @@ struct Conditions: Sendable {
 
     /// Throws unless a writing request may take the place of what there is.
     func checkWriting(over old: ObjectEntry?) throws(S3Error) {
-        if let matches {
-            guard let old else { throw S3Store.noSuchKey }
-            guard Self.names(matches, old.tag) else { throw Self.failed }
-        }
-        if let matchesNot, let old, Self.names(matchesNot, old.tag) { throw Self.failed }
+        if let old { return try check(old) }
+        if matches != nil { throw S3Store.noSuchKey }
     }
 }
 
 /// What an object must be to be removed. One that is not there may always be.
 struct RemovalConditions: Sendable {
-    private let tag: String?
+    private let usual: Conditions
     private let modified: Moment?
     private let size: UInt64?
 
-    init(tag: String?, modified: String?, size: String?) throws(S3Error) {
-        self.tag = tag
+    /// Those of a request's headers.
+    init(_ fields: HeaderFields) throws(S3Error) {
+        try self.init(
+            try Conditions(ofChange: fields), modified: fields["x-amz-if-match-last-modified-time"],
+            size: fields["x-amz-if-match-size"])
+    }
+
+    /// Those of an object in a request to remove several.
+    init(_ object: XMLElement) throws(S3Error) {
+        var fields = HeaderFields()
+        if let tag = object["ETag"]?.text { fields.add("if-match", tag) }
+        try self.init(Conditions(fields), modified: object["LastModifiedTime"]?.text, size: object["Size"]?.text)
+    }
+
+    private init(_ usual: Conditions, modified: String?, size: String?) throws(S3Error) {
+        self.usual = usual
         self.modified = modified.flatMap { Moment(header: $0) }
         self.size = size.flatMap { UInt64($0) }
         // What cannot be read must not count as no condition.
@@ -89,12 +111,12 @@ struct RemovalConditions: Sendable {
         }
     }
 
-    /// Whether there are any.
-    var areThere: Bool { tag != nil || modified != nil || size != nil }
+    var isEmpty: Bool { usual.isEmpty && modified == nil && size == nil }
 
     /// Throws PreconditionFailed unless they hold.
     func check(_ entry: ObjectEntry) throws(S3Error) {
-        guard tag.map({ Conditions.names($0, entry.tag) }) ?? true, size ?? entry.size == entry.size,
+        try usual.check(entry)
+        guard size ?? entry.size == entry.size,
             modified.map({ $0.seconds == Int64(entry.modified / 1000) }) ?? true
         else { throw Conditions.failed }
     }

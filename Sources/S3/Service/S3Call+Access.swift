@@ -3,9 +3,6 @@ import Wire
 
 /// Who may do what: the owner of a bucket everything, and nobody else anything. Clients ask for it, and say it, in the form of lists of rights.
 extension S3Call {
-    /// What such headers may say: all of it means that.
-    private static let ownAccess: Set<String> = ["private", "bucket-owner-full-control", "bucket-owner-read"]
-
     /// What would give others rights.
     private static let sharedAccess: Set<String> = [
         "public-read", "public-read-write", "authenticated-read", "aws-exec-read", "log-delivery-write",
@@ -13,14 +10,11 @@ extension S3Call {
 
     /// Throws when headers would give somebody else rights.
     func checkAccessHeaders() throws(S3Error) {
-        if let access = request.fields["x-amz-acl"], !Self.ownAccess.contains(access) {
+        if let access = request.fields["x-amz-acl"] {
             guard Self.sharedAccess.contains(access) else {
                 throw S3Error(.invalidArgument, "x-amz-acl '\(access)' is not a canned ACL: use 'private'")
             }
             throw S3Error(.notImplemented, "x-amz-acl '\(access)' is not implemented: a bucket is its owner's alone")
-        }
-        if let grant = request.fields.all.first(where: { $0.name.hasPrefix("x-amz-grant-") }) {
-            throw S3Error(.notImplemented, "\(grant.name) is not implemented: a bucket is its owner's alone")
         }
     }
 
@@ -55,11 +49,11 @@ extension S3Call {
     /// Takes what comes to the rights that there are.
     func setAccess() async throws(S3Error) -> S3Response {
         try checkAccessHeaders()
-        let document = try await body.document()
+        let document = try await body.document(within: store.memory)
         guard !document.isEmpty else { return S3Response() }
         let policy = try XMLElement(document: document)
         guard policy.name == "AccessControlPolicy", let list = policy["AccessControlList"] else {
-            throw S3Error(.malformedXML, "The XML you provided was not well-formed or did not validate")
+            throw Self.malformed
         }
         for grant in list.all("Grant") where grant["Grantee"]?["ID"]?.text != user.text {
             throw S3Error(.notImplemented, "Rights for others are not implemented: a bucket is its owner's alone")

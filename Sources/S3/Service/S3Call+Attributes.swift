@@ -4,7 +4,6 @@ import Wire
 /// What there is to know of an object, in a document.
 extension S3Call {
     func showAttributes(of key: Name, in bucket: S3Store.Bucket) async throws(S3Error) -> S3Response {
-        try checkVersion()
         var wanted: Set<String> = []
         for value in request.fields.values("x-amz-object-attributes") {
             for name in value.split(separator: ",") { wanted.insert(name.filter { $0 != " " }) }
@@ -13,23 +12,16 @@ extension S3Call {
         else { throw S3Error(.invalidArgument, "Invalid attribute name specified.") }
         guard let object = try await store.object(key, in: bucket, hasContent: false) else { throw S3Store.noSuchKey }
         let entry = object.entry
-        var manifest: Manifest?
-        if case .upload(let number, let attempt) = entry.place, wanted.contains("ObjectParts") {
-            manifest = try await store.manifest(ofUpload: number, attempt)
-        }
-        let checksums = ChecksumKind.allCases.compactMap { kind in
-            object.details.fields.first { $0.name == kind.field }.map { (kind: kind, value: $0.value) }
-        }
+        try Conditions(request.fields).check(entry, isRead: true)
+        let parts = wanted.contains("ObjectParts") ? try await store.parts(of: entry) : nil
+        let kind = object.details.checksumKind
         var response = S3Response(
             XMLDocument("GetObjectAttributesResponse") { xml in
                 if wanted.contains("ETag") { xml.add("ETag", entry.tag.description) }
-                if wanted.contains("Checksum"), let sum = checksums.first {
-                    xml.add("Checksum") { xml in
-                        xml.add("Checksum\(sum.kind.rawValue)", sum.value)
-                        xml.add("ChecksumType", sum.value.contains("-") ? "COMPOSITE" : "FULL_OBJECT")
-                    }
+                if wanted.contains("Checksum"), kind != nil {
+                    xml.add("Checksum") { $0.addChecksum(of: object.details) }
                 }
-                if let manifest { add(manifest, checksums.first?.kind, to: &xml) }
+                if let parts { add(parts, kind, to: &xml) }
                 if wanted.contains("StorageClass") { xml.add("StorageClass", "STANDARD") }
                 if wanted.contains("ObjectSize") { xml.add("ObjectSize", entry.size) }
             })
@@ -37,13 +29,13 @@ extension S3Call {
         return response
     }
 
-    private func add(_ manifest: Manifest, _ checksum: ChecksumKind?, to xml: inout XMLDocument) {
+    private func add(_ all: [PartSum], _ checksum: ChecksumKind?, to xml: inout XMLDocument) {
         let marker = request.fields["x-amz-part-number-marker"].flatMap { Int($0) } ?? 0
         let limit = request.fields["x-amz-max-parts"].flatMap { Int($0) } ?? S3Limits.listed
-        let rest = manifest.parts.enumerated().dropFirst(max(0, marker))
+        let rest = all.enumerated().dropFirst(max(0, marker))
         let parts = Array(rest.prefix(max(0, min(limit, S3Limits.listed))))
         xml.add("ObjectParts") { xml in
-            xml.add("PartsCount", manifest.parts.count)
+            xml.add("PartsCount", all.count)
             xml.add("PartNumberMarker", marker)
             if let last = parts.last { xml.add("NextPartNumberMarker", last.offset + 1) }
             xml.add("MaxParts", limit)
@@ -52,7 +44,7 @@ extension S3Call {
                 xml.add("Part") { xml in
                     xml.add("PartNumber", place + 1)
                     xml.add("Size", part.size)
-                    if let checksum, !part.checksum.isEmpty { xml.add("Checksum\(checksum.rawValue)", part.checksum) }
+                    if let checksum, !part.checksum.isEmpty { xml.add(checksum.element, part.checksum) }
                 }
             }
         }

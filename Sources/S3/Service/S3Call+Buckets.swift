@@ -6,7 +6,8 @@ extension S3Call {
     func listBuckets() async throws(S3Error) -> S3Response {
         let all = try await store.buckets(of: user)
         let (prefix, after) = (address["prefix"] ?? "", Name(address["continuation-token"] ?? ""))
-        let wanted = all.filter { $0.name > after && $0.name.utf8.starts(with: prefix.utf8) }
+        var wanted = all.filter { $0.name > after && $0.name.utf8.starts(with: prefix.utf8) }
+        if let region = address["bucket-region"], !region.isEmpty { wanted = try await buckets(wanted, in: region) }
         var limit = wanted.count
         if let text = address["max-buckets"], !text.isEmpty {
             guard let count = Int(text), S3Limits.listedBuckets.contains(count) else {
@@ -30,50 +31,35 @@ extension S3Call {
                 if buckets.count < wanted.count, let last = buckets.last {
                     xml.add("ContinuationToken", last.name.text)
                 }
-                if !prefix.isEmpty { xml.add("Prefix", prefix) }
+                if !prefix.isEmpty { xml.add("Prefix", PercentCoding.encodeForXML(prefix)) }
             })
     }
 
-    func answer(about name: Name) async throws(S3Error) -> S3Response {
-        if request.method == "PUT", aspect == nil { return try await createBucket(name) }
-        let bucket = try await bucket(name, isFresh: request.method == "HEAD")
-        try check(bucket, belongsTo: "x-amz-expected-bucket-owner")
-        switch (request.method, aspect) {
-        case ("HEAD", nil): return S3Response(200, [("x-amz-bucket-region", region(of: bucket))])
-        case ("DELETE", nil):
-            try await store.remove(bucket)
-            return S3Response(204)
-        case ("GET", nil): return try await list(bucket)
-        case ("GET", "uploads"?): return try await listUploads(of: bucket)
-        case ("GET", "versions"?): return try await listVersions(of: bucket)
-        case ("POST", "delete"?): return try await deleteSeveral(in: bucket)
-        case ("GET", "acl"?): return try await showAccess()
-        case ("PUT", "acl"?): return try await setAccess()
-        case ("GET", let aspect?): return try setting(aspect, of: bucket)
-        // What is not set is removed.
-        case ("DELETE", "cors"?), ("DELETE", "lifecycle"?), ("DELETE", "policy"?), ("DELETE", "tagging"?),
-            ("DELETE", "website"?), ("DELETE", "encryption"?):
-            return S3Response(204)
-        case (_, nil): throw methodNotAllowed
-        default: throw notImplemented
-        }
+    private func buckets(
+        _ all: [(name: Name, created: Moment)], in wanted: String
+    ) async throws(S3Error) -> [(name: Name, created: Moment)] {
+        var found: [(name: Name, created: Moment)] = []
+        for listed in all where try await store.findBucket(listed.name).map(region) == wanted { found.append(listed) }
+        return found
+    }
+
+    func head(_ cached: S3Store.Bucket) async throws(S3Error) -> S3Response {
+        S3Response(200, [("x-amz-bucket-region", region(of: try await bucket(cached.name, isFresh: true)))])
     }
 
     private func region(of bucket: S3Store.Bucket) -> String {
         bucket.record.location.isEmpty ? "us-east-1" : bucket.record.location
     }
 
-    private func createBucket(_ name: Name) async throws(S3Error) -> S3Response {
+    func createBucket(_ name: Name) async throws(S3Error) -> S3Response {
         try checkAccessHeaders()
-        if request.fields["x-amz-bucket-object-lock-enabled"]?.lowercased() == "true" {
-            throw S3Error(.notImplemented, "Object lock is not implemented.")
-        }
-        let document = try await body.document()
+        let document = try await body.document(within: store.memory)
         var location = ""
         if !document.isEmpty {
             let element = try XMLElement(document: document)
-            guard element.name == "CreateBucketConfiguration" else {
-                throw S3Error(.malformedXML, "The XML you provided was not well-formed or did not validate")
+            guard element.name == "CreateBucketConfiguration" else { throw Self.malformed }
+            for other in element.children where other.name != "LocationConstraint" && !other.children.isEmpty {
+                throw S3Error(.notImplemented, "\(other.name) implies functionality that is not implemented.")
             }
             location = element["LocationConstraint"]?.text ?? ""
             guard location.utf8.count <= 64, location.utf8.allSatisfy({ (0x21...0x7e).contains($0) }) else {
@@ -90,11 +76,11 @@ extension S3Call {
     }
 
     /// What a bucket has of settings that users can ask for: nothing that they could change.
-    private func setting(_ aspect: String, of bucket: S3Store.Bucket) throws(S3Error) -> S3Response {
+    func setting(_ word: String, of bucket: S3Store.Bucket) throws(S3Error) -> S3Response {
         func document(_ name: String, _ body: (inout XMLDocument) -> Void = { _ in }) -> S3Response {
             S3Response(XMLDocument(name, body))
         }
-        switch aspect {
+        switch word {
         case "location": return S3Response(XMLDocument("LocationConstraint", text: bucket.record.location))
         case "versioning": return document("VersioningConfiguration")
         case "requestPayment": return document("RequestPaymentConfiguration") { $0.add("Payer", "BucketOwner") }
@@ -121,7 +107,7 @@ extension S3Call {
                 .noSuchPublicAccessBlockConfiguration, "The public access block configuration was not found")
         case "ownershipControls":
             throw S3Error(.ownershipControlsNotFound, "The bucket ownership controls were not found")
-        default: throw notImplemented
+        default: preconditionFailure("S3Operation lists the setting \(word), which has no answer")
         }
     }
 }

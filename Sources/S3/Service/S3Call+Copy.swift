@@ -14,59 +14,61 @@ extension S3Call {
         let resource = Resource(path: path.hasPrefix("/") ? path : "/" + path, bucketOfHost: nil)
         guard let name = resource.bucket, let key = resource.key else { throw Self.invalid }
         try key.checkLengthOfKey()
-        if parts.count > 1, parts[1].hasPrefix("versionId="), parts[1] != "versionId=null" {
-            throw S3Error(.noSuchVersion, "The specified version does not exist.")
+        if parts.count > 1, !["", "versionId=", "versionId=null"].contains(parts[1]) {
+            throw parts[1].hasPrefix("versionId=") ? Self.noSuchVersion : Self.invalid
         }
-        let bucket = try await bucket(name)
-        try check(bucket, belongsTo: "x-amz-source-expected-bucket-owner")
-        return (bucket, key)
+        guard body.length ?? 0 == 0 else { throw S3Error(.invalidRequest, "A copy has no body.") }
+        return (try await bucket(name, ownerField: "x-amz-source-expected-bucket-owner"), key)
+    }
+
+    /// Calls `body` with the object to copy, and again if that is replaced while it is read. Also again after nil.
+    func withSource<Result>(
+        _ key: Name, in bucket: S3Store.Bucket, _ body: (S3Store.Object) async throws(S3Error) -> Result?
+    ) async throws(S3Error) -> Result {
+        let conditions = try Conditions(ofChange: request.fields, prefix: "x-amz-copy-source-")
+        while true {
+            guard let object = try await store.object(key, in: bucket) else { throw S3Store.noSuchKey }
+            try conditions.check(object.entry)
+            do throws(S3Error) { if let result = try await body(object) { return result } } catch {
+                guard error.isGone, try await isReplaced(key, object, in: bucket) else { throw error }
+            }
+        }
     }
 
     func copy(to key: Name, in bucket: S3Store.Bucket) async throws(S3Error) -> S3Response {
-        var details = try details()
-        let isReplacing: Bool
-        switch request.fields["x-amz-metadata-directive"]?.uppercased() {
-        case nil, "COPY": isReplacing = false
-        case "REPLACE": isReplacing = true
-        default: throw S3Error(.invalidArgument, "Unknown metadata directive.")
+        let stated = try details()
+        // The directive COPY is the default, so it is not among the headers.
+        let directive = request.fields["x-amz-metadata-directive"]?.uppercased()
+        guard directive ?? "REPLACE" == "REPLACE" else {
+            throw S3Error(.invalidArgument, "Unknown metadata directive.")
         }
-        let conditions = Conditions(request.fields)
+        let (conditions, kind) = (try Conditions(ofChange: request.fields), try wantedChecksum())
         let (other, otherKey) = try await source()
         let isOntoItself = other.record.id == bucket.record.id && otherKey == key
-        guard !isOntoItself || isReplacing else {
+        guard !isOntoItself || directive != nil || kind != nil else {
             throw S3Error(
                 .invalidRequest,
                 "This copy request is illegal because it is trying to copy an object to itself without changing the object's "
                     + "metadata, storage class, website redirect location or encryption attributes.")
         }
-        while true {
-            guard let object = try await store.object(otherKey, in: other) else { throw S3Store.noSuchKey }
-            try Conditions(request.fields, prefix: "x-amz-copy-source-").check(object.entry, isCopy: true)
-            if isReplacing {
-                // The content is the same, and so is its checksum.
-                details.fields.removeAll { $0.name.hasPrefix("x-amz-checksum-") }
-                details.fields += object.details.fields.filter { $0.name.hasPrefix("x-amz-checksum-") }
-            } else {
-                details = object.details
+        var details = stated
+        let entry = try await withSource(otherKey, in: other) { object throws(S3Error) -> ObjectEntry? in
+            details = directive == nil ? object.details : stated
+            details.fields.removeAll { $0.name.hasPrefix("x-amz-checksum-") }
+            guard isOntoItself, kind == nil else {
+                let kind = kind ?? object.details.checksumKind
+                return try await copy(object, to: key, &details, kind, in: bucket, conditions)
             }
-            let entry: ObjectEntry?
-            if isOntoItself {
-                try conditions.checkWriting(over: object.entry)
-                entry = try await rename(object, key, details, in: bucket)
-            } else {
-                do throws(S3Error) { entry = try await copy(object, to: key, details, in: bucket, conditions) } catch {
-                    // Somebody has replaced the object since its row was read.
-                    guard error.isGone, try await isReplaced(otherKey, object, in: other) else { throw error }
-                    continue
-                }
-            }
-            guard let entry else { continue }
-            return S3Response(
-                XMLDocument("CopyObjectResult") { xml in
-                    xml.add("LastModified", Moment(milliseconds: entry.modified).text)
-                    xml.add("ETag", "\"\(entry.tag)\"")
-                })
+            details.fields += object.details.fields.filter { $0.name.hasPrefix("x-amz-checksum-") }
+            try conditions.checkWriting(over: object.entry)
+            return try await rename(object, key, details, in: bucket)
         }
+        return S3Response(
+            XMLDocument("CopyObjectResult") { xml in
+                xml.add("LastModified", Moment(milliseconds: entry.modified).inWholeSeconds.text)
+                xml.add("ETag", "\"\(entry.tag)\"")
+                xml.addChecksum(of: details)
+            })
     }
 
     /// Gives an object other details. Nil when it has become another meanwhile.
@@ -80,27 +82,18 @@ extension S3Call {
             key, content, tag: entry.tag, details, in: bucket, expecting: .exactly(object.row), isNew: false)
     }
 
-    /// Stores the content once more.
+    /// Stores the content once more, and adds its checksum to `details`.
     private func copy(
-        _ object: S3Store.Object, to key: Name, _ details: ObjectDetails, in bucket: S3Store.Bucket,
-        _ conditions: Conditions
+        _ object: S3Store.Object, to key: Name, _ details: inout ObjectDetails, _ kind: ChecksumKind?,
+        in bucket: S3Store.Bucket, _ conditions: Conditions
     ) async throws(S3Error) -> ObjectEntry {
-        try await store.checkQuota(of: bucket.record.owner, adding: object.entry.size)
-        var expected = try await expectation(conditions, key, in: bucket)
-        var details = details
-        // That of parts says nothing of a content that is one piece now.
-        details.fields.removeAll { $0.name.hasPrefix("x-amz-checksum-") && $0.value.contains("-") }
-        let content = try await store.copy(object, 0..<object.entry.size, for: owner(key, in: bucket))
-        do throws(S3Error) {
-            while true {
-                if let entry = try await store.put(key, content, details, in: bucket, expecting: expected) {
-                    return entry
-                }
-                expected = try await expectation(conditions, key, in: bucket)
-            }
-        } catch {
-            store.abandon(content.place, after: error)
-            throw error
-        }
+        let reservation = try await store.reserve(object.entry.size, for: .object(key), in: bucket)
+        defer { withExtendedLifetime(reservation) {} }
+        let expected = try await expectation(conditions, key, in: bucket)
+        let source = try await store.body(of: object, 0..<object.entry.size)
+        if let kind { source.compute(kind) }
+        let content = try await store.store(source, for: owner(key, in: bucket), within: reservation)
+        details.fields += content.checksumFields.map { ObjectDetails.Field($0.name, $0.value) }
+        return try await enter(content, details, as: key, in: bucket, expecting: expected, conditions)
     }
 }

@@ -4,18 +4,20 @@ import Wire
 /// What headers say of an object: what is kept with it, and what is asked of it.
 extension S3Call {
     /// Headers that are kept as they are.
-    private static let kept = [
+    static let keptHeaders = [
         "cache-control", "content-disposition", "content-encoding", "content-language", "content-type", "expires",
         "x-amz-website-redirect-location",
     ]
-    private static let metadata = "x-amz-meta-"
+    static let metadataPrefix = "x-amz-meta-"
 
     /// What the headers of a request say of an object. Throws when they ask for what there is not.
     func details() throws(S3Error) -> ObjectDetails {
         try checkAccessHeaders()
-        for (name, value) in request.fields.all where name.hasPrefix("x-amz-") { try Self.check(name, value) }
+        guard request.fields["x-amz-storage-class"] == nil else {
+            throw S3Error(.invalidStorageClass, "The storage class you specified is not valid: there is STANDARD")
+        }
         var details = ObjectDetails()
-        for name in Self.kept {
+        for name in Self.keptHeaders {
             guard var value = request.fields[name] else { continue }
             if name == "content-encoding" {
                 // That one is for the way only.
@@ -25,14 +27,15 @@ extension S3Call {
             if !value.isEmpty { details.fields.append(.init(name, value)) }
         }
         var size = 0
-        for (name, value) in request.fields.all where name.hasPrefix(Self.metadata) {
-            size += name.utf8.count - Self.metadata.utf8.count + value.utf8.count
+        for (name, value) in request.fields.all where name.hasPrefix(Self.metadataPrefix) {
+            size += name.utf8.count - Self.metadataPrefix.utf8.count + value.utf8.count
             if let place = details.fields.firstIndex(where: { $0.name == name }) {
                 details.fields[place].value += ",\(value)"
             } else {
                 details.fields.append(.init(name, value))
             }
         }
+        for field in details.fields { try Self.check(field) }
         guard size <= S3Limits.metadata else {
             throw S3Error(
                 .metadataTooLarge,
@@ -45,19 +48,13 @@ extension S3Call {
         return details
     }
 
-    private static func check(_ name: String, _ value: String) throws(S3Error) {
-        if name == "x-amz-storage-class" {
-            guard value == "STANDARD" else {
-                throw S3Error(.invalidStorageClass, "The storage class you specified is not valid: there is STANDARD")
-            }
-            return
+    private static func check(_ field: ObjectDetails.Field) throws(S3Error) {
+        guard HeaderText.isName(field.name) else {
+            throw S3Error(.invalidArgument, "'\(field.name)' cannot be the name of a header: use letters, digits and -")
         }
-        let others = [
-            "x-amz-server-side-encryption", "x-amz-object-lock-", "x-amz-tagging", "x-amz-write-offset-bytes",
-        ]
-        if others.contains(where: { name.hasPrefix($0) }) {
-            throw S3Error(
-                .notImplemented, "A header you provided implies functionality that is not implemented: \(name)")
+        // The HTTP decoder has put this character in the place of bytes that are no UTF-8.
+        guard !field.value.unicodeScalars.contains("\u{fffd}") else {
+            throw S3Error(.invalidArgument, "The value of \(field.name) is no UTF-8: send UTF-8, or encode it as ASCII")
         }
     }
 
@@ -79,7 +76,7 @@ extension S3Call {
         }
         for (name, value) in address.query where name.hasPrefix("response-") {
             let field = String(name.dropFirst("response-".count))
-            if Self.kept.contains(field), !value.utf8.contains(where: { $0 < 0x20 }) { fields.append((field, value)) }
+            if Self.keptHeaders.contains(field) { fields.append((field, value)) }
         }
         if !fields.contains(where: { $0.0 == "content-type" }) {
             fields.append(("content-type", "binary/octet-stream"))

@@ -5,19 +5,19 @@ import Wire
 /// Lists of objects, in the forms that S3 has had.
 extension S3Call {
     /// What a client wants of a list, and how names are to be written.
-    private struct Request {
+    struct ListRequest {
         var listing = S3Store.Listing()
-        var isEncoded = false
+        /// The limit that the client has given. A page is shorter while memory is scarce.
+        let limit: Int
+        private(set) var isEncoded = false
+        private let buffer: MemoryBudget.Lease
 
-        init(_ address: Address) throws(S3Error) {
+        init(_ address: Address, limitWord: String = "max-keys", within memory: MemoryBudget) throws(S3Error) {
             listing.prefix = try address.key("prefix")
             listing.delimiter = Name(address["delimiter"] ?? "")
-            if let text = address["max-keys"], !text.isEmpty {
-                guard let count = Int32(text), count >= 0 else {
-                    throw S3Error(.invalidArgument, "Argument max-keys must be an integer between 0 and 2147483647")
-                }
-                listing.limit = min(Int(count), S3Limits.listed)
-            }
+            limit = min(try address.count(limitWord) ?? .max, S3Limits.listed)
+            buffer = memory.buffer(upTo: limit * S3Limits.listedBytes)
+            listing.limit = min(limit, buffer.size / S3Limits.listedBytes)
             if let text = address["encoding-type"], !text.isEmpty {
                 guard text.lowercased() == "url" else {
                     throw S3Error(.invalidArgument, "Invalid Encoding Method specified in Request")
@@ -33,10 +33,10 @@ extension S3Call {
         /// What all forms tell of the question.
         func begin(_ xml: inout XMLDocument, _ bucket: S3Store.Bucket, _ page: S3Store.Page, isFirst: Bool = false) {
             xml.add("Name", bucket.name.text)
-            // Clients take it as it is in the first form alone.
-            xml.add("Prefix", isFirst ? listing.prefix.text : text(listing.prefix))
+            // Clients do not decode it in the first form.
+            xml.add("Prefix", isFirst ? PercentCoding.encodeForXML(listing.prefix.text) : text(listing.prefix))
             if !listing.delimiter.isEmpty { xml.add("Delimiter", text(listing.delimiter)) }
-            xml.add("MaxKeys", listing.limit)
+            xml.add("MaxKeys", limit)
             if isEncoded { xml.add("EncodingType", "url") }
             xml.add("IsTruncated", page.isCut)
         }
@@ -48,7 +48,7 @@ extension S3Call {
             for case .object(let name, let entry) in page.items {
                 xml.add(element) { xml in
                     xml.add("Key", text(name))
-                    xml.add("LastModified", Moment(milliseconds: entry.modified).text)
+                    xml.add("LastModified", Moment(milliseconds: entry.modified).inWholeSeconds.text)
                     xml.add("ETag", "\"\(entry.tag)\"")
                     xml.add("Size", entry.size)
                     xml.add("StorageClass", "STANDARD")
@@ -62,11 +62,17 @@ extension S3Call {
     }
 
     func list(_ bucket: S3Store.Bucket) async throws(S3Error) -> S3Response {
-        address["list-type"] == "2" ? try await listWithTokens(bucket) : try await listWithMarkers(bucket)
+        let type = address["list-type"] ?? ""
+        guard ["", "1", "2"].contains(type) else { throw S3Error(.invalidArgument, "list-type must be 1 or 2") }
+        // A client whose position is ignored gets the first page for ever.
+        for word in type == "2" ? ["marker"] : ["continuation-token", "start-after"] where address[word] ?? "" != "" {
+            throw S3Error(.invalidArgument, "\(word) does not go with list-type \(type == "2" ? 2 : 1)")
+        }
+        return type == "2" ? try await listWithTokens(bucket) : try await listWithMarkers(bucket)
     }
 
     private func listWithMarkers(_ bucket: S3Store.Bucket) async throws(S3Error) -> S3Response {
-        var request = try Request(address)
+        var request = try ListRequest(address, within: store.memory)
         let marker = try address.key("marker")
         request.listing.after = Bytes(marker.text)
         let page = try await store.list(request.listing, in: bucket)
@@ -83,7 +89,7 @@ extension S3Call {
     }
 
     private func listWithTokens(_ bucket: S3Store.Bucket) async throws(S3Error) -> S3Response {
-        var request = try Request(address)
+        var request = try ListRequest(address, within: store.memory)
         let start = address.has("start-after") ? try address.key("start-after") : nil
         if let token = address["continuation-token"], !token.isEmpty {
             guard let name = Base64.decode(token), (1...S3Limits.name).contains(name.count) else {
@@ -110,7 +116,7 @@ extension S3Call {
 
     /// Every object has one version here, which is called `null`.
     func listVersions(of bucket: S3Store.Bucket) async throws(S3Error) -> S3Response {
-        var request = try Request(address)
+        var request = try ListRequest(address, within: store.memory)
         let marker = try address.key("key-marker")
         request.listing.after = Bytes(marker.text)
         let page = try await store.list(request.listing, in: bucket)

@@ -5,14 +5,7 @@ import Wire
 extension S3Call {
     // MARK: Reading
 
-    /// Objects of buckets without versions have one that is called `null`.
-    func checkVersion() throws(S3Error) {
-        guard let version = address["versionId"], version != "null" else { return }
-        throw S3Error(.noSuchVersion, "The specified version does not exist.")
-    }
-
     func get(_ key: Name, in bucket: S3Store.Bucket) async throws(S3Error) -> S3Response {
-        try checkVersion()
         let isHead = request.method == "HEAD"
         let part = try wantedPart()
         while true {
@@ -20,8 +13,15 @@ extension S3Call {
                 throw S3Store.noSuchKey
             }
             let entry = object.entry
-            try Conditions(request.fields).check(entry)
             var fields = fields(of: object)
+            do throws(S3Error) { try Conditions(request.fields).check(entry, isRead: true) } catch {
+                var error = error
+                // A cache renews its copy by these.
+                if error.code == .notModified {
+                    error.fields += fields.filter { ["cache-control", "expires"].contains($0.name) }
+                }
+                throw error
+            }
             var range: Range<UInt64>?
             // Who goes on with what the object was before gets all of it.
             if Conditions.isCurrent(request.fields["if-range"], entry) {
@@ -36,11 +36,13 @@ extension S3Call {
                     fields.append(("x-amz-mp-parts-count", "\(count)"))
                     checksum = object.details.checksumKind.map { ($0.field, found.checksum) }
                 }
-                range = found.range.isEmpty ? nil : found.range
+                range = found.range
             }
             let bytes = range ?? 0..<entry.size
-            if let range {
-                fields.append(("Content-Range", "bytes \(range.lowerBound)-\(range.upperBound - 1)/\(entry.size)"))
+            if let range, entry.size > 0 {
+                if !range.isEmpty {
+                    fields.append(("Content-Range", "bytes \(range.lowerBound)-\(range.upperBound - 1)/\(entry.size)"))
+                }
                 // It is that of the whole, unless a part was asked for.
                 fields.removeAll { $0.name.hasPrefix("x-amz-checksum-") }
                 if let checksum, !checksum.value.isEmpty {
@@ -48,7 +50,7 @@ extension S3Call {
                     fields.append(("x-amz-checksum-type", object.details.checksumType))
                 }
             }
-            let status = range == nil ? 200 : 206
+            let status = range?.isEmpty == false ? 206 : 200
             let count = bytes.upperBound - bytes.lowerBound
             if isHead { return S3Response(status, fields, .head(count)) }
             guard entry.place != .leaf else {
@@ -56,11 +58,12 @@ extension S3Call {
                 return S3Response(status, fields, .bytes(part))
             }
             let reader = ContentReader(store, try await store.extents(of: entry, bytes))
-            var response = S3Response(status, fields, .stream(count, reader))
-            guard entry.size <= Garbage.readAtOnce else { return response }
+            guard entry.size <= Garbage.readAtOnce else { return S3Response(status, fields, .stream(count, reader)) }
             do throws(S3Error) {
-                response.content = .bytes(try await reader.next() ?? .empty)
-                return response
+                let first = try await reader.next() ?? .empty
+                if UInt64(first.count) == count { return S3Response(status, fields, .bytes(first)) }
+                reader.putBack(first)
+                return S3Response(status, fields, .stream(count, reader))
             } catch {
                 // Somebody has replaced the object since its row was read.
                 guard error.isGone, try await isReplaced(key, object, in: bucket) else {
@@ -88,30 +91,58 @@ extension S3Call {
     // MARK: Writing
 
     func put(_ key: Name, in bucket: S3Store.Bucket) async throws(S3Error) -> S3Response {
-        if request.fields["x-amz-copy-source"] != nil { return try await copy(to: key, in: bucket) }
         try checkLength()
         var details = try details()
-        let conditions = Conditions(request.fields)
-        try await store.checkQuota(of: bucket.record.owner, adding: body.length ?? 0)
+        let conditions = try Conditions(ofChange: request.fields)
+        let kind = try wantedChecksum() ?? body.statedKind
+        try checkWholeChecksum()
+        if let kind { body.compute(kind) }
+        let reservation = try await store.reserve(body.length ?? 0, for: .object(key), in: bucket)
+        defer { withExtendedLifetime(reservation) {} }
         // Who sends a content that is there already need not send all of it.
-        var expected = try await expectation(conditions, key, in: bucket)
-        let content = try await store.store(body, for: owner(key, in: bucket))
-        if let (kind, value) = content.checksum { details.fields.append(.init(kind.field, value)) }
-        var stored: ObjectEntry?
+        let expected = try await expectation(conditions, key, in: bucket)
+        let content = try await store.store(body, for: owner(key, in: bucket), within: reservation)
+        if let kind, let value = content.checksums[kind] { details.fields.append(.init(kind.field, value)) }
+        _ = try await enter(content, details, as: key, in: bucket, expecting: expected, conditions)
+        var fields = [(name: "ETag", value: "\"\(EntityTag(content.digest))\"")]
+        fields += content.checksumFields
+        if kind != nil { fields.append(("x-amz-checksum-type", "FULL_OBJECT")) }
+        return S3Response(200, fields)
+    }
+
+    /// Makes an object of a stored content while the conditions hold. Otherwise the content is removed.
+    func enter(
+        _ content: StoredContent, _ details: ObjectDetails, as key: Name, in bucket: S3Store.Bucket,
+        expecting expected: S3Store.ExpectedEntry, _ conditions: Conditions
+    ) async throws(S3Error) -> ObjectEntry {
+        var expected = expected
         do throws(S3Error) {
-            while stored == nil {
-                stored = try await store.put(key, content, details, in: bucket, expecting: expected)
-                if stored == nil { expected = try await expectation(conditions, key, in: bucket) }
+            while true {
+                if let entry = try await store.put(key, content, details, in: bucket, expecting: expected) {
+                    return entry
+                }
+                expected = try await expectation(conditions, key, in: bucket)
             }
         } catch {
             store.abandon(content.place, after: error)
             throw error
         }
-        var fields = [(name: "ETag", value: "\"\(EntityTag(content.digest))\"")]
-        if let (kind, value) = content.checksum {
-            fields += [(kind.field, value), ("x-amz-checksum-type", "FULL_OBJECT")]
+    }
+
+    /// The checksum that the client wants the object to have.
+    func wantedChecksum() throws(S3Error) -> ChecksumKind? {
+        guard let text = request.fields["x-amz-checksum-algorithm"] else { return nil }
+        guard let kind = ChecksumKind(rawValue: text.uppercased()) else {
+            let known = ChecksumKind.allCases.map(\.rawValue).joined(separator: ", ")
+            throw S3Error(.invalidRequest, "The checksum algorithm \(text) is not supported: use one of \(known)")
         }
-        return S3Response(200, fields)
+        return kind
+    }
+
+    private func checkWholeChecksum() throws(S3Error) {
+        guard request.fields["x-amz-checksum-type"]?.uppercased() ?? "FULL_OBJECT" == "FULL_OBJECT" else {
+            throw S3Error(.invalidRequest, "An object in one request has the checksum type FULL_OBJECT")
+        }
     }
 
     /// For whom a content is stored that is to be an object.
@@ -130,7 +161,7 @@ extension S3Call {
     func expectation(
         _ conditions: Conditions, _ key: Name, in bucket: S3Store.Bucket
     ) async throws(S3Error) -> S3Store.ExpectedEntry {
-        guard conditions.areForWriting else { return .any }
+        guard !conditions.isEmpty else { return .any }
         let old = try await store.object(key, in: bucket, hasContent: false)
         try conditions.checkWriting(over: old?.entry)
         return .exactly(old?.row)
@@ -139,11 +170,8 @@ extension S3Call {
     // MARK: Removing
 
     func delete(_ key: Name, in bucket: S3Store.Bucket) async throws(S3Error) -> S3Response {
-        try checkVersion()
-        let conditions = try RemovalConditions(
-            tag: request.fields["if-match"], modified: request.fields["x-amz-if-match-last-modified-time"],
-            size: request.fields["x-amz-if-match-size"])
-        guard conditions.areThere else {
+        let conditions = try RemovalConditions(request.fields)
+        guard !conditions.isEmpty else {
             if let failure = try await store.remove([key], in: bucket).first { throw failure.reason }
             return S3Response(204)
         }
@@ -165,23 +193,29 @@ extension S3Call {
     }
 
     func deleteSeveral(in bucket: S3Store.Bucket) async throws(S3Error) -> S3Response {
-        let document = try XMLElement(document: try await body.document())
+        let document = try XMLElement(document: try await body.document(within: store.memory))
         let objects = document.all("Object")
         guard document.name == "Delete", (1...S3Limits.listed).contains(objects.count),
             objects.allSatisfy({ $0["Key"]?.text.isEmpty == false })
-        else { throw S3Error(.malformedXML, "The XML you provided was not well-formed or did not validate") }
+        else { throw Self.malformed }
+        // Nothing is removed unless the whole request is understood.
+        let all = try objects.map { object throws(S3Error) in
+            let known = ["Key", "VersionId", "ETag", "LastModifiedTime", "Size"]
+            for other in object.children where !known.contains(other.name) {
+                throw S3Error(.notImplemented, "\(other.name) implies functionality that is not implemented.")
+            }
+            return try RemovalConditions(object)
+        }
         let isQuiet = document["Quiet"]?.text.lowercased() == "true"
         var keys: [Name] = [], removed: [Name] = [], failed: [(key: Name, reason: S3Error)] = []
-        for object in objects {
+        for (object, conditions) in zip(objects, all) {
             let key = Name(object["Key"]?.text ?? "")
             let version = object["VersionId"]?.text ?? ""
-            let conditions = try RemovalConditions(
-                tag: object["ETag"]?.text, modified: object["LastModifiedTime"]?.text, size: object["Size"]?.text)
             if key.utf8.count > S3Limits.name {
                 failed.append((key, S3Error(.keyTooLong, "Your key is too long")))
             } else if !version.isEmpty, version != "null" {
-                failed.append((key, S3Error(.noSuchVersion, "The specified version does not exist.")))
-            } else if conditions.areThere {
+                failed.append((key, Self.noSuchVersion))
+            } else if !conditions.isEmpty {
                 do throws(S3Error) {
                     try await remove(key, in: bucket, conditions)
                     removed.append(key)
@@ -207,44 +241,5 @@ extension S3Call {
                     }
                 }
             })
-    }
-}
-
-/// The bytes that a client wants of an object.
-struct ByteRange: Sendable {
-    private let first: UInt64?
-    private let last: UInt64?
-
-    /// Nil for what has no form that means one range: that is the same as no header.
-    init?(_ header: String?) {
-        guard let header, header.lowercased().hasPrefix("bytes=") else { return nil }
-        let ends = header.dropFirst("bytes=".count).split(separator: "-", omittingEmptySubsequences: false)
-            .map { $0.filter { $0 != " " } }
-        guard ends.count == 2, !(ends[0].isEmpty && ends[1].isEmpty) else { return nil }
-        (first, last) = (UInt64(ends[0]), UInt64(ends[1]))
-        guard ends[0].isEmpty || first != nil, ends[1].isEmpty || last != nil else { return nil }
-        if let first, let last, first > last { return nil }
-    }
-
-    /// Whether both ends are said.
-    var isWhole: Bool { first != nil && last != nil }
-
-    /// Whether a content of this size has all of it.
-    func isWithin(_ size: UInt64) -> Bool { last ?? 0 < size }
-
-    /// As much of it as a content of this size has. Throws InvalidRange when that is nothing.
-    func range(of size: UInt64) throws(S3Error) -> Range<UInt64>? {
-        let range: Range<UInt64>
-        if let first {
-            range = min(first, size)..<min(last.map { $0 == .max ? $0 : $0 + 1 } ?? size, size)
-        } else {
-            range = size - min(last ?? 0, size)..<size
-        }
-        guard !range.isEmpty else {
-            var error = S3Error(.invalidRange, "The requested range is not satisfiable")
-            error.fields = [("Content-Range", "bytes */\(size)")]
-            throw error
-        }
-        return range
     }
 }

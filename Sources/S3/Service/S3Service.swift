@@ -26,10 +26,14 @@ public final class S3Service: Sendable {
     /// Now, as headers have it.
     public var dateHeader: String { store.now().header }
 
+    /// The memory of all requests and connections.
+    package var memory: MemoryBudget { store.memory }
+
     /// Does what a request asks for. `body` is read as far as that takes; who has not sent it yet need not before.
     public func answer(_ request: S3Request, _ body: any ContentSource) async -> S3Response {
         let number = nextRequest.add(1, ordering: .relaxed).oldValue
         let requestID = "\(run)-\(String(number, radix: 16, uppercase: true))"
+        let request = request.inOriginForm
         var response: S3Response
         do throws(S3Error) {
             response = try await answer(checked: request, body)
@@ -40,6 +44,7 @@ public final class S3Service: Sendable {
                 error, resource: String(path), requestID: requestID, isHead: request.method == "HEAD")
         }
         response.fields.append(("x-amz-request-id", requestID))
+        response.fields = HeaderText.safe(response.fields)
         return response
     }
 
@@ -54,15 +59,39 @@ public final class S3Service: Sendable {
             // Forms are sent to the bucket, and their signatures are in the form.
             throw S3Error(.notImplemented, "Uploads by HTML forms are not implemented.")
         }
-        let (user, request, signatures) = try await authenticate(request, address, bucketOfHost)
+        if bucketOfHost == nil, Self.isHealthCheck(request, address) { return try await health(request, address) }
+        let (user, signatures) = try await authenticate(request, address, bucketOfHost)
+        var request = request
+        request.fields = try request.fields(with: address).removing(where: S3Operation.asksForNothing)
+        let operation = try S3Operation(of: request, address, on: resource)
+        // The checksum in the request that completes an upload is that of the object.
+        let hasChecksum = if case .onObject(.completeUpload) = operation { false } else { true }
         let form = try RequestBody.Form(request.fields["x-amz-content-sha256"])
         let call = S3Call(
             store: store, request: request, address: address, resource: resource, user: user,
-            body: try RequestBody(
-                // With the end of an upload comes the checksum of the object.
-                body, of: request, form, signatures, hasChecksum: request.method != "POST" || !address.has("uploadId")))
-        return try await call.answer()
+            body: try RequestBody(body, of: request, form, signatures, hasChecksum: hasChecksum))
+        return try await call.answer(operation)
     }
+
+    // MARK: Health
+
+    /// The requests by which load balancers check Ceph's gateway.
+    private static func isHealthCheck(_ request: S3Request, _ address: Address) -> Bool {
+        ["GET", "HEAD"].contains(request.method) && ["/", "/swift/healthcheck"].contains(address.path)
+            && request.fields["authorization"] == nil && !address.has("X-Amz-Algorithm") && !address.has("Signature")
+    }
+
+    private func health(_ request: S3Request, _ address: Address) async throws(S3Error) -> S3Response {
+        guard await store.isReachable() else { throw S3Error(.serviceUnavailable, "The cluster does not answer.") }
+        guard request.method == "GET", address.path == "/" else { return S3Response() }
+        return S3Response(
+            XMLDocument("ListAllMyBucketsResult") { xml in
+                xml.addOwner("anonymous", "")
+                xml.add("Buckets") { _ in }
+            })
+    }
+
+    // MARK: Authentication
 
     /// The bucket that stands before the name of this service.
     private func bucket(ofHost host: String?) -> Name? {
@@ -86,11 +115,10 @@ public final class S3Service: Sendable {
         return key
     }
 
-    /// Whose request it is. Gives the request with what a signed address says in the place of headers, and what the signatures of its body go on
-    /// from.
+    /// Whose request it is, and what the signatures of its body go on from.
     private func authenticate(
         _ request: S3Request, _ address: Address, _ bucketOfHost: Name?
-    ) async throws(S3Error) -> (Name, S3Request, ChunkDecoder.Signatures?) {
+    ) async throws(S3Error) -> (Name, ChunkDecoder.Signatures?) {
         guard let signature = try RequestSignature(of: request, address) else {
             guard let old = SignatureV2(of: request, address) else { throw S3Error(.accessDenied, "Access Denied") }
             try old.checkTime(request, store.now())
@@ -98,103 +126,26 @@ public final class S3Service: Sendable {
             guard old.isRight(for: request, address, secret: key.secret, bucketOfHost: bucketOfHost) else {
                 throw Self.wrongSignature
             }
-            return (key.user, request, nil)
+            return (key.user, nil)
         }
         try signature.checkTime(store.now())
         try signature.checkHeaders(request.fields)
         let key = try await key(signature.accessKey)
         let signer = SignatureV4(secret: key.secret, date: signature.date, scope: signature.scope)
-        let isInAddress = signature.life != nil
-        let content = request.fields["x-amz-content-sha256"]
-        guard isInAddress || content != nil else {
+        var contents = request.fields.values("x-amz-content-sha256").prefix(1)
+        // Some SDKs sign a URL over the digest that it states, and others do not.
+        if signature.life != nil {
+            contents += address.headers.values("x-amz-content-sha256").prefix(1) + ["UNSIGNED-PAYLOAD"]
+        }
+        guard !contents.isEmpty else {
             throw S3Error(.invalidRequest, "Missing required header for this request: x-amz-content-sha256")
         }
-        let expected = signer.signature(
-            of: request, address, names: signature.names, content: content ?? "UNSIGNED-PAYLOAD")
-        guard expected.isSameSecret(as: signature.signature) else { throw Self.wrongSignature }
-        var request = request
-        if isInAddress {
-            for (name, value) in address.query where name.hasPrefix("x-amz-") && request.fields[name] == nil {
-                request.fields.add(name, value)
+        for content in contents {
+            let expected = signer.signature(of: request, address, names: signature.names, content: content)
+            if expected.isSameSecret(as: signature.signature) {
+                return (key.user, ChunkDecoder.Signatures(by: signer, previous: expected))
             }
         }
-        return (key.user, request, ChunkDecoder.Signatures(by: signer, previous: expected))
-    }
-}
-
-/// One request of a user.
-struct S3Call: Sendable {
-    let store: S3Store
-    let request: S3Request
-    let address: Address
-    let resource: Resource
-    let user: Name
-    let body: RequestBody
-
-    /// What a request may be about beside an object or a bucket itself: a word in the query.
-    static let aspects: Set<String> = [
-        "abac", "accelerate", "acl", "analytics", "attributes", "cors", "delete", "encryption", "intelligent-tiering",
-        "inventory", "legal-hold", "lifecycle", "location", "logging", "metadataConfiguration",
-        "metadataInventoryTable", "metadataJournalTable", "metadataTable", "metrics", "notification", "object-lock",
-        "ownershipControls", "policy", "policyStatus", "publicAccessBlock", "renameObject", "replication",
-        "requestPayment", "restore", "retention", "select", "session", "tagging", "torrent", "uploadId", "uploads",
-        "versioning", "versions", "website",
-    ]
-
-    var aspect: String? { address.query.first { Self.aspects.contains($0.name) }?.name }
-
-    func answer() async throws(S3Error) -> S3Response {
-        guard let name = resource.bucket else {
-            guard request.method == "GET" else { throw methodNotAllowed }
-            return try await listBuckets()
-        }
-        guard let key = resource.key else { return try await answer(about: name) }
-        let bucket = try await bucket(name)
-        try check(bucket, belongsTo: "x-amz-expected-bucket-owner")
-        switch (request.method, aspect) {
-        case ("GET", "attributes"?): return try await showAttributes(of: key, in: bucket)
-        case ("GET", nil), ("HEAD", nil): return try await get(key, in: bucket)
-        case ("PUT", "uploadId"?): return try await putPart(key, in: bucket)
-        case ("POST", "uploads"?): return try await beginUpload(key, in: bucket)
-        case ("POST", "uploadId"?): return try await completeUpload(key, in: bucket)
-        case ("DELETE", "uploadId"?): return try await abortUpload(key, in: bucket)
-        case ("GET", "uploadId"?): return try await listParts(of: key, in: bucket)
-        case ("PUT", nil):
-            guard !address.has("partNumber") else {
-                throw S3Error(.invalidArgument, "A part needs the uploadId of its upload")
-            }
-            return try await put(key, in: bucket)
-        case ("DELETE", nil): return try await delete(key, in: bucket)
-        case ("GET", "acl"?): return try await showAccess(to: key, in: bucket)
-        case ("PUT", "acl"?): return try await setAccess(to: key, in: bucket)
-        case ("GET", "tagging"?):
-            guard try await store.object(key, in: bucket, hasContent: false) != nil else { throw S3Store.noSuchKey }
-            return S3Response(XMLDocument("Tagging") { $0.add("TagSet") { _ in } })
-        case (_, nil): throw methodNotAllowed
-        default: throw notImplemented
-        }
-    }
-
-    var methodNotAllowed: S3Error {
-        S3Error(.methodNotAllowed, "The specified method is not allowed against this resource.")
-    }
-
-    var notImplemented: S3Error {
-        let what = aspect.map { "\(request.method) with ?\($0)" } ?? request.method
-        return S3Error(.notImplemented, "\(what) implies functionality that is not implemented.")
-    }
-
-    /// A bucket that the user may use.
-    func bucket(_ name: Name, isFresh: Bool = false) async throws(S3Error) -> S3Store.Bucket {
-        let bucket = try await store.bucket(name, isFresh: isFresh)
-        guard bucket.record.owner == user else { throw S3Error(.accessDenied, "Access Denied") }
-        return bucket
-    }
-
-    /// Throws when a client has taken a bucket for somebody else's.
-    func check(_ bucket: S3Store.Bucket, belongsTo field: String) throws(S3Error) {
-        guard request.fields[field] ?? bucket.record.owner.text == bucket.record.owner.text else {
-            throw S3Error(.accessDenied, "Access Denied")
-        }
+        throw Self.wrongSignature
     }
 }

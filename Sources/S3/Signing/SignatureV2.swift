@@ -52,7 +52,8 @@ struct SignatureV2: Sendable {
 
     /// Whether the owner of a secret has made it. `bucketOfHost` is the bucket that the host names.
     func isRight(for request: S3Request, _ address: Address, secret: String, bucketOfHost: Name?) -> Bool {
-        let fields = request.fields
+        var fields = request.fields
+        for (name, value) in address.headers.all where request.fields[name] == nil { fields.add(name, value) }
         let date = end ?? (fields["x-amz-date"] == nil ? fields["date"] ?? "" : "")
         var text = "\(request.method)\n\(fields["content-md5"] ?? "")\n\(fields["content-type"] ?? "")\n\(date)\n"
         for name in Set(fields.all.map(\.name)).filter({ $0.hasPrefix("x-amz-") }).sorted() {

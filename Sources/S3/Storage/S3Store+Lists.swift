@@ -16,6 +16,18 @@ extension S3Store {
         var limit = S3Limits.listed
 
         init(limit: Int = S3Limits.listed) { self.limit = limit }
+
+        /// What a name begins with, up to the first delimiter behind the prefix; nil when it has none there.
+        func commonPrefix(of name: Bytes) -> Bytes? {
+            guard !delimiter.isEmpty else { return nil }
+            let (start, length) = (prefix.utf8.count, delimiter.utf8.count)
+            guard name.count >= start + length else { return nil }
+            return name.withUnsafeBytes { bytes in
+                guard bytes.starts(with: prefix.utf8) else { return nil }
+                let place = (start...bytes.count - length).first { bytes[$0...].starts(with: delimiter.utf8) }
+                return place.map { name[0..<$0 + length] }
+            }
+        }
     }
 
     /// A part of a list, in the order of names as bytes.
@@ -43,7 +55,7 @@ extension S3Store {
     func list(_ listing: Listing, in bucket: Bucket) async throws(S3Error) -> Page {
         let what = "listing bucket \(bucket.name)"
         let prefix = Bytes(listing.prefix.text)
-        var collection = PageCollection(listing, prefix)
+        var collection = PageCollection(listing)
         guard listing.limit > 0 else { return collection.page }
         var place = max(collection.after, prefix)
         var count = listing.limit + 1
@@ -76,19 +88,16 @@ extension S3Store {
 /// A page that is being filled.
 private struct PageCollection {
     private let listing: S3Store.Listing
-    private let prefix: Bytes
-    private let delimiter: [UInt8]
     private(set) var page = S3Store.Page()
     /// All up to here has been looked at.
     private(set) var after: Bytes
     /// What comes next has the common prefix that was seen last, up to `after`.
     private(set) var isJumping = false
 
-    init(_ listing: S3Store.Listing, _ prefix: Bytes) {
-        (self.listing, self.prefix, after) = (listing, prefix, listing.after)
-        delimiter = Array(listing.delimiter.utf8)
+    init(_ listing: S3Store.Listing) {
+        (self.listing, after) = (listing, listing.after)
         // Whoever goes on behind a common prefix does not want to see it again.
-        if let common = common(after), common == after { after = S3Store.end(of: common) }
+        if let common = listing.commonPrefix(of: after), common == after { after = S3Store.end(of: common) }
     }
 
     /// Takes the next name of the leaf.
@@ -98,28 +107,12 @@ private struct PageCollection {
             page.isCut = true
             return
         }
-        if let common = common(name) {
+        if let common = listing.commonPrefix(of: name) {
             page.items.append(.prefix(Name(String(common))))
             (after, isJumping) = (S3Store.end(of: common), true)
         } else {
             page.items.append(.object(Name(String(name)), try ObjectEntry(decoding: value)))
             (after, isJumping) = (name, false)
-        }
-    }
-
-    /// What a name begins with, up to the first delimiter behind the prefix; nil when it has none there.
-    private func common(_ name: Bytes) -> Bytes? {
-        guard !delimiter.isEmpty, name.count >= prefix.count + delimiter.count else { return nil }
-        return name.withUnsafeBytes { bytes in
-            guard bytes.starts(with: prefix.array) else { return nil }
-            var place = prefix.count
-            while place + delimiter.count <= bytes.count {
-                if bytes[place] == delimiter[0], bytes[place...].starts(with: delimiter) {
-                    return name[0..<place + delimiter.count]
-                }
-                place += 1
-            }
-            return nil
         }
     }
 }

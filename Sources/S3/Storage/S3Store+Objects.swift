@@ -4,6 +4,13 @@ import S3Format
 import Storage
 import Wire
 
+/// What clients are told of a part of an object.
+struct PartSum: Sendable {
+    var size: UInt64
+    /// Empty for none.
+    var checksum: String
+}
+
 /// Objects of buckets.
 extension S3Store {
     /// An object as it was read.
@@ -52,10 +59,7 @@ extension S3Store {
         let change = LeafChange.put(
             name: name, entry: entry, details: details.encoded, content: content.inLeaf, upload: upload)
         guard try await apply([change], at: name, of: bucket, expecting: expected) else { return nil }
-        if isNew {
-            settle(content.place)
-            count(content.size, for: bucket.record.owner)
-        }
+        if isNew { settle(content.place) }
         return entry
     }
 
@@ -81,16 +85,25 @@ extension S3Store {
         return groups.sorted { $0.key < $1.key }.map(\.value)
     }
 
+    /// The parts of an object; nil if it came as a whole.
+    func parts(of entry: ObjectEntry) async throws(S3Error) -> [PartSum]? {
+        guard case .upload(let upload, let attempt) = entry.place else { return nil }
+        let parts = try await manifest(ofUpload: upload, attempt).parts.map {
+            PartSum(size: $0.size, checksum: $0.checksum)
+        }
+        // The last part may be empty, and then is not in the manifest.
+        return parts.count < entry.tag.parts ? parts + [PartSum(size: 0, checksum: "")] : parts
+    }
+
     /// The bytes that are a part of an object, and how many parts it has, if it came in parts.
     func part(
         _ number: Int, of entry: ObjectEntry
     ) async throws(S3Error) -> (range: Range<UInt64>, count: Int?, checksum: String) {
         let missing = S3Error(.invalidPart, "The requested partnumber is not satisfiable")
-        guard case .upload(let upload, let attempt) = entry.place else {
+        guard let parts = try await parts(of: entry) else {
             guard number == 1 else { throw missing }
             return (0..<entry.size, nil, "")
         }
-        let parts = try await manifest(ofUpload: upload, attempt).parts
         guard parts.indices.contains(number - 1) else { throw missing }
         let (start, part) = (parts[..<(number - 1)].reduce(0) { $0 + $1.size }, parts[number - 1])
         return (start..<start + part.size, parts.count, part.checksum)

@@ -41,19 +41,12 @@ extension S3Store {
         return Upload(number: number, record: record)
     }
 
-    /// Enters a part that is stored, in the place of one that had its number. That one stays as garbage until the upload ends: a request that
-    /// comes late may have replaced a part of which an object is being made.
+    /// Enters a part that is stored, in the place of one that had its number. That one stays as garbage: a request that comes late may have
+    /// replaced a part of which an object is being made.
     func enter(_ part: PartRecord, as number: UInt16, of upload: Upload) async throws(S3Error) {
         let (object, key, what) = (UploadRecord.object(upload.number), PartRecord.key(number), "entering a part")
         while true {
-            let step = ObjectOperation.getOmap(keys: [key])
-            guard let output = try await perform([step], on: object, unless: [Errno.noEntry], what) else {
-                throw Self.noSuchUpload
-            }
-            let old = try decode(what) { () throws(WireError) in
-                var reader = ByteReader(output[0])
-                return try reader.readArray(atMost: 1) { r throws(WireError) in try KeyValue(from: &r) }.first?.value
-            }
+            let old = try await row(ofPart: number, of: upload.number)
             var rows = [KeyValue(key, part.encoded)]
             if let old {
                 let record = try decode(what) { () throws(WireError) in try PartRecord(decoding: old) }
@@ -74,6 +67,17 @@ extension S3Store {
         }
     }
 
+    /// The stored form of a part; nil when the upload has none of this number.
+    func row(ofPart number: UInt16, of upload: UInt64) async throws(S3Error) -> Bytes? {
+        let (step, what) = (ObjectOperation.getOmap(keys: [PartRecord.key(number)]), "reading a part")
+        guard let output = try await perform([step], on: UploadRecord.object(upload), unless: [Errno.noEntry], what)
+        else { throw Self.noSuchUpload }
+        return try decode(what) { () throws(WireError) in
+            var reader = ByteReader(output[0])
+            return try reader.readArray(atMost: 1) { r throws(WireError) in try KeyValue(from: &r) }.first?.value
+        }
+    }
+
     /// The parts that an upload has, by number.
     func parts(of upload: UInt64) async throws(S3Error) -> [(number: UInt16, part: PartRecord)] {
         let what = "listing parts"
@@ -85,8 +89,14 @@ extension S3Store {
         }
     }
 
-    /// Keeps the list of the parts that are to be an object.
-    func keep(_ manifest: Manifest, of upload: UInt64) async throws(S3Error) -> UInt32 {
+    /// Keeps the list of the parts that are to be an object, and returns the number of this attempt. Nil if one of them was
+    /// replaced before that, since `removeReplacedParts` may have missed the list.
+    func keep(_ chosen: [(number: UInt16, part: PartRecord)], of upload: UInt64) async throws(S3Error) -> UInt32? {
+        let manifest = Manifest(
+            chosen.compactMap { number, part in
+                guard case .body(let body, let order) = part.place else { return nil }
+                return Manifest.Part(number: number, size: part.size, body: body, order: order, checksum: part.checksum)
+            })
         let attempt = UInt32.random(in: 1 ... .max)
         let steps: [ObjectOperation] = [
             .assertExists, .setOmap(entries: [KeyValue(Manifest.key(attempt), manifest.encoded)]),
@@ -95,7 +105,40 @@ extension S3Store {
             try await perform(steps, on: UploadRecord.object(upload), unless: [Errno.noEntry], "completing an upload")
                 != nil
         else { throw Self.noSuchUpload }
-        return attempt
+        let present = Set(try await parts(of: upload).map(\.part.place))
+        return chosen.allSatisfy { present.contains($0.part.place) } ? attempt : nil
+    }
+
+    /// The garbage rows of a leaf or an upload.
+    func garbage(of object: ObjectName) async throws(S3Error) -> [Garbage] {
+        let what = "looking for garbage in \(object)"
+        return try await rows(of: object, prefix: LeafRow.garbage.prefix, what).map { row throws(S3Error) in
+            try decode(what) { () throws(WireError) in try Garbage(row) }
+        }
+    }
+
+    /// The contents of which attempts to complete an upload make objects.
+    func keptBodies(of upload: UInt64) async throws(S3Error) -> Set<BodyID> {
+        let what = "reading the parts of an object"
+        var bodies: Set<BodyID> = []
+        for row in try await rows(of: UploadRecord.object(upload), prefix: Manifest.prefix, what) {
+            let manifest = try decode(what) { () throws(WireError) in try Manifest(decoding: row.value) }
+            bodies.formUnion(manifest.parts.map(\.body))
+        }
+        return bodies
+    }
+
+    /// Removes parts that were replaced before this call, unless an object is being made of them.
+    func removeReplacedParts(_ replaced: [Garbage], of upload: UInt64) async throws(S3Error) {
+        let kept = try await keptBodies(of: upload)
+        let unused = replaced.filter { if case .body(let body, _) = $0.place { !kept.contains(body) } else { false } }
+        let keys = await remove(unused).map(\.row.key)
+        for start in stride(from: 0, to: keys.count, by: S3FormatLimits.changes) {
+            let step = ObjectOperation.removeOmap(keys: Array(keys[start...].prefix(S3FormatLimits.changes)))
+            _ = try await perform(
+                [.assertExists, step], on: UploadRecord.object(upload), unless: [Errno.noEntry],
+                "removing replaced parts")
+        }
     }
 
     /// An object was made of an upload: what is not part of it goes.
@@ -106,9 +149,7 @@ extension S3Store {
             let closing: [ObjectOperation] = [.tryWhenFull, .assertExists, close]
             guard try await perform(closing, on: object, unless: [Errno.noEntry], what) != nil else { return }
             let used = Set(try await manifest(ofUpload: upload, attempt).parts.map(\.body))
-            let replaced = try await rows(of: object, prefix: LeafRow.garbage.prefix, what).map { row throws(S3Error) in
-                try decode(what) { () throws(WireError) in try Garbage(row) }
-            }
+            let replaced = try await garbage(of: object)
             let entered = try await parts(of: upload).map { Garbage(due: 0, place: $0.part.place, size: $0.part.size) }
             let left = (replaced + entered).filter { content in
                 guard case .body(let body, _) = content.place else { return false }

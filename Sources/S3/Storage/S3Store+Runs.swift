@@ -149,11 +149,7 @@ extension S3Store {
     private func isNamed(_ body: BodyID, by owner: ContentOwner) async throws(S3Error) -> Bool {
         func isIt(_ place: ContentPlace) -> Bool { if case .body(body, _) = place { true } else { false } }
         func isGarbage(of object: ObjectName) async throws(S3Error) -> Bool {
-            let rows = try await rows(of: object, prefix: LeafRow.garbage.prefix, "sweeping")
-            return try decode("sweeping") { () throws(WireError) in
-                for row in rows { if isIt(try Garbage(row).place) { return true } }
-                return false
-            }
+            try await garbage(of: object).contains { isIt($0.place) }
         }
         switch owner {
         case .object(let name, let key):
@@ -170,12 +166,8 @@ extension S3Store {
             return false
         case .part(let upload):
             if try await parts(of: upload).contains(where: { isIt($0.part.place) }) { return true }
-            let object = UploadRecord.object(upload)
-            for row in try await rows(of: object, prefix: Manifest.prefix, "sweeping") {
-                let manifest = try decode("sweeping") { () throws(WireError) in try Manifest(decoding: row.value) }
-                if manifest.parts.contains(where: { $0.body == body }) { return true }
-            }
-            return try await isGarbage(of: object)
+            if try await keptBodies(of: upload).contains(body) { return true }
+            return try await isGarbage(of: UploadRecord.object(upload))
         }
     }
 }

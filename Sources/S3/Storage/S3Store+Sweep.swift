@@ -13,6 +13,7 @@ extension S3Store {
     public func keepSweeping() async {
         while !Task.isCancelled {
             await settleDoubtful()
+            await reclaimForCluster()
             if let reason = await sweepInTurn() {
                 report("contents that are no more in use were not all found: \(reason)")
             }
@@ -53,6 +54,8 @@ extension S3Store {
                 do throws(S3Error) { try await sweep(leaf, prefix, isAll: isAll) } catch { failure = failure ?? error }
             }
         }
+        // Also the replaced parts of uploads.
+        if isAll, failure == nil { try await reclaimEverywhere(downTo: 0) }
         if let error = try await sweepRuns() ?? failure { throw error }
     }
 

@@ -99,8 +99,30 @@ extension S3Store {
         }
     }
 
-    /// Uploads behind one of them, by the key of its row, and whether there are more.
+    /// A page of a list of uploads. An item without an upload is a common prefix.
     func uploads(
+        of bucket: Bucket, _ listing: Listing, afterUpload: UInt64?
+    ) async throws(S3Error) -> (items: [(name: Bytes, upload: UploadEntry?)], isCut: Bool) {
+        var items: [(name: Bytes, upload: UploadEntry?)] = []
+        var after = listing.after.isEmpty ? .empty : UploadEntry.key(listing.after, afterUpload ?? .max)
+        if listing.commonPrefix(of: listing.after) == listing.after {
+            after = LeafRow.upload.key(Self.end(of: listing.after))
+        }
+        while true {
+            let count = items.last.map { $0.upload == nil } == true ? S3Limits.listedBehindPrefix : S3Limits.listed
+            let (found, hasMore) = try await uploads(of: bucket, after: after, prefix: listing.prefix, limit: count)
+            for (name, upload) in found where UploadEntry.key(name, upload.number) > after {
+                guard items.count < listing.limit else { return (items, listing.limit > 0) }
+                let common = listing.commonPrefix(of: name)
+                items.append((common ?? name, common == nil ? upload : nil))
+                after = common.map { LeafRow.upload.key(Self.end(of: $0)) } ?? UploadEntry.key(name, upload.number)
+            }
+            guard hasMore else { return (items, false) }
+        }
+    }
+
+    /// Uploads behind one of them, by the key of its row, and whether there are more.
+    private func uploads(
         of bucket: Bucket, after: Bytes, prefix: Name, limit: Int
     ) async throws(S3Error) -> (found: [(name: Bytes, entry: UploadEntry)], hasMore: Bool) {
         let what = "listing uploads of bucket \(bucket.name)"

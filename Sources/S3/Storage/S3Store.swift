@@ -23,9 +23,12 @@ public final class S3Store: Sendable {
     let buckets = Memory<Name, Bucket>()
     let keys = Memory<String, KeyRecord>()
     let users = Memory<Name, UserRecord>()
-    /// How much users have stored, of those that have a quota.
-    let usages = Memory<Name, UserUsage>()
-    let counts = SharedAnswers<Name, UserUsage>()
+    let ledger = QuotaLedger()
+    let counts = SharedAnswers<Name, Void>()
+    let reclaiming = Mutex(ReclaimSchedule())
+    /// Bytes that the pool of contents can still take; nil when that is not known.
+    let freeSpace: @Sendable () async -> UInt64?
+    private let probes = SharedAnswers<UInt64, Void>()
     let leaves = LeafMaps()
     let manifests = Memory<ManifestPlace, Manifest>(limit: S3Limits.rememberedManifests)
     let leafSizes: LeafSizes
@@ -34,7 +37,7 @@ public final class S3Store: Sendable {
     /// Moves between leaves that are being finished.
     let moves = SharedAnswers<DividedLeaf, Void>()
     let changing = ChangeQueue()
-    let memory = MemoryBudget(S3Limits.contentsInMemory)
+    package let memory: MemoryBudget
     package let collector = Collector()
     /// Runs tasks that make requests of their own.
     let executor: (any TaskExecutor)?
@@ -45,21 +48,31 @@ public final class S3Store: Sendable {
 
     /// `run` is a number that no other run has had. `executor` should run tasks where the answers of the cluster arrive. `report` gets lines for
     /// the log.
-    public convenience init(
-        index: any ObjectPool, data: any ObjectPool, run: UInt64, now: @escaping @Sendable () -> Moment,
-        executor: (any TaskExecutor)? = nil, report: @escaping @Sendable (String) -> Void = { _ in }
-    ) {
-        self.init(
-            index: index, data: data, run: run, now: now, leafSizes: LeafSizes(), executor: executor, report: report)
-    }
-
     package init(
         index: any ObjectPool, data: any ObjectPool, run: UInt64, now: @escaping @Sendable () -> Moment,
-        leafSizes: LeafSizes, executor: (any TaskExecutor)? = nil,
+        leafSizes: LeafSizes = LeafSizes(), memory: MemoryBudget = MemoryBudget(), executor: (any TaskExecutor)? = nil,
+        freeSpace: @escaping @Sendable () async -> UInt64? = { nil },
         report: @escaping @Sendable (String) -> Void = { _ in }
     ) {
         (self.index, self.data, self.run, self.now, reporting) = (index, data, run, now, report)
-        (self.leafSizes, self.executor) = (leafSizes, executor)
+        (self.leafSizes, self.memory, self.executor, self.freeSpace) = (leafSizes, memory, executor, freeSpace)
+    }
+
+    /// Whether the cluster answers in time. However many ask, one request is in flight.
+    func isReachable() async -> Bool {
+        let (results, result) = AsyncStream.makeStream(of: Bool.self)
+        let timeout = Task {
+            try await Task.sleep(for: S3Limits.healthTimeout)
+            result.yield(false)
+        }
+        defer { timeout.cancel() }
+        Task {
+            let answer: Void? = try? await probes.answer(run) { [self] () async throws(S3Error) in
+                _ = try await perform([.stat], on: RunRecord.object(run), unless: [Errno.noEntry], "checking health")
+            }
+            result.yield(answer != nil)
+        }
+        return await results.first { _ in true } ?? false
     }
 
     func report(_ line: String) { reporting(line) }
@@ -170,11 +183,6 @@ final class Memory<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             if known.count >= limit { known = [:] }
             known[key] = (value, Moment(milliseconds: now.milliseconds + S3Limits.memoryLife))
         }
-    }
-
-    /// Changes a value that is known. It is not kept for longer because of that.
-    func change(_ key: Key, _ body: (inout Value) -> Void) {
-        known.withLock { known in if known[key] != nil { body(&known[key]!.value) } }
     }
 
     func forget(_ key: Key) { known.withLock { $0[key] = nil } }

@@ -1,31 +1,22 @@
 """An S3 gateway of the shared cluster."""
 
 import itertools
-import os
 
-import boto3
 import pytest
-from botocore.config import Config
-from harness.processes import TIMEOUT
+from harness.s3 import S3Gateway
 
 bucket_numbers = itertools.count()
 
 
 @pytest.fixture(scope="session")
-def s3(cluster):
+def gateway(cluster):
+    return S3Gateway(cluster)
+
+
+@pytest.fixture(scope="session")
+def s3(gateway):
     """A client with the key of a new user. It does not retry, so that no error is hidden."""
-    address = cluster.workspace.address()
-    cluster.start_daemon("s3", "s3", "serve", "--listen", address)
-    key = cluster.nacre.json("s3", "user", "create", "tester")
-    os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
-    client = boto3.client(
-        "s3",
-        endpoint_url=f"http://{address}",
-        aws_access_key_id=key["access_key"],
-        aws_secret_access_key=key["secret_key"],
-        region_name="us-east-1",
-        config=Config(signature_version="s3v4", retries={"max_attempts": 0}, read_timeout=TIMEOUT, proxies={}),
-    )
+    client = gateway.client()
     yield client
     client.close()
 

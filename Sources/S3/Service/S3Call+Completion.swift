@@ -1,0 +1,135 @@
+import S3Format
+import Wire
+
+/// The request that makes an object of the parts of an upload.
+extension S3Call {
+    func completeUpload(_ key: Name, in bucket: S3Store.Bucket) async throws(S3Error) -> S3Response {
+        let number = try uploadNumber()
+        let document = try XMLElement(document: try await body.document(within: store.memory))
+        let completion = try Completion(document, request.fields)
+        // An answer may have been lost: then the object is there already.
+        if let answer = try await answerOfCompleted(number, completion, key, in: bucket) { return answer }
+        do throws(S3Error) { return try await complete(number, completion, key, in: bucket) } catch {
+            // The same request may be under way twice. Then the other one has ended the upload meanwhile.
+            guard !error.isUncertain, let answer = try await answerOfCompleted(number, completion, key, in: bucket)
+            else { throw error }
+            return answer
+        }
+    }
+
+    /// The answer to a request to complete an upload that is an object by now; nil when it is not.
+    private func answerOfCompleted(
+        _ number: UInt64, _ completion: Completion, _ key: Name, in bucket: S3Store.Bucket
+    ) async throws(S3Error) -> S3Response? {
+        guard let object = try await store.object(key, in: bucket, hasContent: false),
+            case .upload(number, let attempt) = object.entry.place
+        else { return nil }
+        // Whoever has made it may have ended before that.
+        store.collector.run { [store] in await store.tidy(number, keeping: attempt) }
+        guard object.entry.tag == completion.tag else { throw Completion.invalidPart }
+        try completion.check(size: object.entry.size)
+        if let kind = completion.checksum?.kind {
+            guard kind == object.details.checksumKind, completion.states(object.details.checksum) else {
+                throw kind.mismatch
+            }
+        }
+        return completed(key, in: bucket, object.entry.tag, object.details)
+    }
+
+    private func complete(
+        _ number: UInt64, _ completion: Completion, _ key: Name, in bucket: S3Store.Bucket
+    ) async throws(S3Error) -> S3Response {
+        let conditions = try Conditions(ofChange: request.fields)
+        let upload = try await store.upload(number, of: key, in: bucket.record.id)
+        // The bytes of the parts are counted already.
+        let reservation = try await store.reserve(0, for: .object(key), in: bucket)
+        defer { withExtendedLifetime(reservation) {} }
+        let (attempt, size, checksum) = try await keepParts(completion, of: upload)
+        var details = upload.record.details
+        if let checksum { details.fields.append(checksum) }
+        let content = StoredContent(size: size, place: .upload(number, attempt: attempt), digest: .empty)
+        let tag = completion.tag
+        var entry: ObjectEntry?
+        while entry == nil {
+            let expected = try await expectation(conditions, key, in: bucket)
+            entry = try await store.put(
+                key, content, tag: tag, details, in: bucket, expecting: expected, upload: number)
+        }
+        store.collector.run { [store] in await store.tidy(number, keeping: attempt) }
+        return completed(key, in: bucket, tag, details)
+    }
+
+    /// Checks the parts that the client has chosen, and stores their list.
+    private func keepParts(
+        _ completion: Completion, of upload: S3Store.Upload
+    ) async throws(S3Error) -> (attempt: UInt32, size: UInt64, checksum: ObjectDetails.Field?) {
+        while true {
+            var parts = try completion.choose(from: try await store.parts(of: upload.number))
+            let checksum = try await checksum(of: &parts, completion, upload.record)
+            let numbered = zip(completion.parts, parts).map { (number: $0.number, part: $1) }
+            if let attempt = try await store.keep(numbered, of: upload.number) {
+                return (attempt, parts.reduce(0) { $0 + $1.size }, checksum)
+            }
+        }
+    }
+
+    private func completed(
+        _ key: Name, in bucket: S3Store.Bucket, _ tag: EntityTag, _ details: ObjectDetails
+    ) -> S3Response {
+        let host = request.fields["host"] ?? ""
+        let scheme = request.isEncrypted ? "https" : "http"
+        let path = PercentCoding.encode("/\(bucket.name)/\(key)", keepsSlashes: true)
+        return S3Response(
+            XMLDocument("CompleteMultipartUploadResult") { xml in
+                xml.add("Location", "\(scheme)://\(host)\(path)")
+                xml.add("Bucket", bucket.name.text)
+                xml.add("Key", PercentCoding.encodeForXML(key.text))
+                xml.add("ETag", "\"\(tag)\"")
+                xml.addChecksum(of: details)
+            })
+    }
+
+    // MARK: Checksums
+
+    /// Checks every checksum that the client states, and returns that of the object. The parts then have its kind. A
+    /// part is read again only where its stored checksum cannot tell.
+    private func checksum(
+        of parts: inout [PartRecord], _ completion: Completion, _ record: UploadRecord
+    ) async throws(S3Error) -> ObjectDetails.Field? {
+        let ofUpload = ChecksumKind(rawValue: record.checksum)
+        for (part, stated) in zip(parts, completion.parts) {
+            for (kind, value) in stated.checksums where value != part.checksum || kind != ofUpload ?? kind {
+                guard try await store.checksum(kind, of: part) == value else { throw Completion.invalidPart }
+            }
+        }
+        let kinds = Set([ofUpload, completion.checksum?.kind, try wantedChecksum()].compactMap { $0 })
+        guard let kind = kinds.first else { return nil }
+        guard kinds.count == 1 else {
+            throw S3Error(.invalidRequest, "The upload and its completion must have the same checksum algorithm.")
+        }
+        let all = ofUpload == nil ? ["FULL_OBJECT", "COMPOSITE"] : [record.checksumType]
+        let types = all.filter { $0 == completion.checksumType ?? $0 }
+        guard !types.isEmpty else {
+            throw S3Error(.invalidRequest, "The checksum type of the upload is \(all.joined(separator: " or ")).")
+        }
+        func joined(_ parts: [PartRecord]) -> String? {
+            let sums = parts.map { (value: $0.checksum, size: $0.size) }
+            return types.lazy
+                .compactMap {
+                    $0 == "COMPOSITE" ? JoinedChecksum.ofParts(sums, kind) : JoinedChecksum.ofWhole(sums, kind)
+                }
+                .first { completion.checksum == nil || completion.states($0) }
+        }
+        // Without an algorithm of the upload, the checksums of its parts are of an unknown kind.
+        if ofUpload != nil || completion.checksum != nil, let sum = joined(parts) { return .init(kind.field, sum) }
+        for index in parts.indices where ofUpload == nil || !kind.isValue(parts[index].checksum) {
+            parts[index].checksum = try await store.checksum(kind, of: parts[index])
+        }
+        guard let sum = joined(parts) else { throw kind.mismatch }
+        return ObjectDetails.Field(kind.field, sum)
+    }
+}
+
+extension UploadRecord {
+    var checksumType: String { checksumIsOfWhole ? "FULL_OBJECT" : "COMPOSITE" }
+}

@@ -1,0 +1,212 @@
+/// What a request asks for. `table` says which query words and headers each operation understands. A request with any
+/// other that could change its meaning is refused.
+enum S3Operation: Sendable {
+    case listBuckets
+    case createBucket
+    case onBucket(OnBucket)
+    case onObject(OnObject)
+
+    enum OnBucket: Sendable {
+        case head, delete, list, listVersions, listUploads, deleteObjects, getACL, putACL
+        case getSetting(String)
+        case deleteSetting
+    }
+
+    enum OnObject: Sendable {
+        case get, put, copy, delete, getAttributes, getACL, putACL, getTags
+        case beginUpload, putPart, copyPart, completeUpload, abortUpload, listParts
+    }
+
+    private struct Row: Sendable {
+        var operation: S3Operation
+        var method: String
+        /// The query word that selects it; nil for the plain operation of its method.
+        var selector: String?
+        var words: Set<String>
+        var headers: Set<String>
+
+        init(
+            _ operation: S3Operation, _ method: String, _ selector: String? = nil, words: [String] = [],
+            headers: [String] = []
+        ) {
+            (self.operation, self.method, self.selector) = (operation, method, selector)
+            (self.words, self.headers) = (Set(words), Set(headers))
+        }
+
+        var isRead: Bool { method == "GET" || method == "HEAD" }
+        var isCopy: Bool { headers.contains(copySource) }
+
+        func applies(to resource: Resource) -> Bool {
+            switch operation {
+            case .listBuckets: resource.bucket == nil
+            case .createBucket, .onBucket: resource.bucket != nil && resource.key == nil
+            case .onObject: resource.bucket != nil && resource.key != nil
+            }
+        }
+    }
+
+    // MARK: The table
+
+    private static let copySource = "x-amz-copy-source"
+    private static let conditions = ["if-match", "if-none-match", "if-modified-since", "if-unmodified-since"]
+    private static let checksums = ChecksumKind.allCases.map(\.field)
+    private static let body = checksums + ["x-amz-trailer", "x-amz-checksum-algorithm", "x-amz-checksum-type"]
+    private static let newObject = conditions + ["x-amz-acl", "x-amz-storage-class", "x-amz-website-redirect-location"]
+    private static let source =
+        [copySource, "x-amz-source-expected-bucket-owner"] + conditions.map { "\(copySource)-\($0)" }
+    private static let listing = ["delimiter", "encoding-type", "prefix"]
+    private static let reading = ["versionId", "partNumber"] + S3Call.keptHeaders.map { "response-\($0)" }
+
+    private static let table: [Row] =
+        [
+            Row(.listBuckets, "GET", words: ["bucket-region", "continuation-token", "max-buckets", "prefix"]),
+
+            Row(.createBucket, "PUT", headers: body + ["x-amz-acl"]),
+            Row(.onBucket(.head), "HEAD"),
+            Row(.onBucket(.delete), "DELETE"),
+            Row(
+                .onBucket(.list), "GET",
+                words: listing + [
+                    "continuation-token", "fetch-owner", "list-type", "marker", "max-keys", "start-after",
+                ]
+            ),
+            Row(
+                .onBucket(.listVersions), "GET", "versions",
+                words: listing + ["key-marker", "max-keys", "version-id-marker"]),
+            Row(
+                .onBucket(.listUploads), "GET", "uploads",
+                words: listing + ["key-marker", "max-uploads", "upload-id-marker"]),
+            Row(.onBucket(.deleteObjects), "POST", "delete", headers: body),
+            Row(.onBucket(.getACL), "GET", "acl"),
+            Row(.onBucket(.putACL), "PUT", "acl", headers: body + ["x-amz-acl"]),
+
+            Row(.onObject(.get), "GET", words: reading, headers: conditions),
+            Row(.onObject(.get), "HEAD", words: reading, headers: conditions),
+            Row(.onObject(.put), "PUT", headers: body + newObject),
+            Row(
+                .onObject(.copy), "PUT",
+                headers: source + newObject + ["x-amz-checksum-algorithm", "x-amz-metadata-directive"]),
+            Row(
+                .onObject(.delete), "DELETE", words: ["versionId"],
+                headers: conditions + ["x-amz-if-match-last-modified-time", "x-amz-if-match-size"]),
+            Row(
+                .onObject(.getAttributes), "GET", "attributes", words: ["versionId"],
+                headers: conditions + ["x-amz-max-parts", "x-amz-object-attributes", "x-amz-part-number-marker"]),
+            Row(.onObject(.getACL), "GET", "acl", words: ["versionId"]),
+            Row(.onObject(.putACL), "PUT", "acl", words: ["versionId"], headers: body + ["x-amz-acl"]),
+            Row(.onObject(.getTags), "GET", "tagging", words: ["versionId"]),
+
+            Row(
+                .onObject(.beginUpload), "POST", "uploads",
+                headers: newObject + ["x-amz-checksum-algorithm", "x-amz-checksum-type"]),
+            Row(.onObject(.putPart), "PUT", "uploadId", words: ["partNumber"], headers: body),
+            Row(
+                .onObject(.copyPart), "PUT", "uploadId", words: ["partNumber"],
+                headers: source + ["x-amz-copy-source-range"]),
+            Row(
+                .onObject(.completeUpload), "POST", "uploadId",
+                headers: checksums + conditions + ["x-amz-checksum-algorithm", "x-amz-checksum-type"]
+                    + ["x-amz-mp-object-size"]),
+            Row(.onObject(.abortUpload), "DELETE", "uploadId"),
+            Row(.onObject(.listParts), "GET", "uploadId", words: ["encoding-type", "max-parts", "part-number-marker"]),
+        ]
+        + [
+            "accelerate", "cors", "encryption", "lifecycle", "location", "logging", "notification", "object-lock",
+            "ownershipControls", "policy", "policyStatus", "publicAccessBlock", "replication", "requestPayment",
+            "tagging", "versioning", "website",
+        ].map { Row(.onBucket(.getSetting($0)), "GET", $0) }
+        + ["cors", "encryption", "lifecycle", "policy", "tagging", "website"].map {
+            Row(.onBucket(.deleteSetting), "DELETE", $0)
+        }
+
+    private static let selectors = Set(table.compactMap(\.selector))
+    private static let parameters = Set(table.flatMap(\.words))
+    private static let signatureWords: Set<String> = [
+        "AWSAccessKeyId", "Expires", "Signature", "content-md5", "content-type",
+    ]
+
+    /// Headers that every operation accepts. They describe the client or its signature, or concern a feature that no
+    /// bucket here has, so that they change no result.
+    private static let commonHeaders: Set<String> = [
+        "x-amz-api-version", "x-amz-bypass-governance-retention", "x-amz-checksum-mode", "x-amz-content-sha256",
+        "x-amz-date", "x-amz-decoded-content-length", "x-amz-expected-bucket-owner", "x-amz-mfa",
+        "x-amz-optional-object-attributes", "x-amz-request-payer", "x-amz-security-token", "x-amz-te",
+        "x-amz-user-agent",
+    ]
+    private static let commonPrefixes = [S3Call.metadataPrefix, "x-amz-sdk-"]
+
+    /// Values, in lower case, that ask for what happens anyway.
+    private static let defaults: [String: Set<String>] = [
+        "x-amz-acl": ["private", "bucket-owner-full-control", "bucket-owner-read"],
+        "x-amz-bucket-namespace": ["global"],
+        "x-amz-bucket-object-lock-enabled": ["false"],
+        "x-amz-metadata-directive": ["copy"],
+        "x-amz-object-annotation-directive": ["copy", "exclude"],
+        "x-amz-object-lock-legal-hold": ["off"],
+        "x-amz-object-ownership": ["bucketownerenforced", "bucketownerpreferred", "objectwriter"],
+        "x-amz-server-side-encryption-bucket-key-enabled": ["false"],
+        "x-amz-storage-class": ["standard"],
+        "x-amz-tagging-directive": ["copy", "replace"],
+    ]
+
+    // MARK: Requests
+
+    /// True for a header that asks for nothing, or for the default. An empty copy source is no such header: without it,
+    /// the request would replace its object by an empty one.
+    static func asksForNothing(_ name: String, _ value: String) -> Bool {
+        guard name.hasPrefix("x-amz-"), !name.hasPrefix(S3Call.metadataPrefix), name != copySource,
+            !name.hasPrefix("x-amz-if-match"), name != "x-amz-copy-source-if-match"
+        else { return false }
+        return value.isEmpty || defaults[name]?.contains(value.lowercased()) == true
+    }
+
+    /// The operation of a request from which the headers that ask for nothing were removed.
+    init(of request: S3Request, _ address: Address, on resource: Resource) throws(S3Error) {
+        let rows = Self.table.filter { $0.method == request.method && $0.applies(to: resource) }
+        let selected = rows.filter { $0.selector.map(address.has) ?? false }
+        let candidates = selected.isEmpty ? rows.filter { $0.selector == nil } : selected
+        let isCopy = request.fields[Self.copySource] != nil
+        guard let row = candidates.first(where: { $0.isCopy == isCopy }) ?? candidates.first else {
+            if let word = address.query.first(where: { !Self.isCommon($0.name) }) {
+                throw Self.notImplemented("\(request.method) with ?\(word.name)")
+            }
+            throw S3Error(.methodNotAllowed, "The specified method is not allowed against this resource.")
+        }
+        for (word, value) in address.query where !Self.accepts(word, value, in: row) {
+            guard word != "partNumber" else {
+                throw S3Error(.invalidArgument, "A part needs the uploadId of its upload")
+            }
+            throw Self.notImplemented("\(request.method) with ?\(word)")
+        }
+        for (name, _) in request.fields.all where !Self.accepts(header: name, in: row) {
+            throw Self.notImplemented("The header \(name)")
+        }
+        self = row.operation
+    }
+
+    /// S3 ignores words that begin with `x-`, and those with `x-amz-` are checked as headers.
+    private static func isCommon(_ word: String) -> Bool {
+        word.hasPrefix("x-") || word.hasPrefix("X-") || signatureWords.contains(word)
+    }
+
+    private static func accepts(_ word: String, _ value: String, in row: Row) -> Bool {
+        if word == row.selector || row.words.contains(word) || isCommon(word) { return true }
+        guard row.isRead, !selectors.contains(word) else { return false }
+        // S3 selects operations by words without a value. Links have other words, for example to bypass caches.
+        return !value.isEmpty || parameters.contains(word) || word.first?.isLetter != true
+    }
+
+    private static func accepts(header name: String, in row: Row) -> Bool {
+        if row.headers.contains(name) { return true }
+        if name.hasPrefix("x-amz-") {
+            return commonHeaders.contains(name) || commonPrefixes.contains(where: name.hasPrefix)
+        }
+        // A complete answer is also right for a cache that asks for less.
+        if row.isRead { return name != "if-match" && name != "if-unmodified-since" }
+        return name != "content-range" && !conditions.contains(name)
+    }
+
+    private static func notImplemented(_ what: String) -> S3Error {
+        S3Error(.notImplemented, "\(what) implies functionality that is not implemented.")
+    }
+}

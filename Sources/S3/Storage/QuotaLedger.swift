@@ -1,0 +1,87 @@
+import S3Format
+import Synchronization
+import Wire
+
+/// What a gateway knows of the use of quotas: the last count in the cluster, what it has stored since, and what its
+/// requests are about to store. It never subtracts, so it errs on the high side until the next count.
+final class QuotaLedger: Sendable {
+    struct Amount: Sendable {
+        var objects: UInt64 = 0
+        var bytes: UInt64 = 0
+
+        static func + (one: Amount, other: Amount) -> Amount {
+            Amount(objects: one.objects + other.objects, bytes: one.bytes + other.bytes)
+        }
+
+        /// Never less than nothing.
+        static func - (one: Amount, other: Amount) -> Amount {
+            Amount(
+                objects: one.objects - min(one.objects, other.objects), bytes: one.bytes - min(one.bytes, other.bytes))
+        }
+    }
+
+    /// When a count began.
+    struct Mark: Sendable {
+        fileprivate var time: Moment
+        fileprivate var stored: Amount
+    }
+
+    private struct Account {
+        var count: (amount: Amount, began: Mark)?
+        /// All that ended requests have reserved.
+        var stored = Amount()
+        var reserved = Amount()
+    }
+
+    private let accounts = Mutex<[Name: Account]>([:])
+
+    func beginCount(of user: Name, at now: Moment) -> Mark {
+        Mark(time: now, stored: accounts.withLock { $0[user]?.stored } ?? Amount())
+    }
+
+    func counted(_ amount: Amount, of user: Name, since mark: Mark) {
+        accounts.withLock { $0[user, default: Account()].count = (amount, mark) }
+    }
+
+    /// True if the last count is recent enough.
+    func isCounted(_ user: Name, at now: Moment) -> Bool {
+        let time = accounts.withLock { $0[user]?.count?.began.time }
+        return time.map { now.milliseconds < $0.milliseconds + S3Limits.memoryLife } ?? false
+    }
+
+    /// Reserves an amount for a request that replaces another one, or returns why the quota does not allow that.
+    func reserve(_ amount: Amount, replacing old: Amount, for user: Name, within quota: StorageQuota) -> S3Error? {
+        accounts.withLock { accounts in
+            let account = accounts[user] ?? Account()
+            let known = account.count.map { $0.amount + (account.stored - $0.began.stored) } ?? account.stored
+            if let objection = quota.objection(to: amount, beside: known + account.reserved - old) { return objection }
+            accounts[user, default: account].reserved = account.reserved + amount
+            return nil
+        }
+    }
+
+    /// A request has ended. It may have stored what it has reserved.
+    func end(_ amount: Amount, for user: Name) {
+        accounts.withLock { accounts in
+            guard var account = accounts[user] else { return }
+            (account.reserved, account.stored) = (account.reserved - amount, account.stored + amount)
+            accounts[user] = account
+        }
+    }
+}
+
+extension StorageQuota {
+    fileprivate func objection(to new: QuotaLedger.Amount, beside used: QuotaLedger.Amount) -> S3Error? {
+        if let limit = objects, new.objects > 0, used.objects + new.objects > limit {
+            return S3Error(.quotaExceeded, "You may store \(limit) objects: remove some first")
+        }
+        guard let limit = bytes, used.bytes + new.bytes > limit else { return nil }
+        if new.bytes > limit {
+            return S3Error(.quotaExceeded, "You may store \(limit) bytes, and this object alone has \(new.bytes)")
+        }
+        return S3Error(
+            .quotaExceeded,
+            "You may store \(limit) bytes and have \(used.bytes) in objects and uploads: remove objects or abort uploads"
+        )
+    }
+}

@@ -1,0 +1,87 @@
+import S3Format
+import Wire
+
+/// Keeps users within their quotas. What other gateways store counts some seconds later.
+extension S3Store {
+    /// What a request stores.
+    enum Addition: Sendable {
+        case object(Name)
+        case part(UInt16, of: Upload)
+    }
+
+    /// The part of a quota that a request may use, as long as this exists. Used by one task at a time.
+    final class Reservation: @unchecked Sendable {
+        private let store: S3Store
+        private let addition: Addition
+        private let bucket: Bucket
+        /// Nil for a user without a quota.
+        private let quota: StorageQuota?
+        private var amount = QuotaLedger.Amount()
+        /// What the request replaces; nil until that matters.
+        private var old: QuotaLedger.Amount?
+
+        fileprivate init(_ addition: Addition, in bucket: Bucket, _ quota: StorageQuota?, of store: S3Store) {
+            (self.addition, self.bucket, self.store) = (addition, bucket, store)
+            self.quota = quota == StorageQuota() ? nil : quota
+        }
+
+        deinit { if quota != nil { store.ledger.end(amount, for: bucket.record.owner) } }
+
+        /// Grows to so many bytes, for a body of unknown length. Throws QuotaExceeded.
+        func cover(_ bytes: UInt64) async throws(S3Error) {
+            if bytes > amount.bytes { try await add(QuotaLedger.Amount(bytes: bytes - amount.bytes)) }
+        }
+
+        fileprivate func add(_ more: QuotaLedger.Amount) async throws(S3Error) {
+            guard let quota else { return }
+            let (user, ledger) = (bucket.record.owner, store.ledger)
+            let none = QuotaLedger.Amount()
+            if !ledger.isCounted(user, at: store.now())
+                || ledger.reserve(more, replacing: old ?? none, for: user, within: quota) != nil
+            {
+                try await store.count(user, within: quota)
+                let old = try await store.amount(replacedBy: addition, in: bucket)
+                self.old = old
+                if let objection = ledger.reserve(more, replacing: old, for: user, within: quota) { throw objection }
+            }
+            amount = amount + more
+        }
+    }
+
+    /// Throws QuotaExceeded if the owner of the bucket may not store so much more.
+    func reserve(_ bytes: UInt64, for addition: Addition, in bucket: Bucket) async throws(S3Error) -> Reservation {
+        let reservation = Reservation(addition, in: bucket, try await user(bucket.record.owner)?.quota, of: self)
+        let objects: UInt64 = if case .object = addition { 1 } else { 0 }
+        try await reservation.add(QuotaLedger.Amount(objects: objects, bytes: bytes))
+        return reservation
+    }
+
+    /// Counts what a user has in the cluster. The ledger demands a count before a whole quota is stored again, so this also
+    /// bounds the user's replaced data.
+    private func count(_ user: Name, within quota: StorageQuota) async throws(S3Error) {
+        try await counts.answer(user) { [self] () async throws(S3Error) in
+            let mark = ledger.beginCount(of: user, at: now())
+            let buckets = try await usage(of: user)
+            let amount = buckets.reduce(QuotaLedger.Amount()) {
+                $0 + QuotaLedger.Amount(objects: $1.objects, bytes: $1.bytes + $1.uploadBytes)
+            }
+            ledger.counted(amount, of: user, since: mark)
+            if let limit = quota.bytes { try await reclaim(buckets.flatMap(\.replaced), downTo: limit) }
+        }
+    }
+
+    /// A part is also to replace the object of its upload.
+    private func amount(replacedBy addition: Addition, in bucket: Bucket) async throws(S3Error) -> QuotaLedger.Amount {
+        switch addition {
+        case .object(let key):
+            let entry = try await object(key, in: bucket, hasContent: false)?.entry
+            return entry.map { QuotaLedger.Amount(objects: 1, bytes: $0.size) } ?? QuotaLedger.Amount()
+        case .part(let number, let upload):
+            let row = try await row(ofPart: number, of: upload.number)
+            let size = try decode("reading a part") { () throws(WireError) in
+                try row.map(PartRecord.init(decoding:))?.size
+            }
+            return try await amount(replacedBy: .object(upload.record.key), in: bucket) + .init(bytes: size ?? 0)
+        }
+    }
+}

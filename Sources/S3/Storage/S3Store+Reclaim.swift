@@ -1,0 +1,105 @@
+import S3Format
+import Wire
+
+/// Data that was replaced or removed, and the object whose row names it.
+struct Replaced: Sendable {
+    enum Holder: Hashable, Sendable {
+        case leaf(Collector.Place)
+        case upload(UInt64)
+    }
+
+    var garbage: Garbage
+    var holder: Holder
+}
+
+extension [Replaced] {
+    var bytes: UInt64 { reduce(0) { $0 + $1.garbage.size } }
+}
+
+/// When a gateway looks at all replaced data again. That data takes more space only as something else is stored.
+struct ReclaimSchedule {
+    /// Bytes until the next look.
+    private var remaining = S3Limits.storedBetweenReclaims
+    private var isRunning = false
+    /// At most so many bytes were replaced at the last look, or stored since; nil before the first look.
+    private(set) var bound: UInt64?
+
+    /// True if a look is due.
+    mutating func stored(_ bytes: UInt64) -> Bool {
+        remaining -= min(remaining, bytes)
+        bound = bound.map { $0 + bytes }
+        return remaining == 0 && !isRunning
+    }
+
+    /// False if a look is running already.
+    mutating func begin() -> Bool {
+        defer { isRunning = true }
+        return !isRunning
+    }
+
+    /// The search of all buckets begins. Its result is added to the bound.
+    mutating func beginSearch() { bound = 0 }
+
+    mutating func end(found: UInt64?, allowance: UInt64) {
+        bound = found.map { $0 + (bound ?? 0) }
+        remaining = max(allowance / 2, S3Limits.storedBetweenReclaims)
+        isRunning = false
+    }
+}
+
+/// Frees replaced data before it is due, when there is too much of it. That cuts off its downloads.
+extension S3Store {
+    /// Removes the oldest until at most so many bytes are left, and all that is due.
+    func reclaim(_ replaced: [Replaced], downTo limit: UInt64) async throws(S3Error) {
+        var (left, chosen): (UInt64, [Replaced.Holder: [Garbage]]) = (replaced.bytes, [:])
+        for item in replaced.sorted(by: { $0.garbage.due < $1.garbage.due }) {
+            // The parts of an aborted upload have a row without a size.
+            guard left > limit || item.garbage.size == 0 && item.garbage.due <= now().milliseconds else { continue }
+            left -= item.garbage.size
+            chosen[item.holder, default: []].append(item.garbage)
+        }
+        for (holder, garbage) in chosen {
+            switch holder {
+            case .leaf(let place): try await remove(garbage, of: place)
+            case .upload(let number): try await removeReplacedParts(garbage, of: number)
+            }
+        }
+    }
+
+    /// A content was written to the cluster.
+    func noteStored(_ bytes: UInt64) {
+        if reclaiming.withLock({ $0.stored(bytes) }) { collector.run { [self] in await reclaimForCluster() } }
+    }
+
+    /// Keeps the replaced data of all users below a quarter of the free space.
+    func reclaimForCluster() async {
+        guard reclaiming.withLock({ $0.begin() }) else { return }
+        let allowance = await freeSpace().map { $0 / 4 }
+        var found: UInt64? = 0
+        if let allowance, reclaiming.withLock({ $0.bound }) ?? .max > allowance {
+            reclaiming.withLock { $0.beginSearch() }
+            do throws(S3Error) { found = try await reclaimEverywhere(downTo: allowance) } catch {
+                found = nil
+                report("replaced data stays for now: \(error)")
+            }
+        } else if reclaiming.withLock({ $0.bound }) == nil {
+            found = nil
+        }
+        reclaiming.withLock { $0.end(found: found, allowance: allowance ?? 0) }
+    }
+
+    /// Returns the bytes that are left, at most.
+    @discardableResult
+    func reclaimEverywhere(downTo limit: UInt64) async throws(S3Error) -> UInt64 {
+        var replaced: [Replaced] = []
+        for object in try await objects("bucket.") {
+            guard let name = Name(object.description).dropping("bucket."), let bucket = try await findBucket(name)
+            else {
+                continue
+            }
+            replaced += try await usage(of: bucket).replaced
+        }
+        try await reclaim(replaced, downTo: limit)
+        return min(replaced.bytes, limit)
+    }
+}
