@@ -7,7 +7,7 @@ extension CRUSHMap {
     public init(file bytes: Bytes) throws(CRUSHError) {
         if Self.isCompiled(bytes) {
             try self.init(compiled: bytes)
-        } else if let text = Self.utf16(bytes) {
+        } else if let text = String(savedAsUTF16: bytes) {
             try self.init(text: text)
         } else {
             self = try bytes.withUnsafeBytes { Self.parse($0) }.get()
@@ -38,21 +38,5 @@ extension CRUSHMap {
         } catch {
             return .failure(error)
         }
-    }
-
-    /// Decodes a file in UTF-16; nil if it is not in UTF-16. Without a byte-order mark, the first letter decides, since
-    /// a text begins with an ASCII letter and contains no zeros.
-    private static func utf16(_ bytes: Bytes) -> String? {
-        let isLittle: Bool
-        switch (bytes.count > 1 ? bytes[0] : 0xff, bytes.count > 1 ? bytes[1] : 0xff) {
-        case (0xff, 0xfe), (1..., 0): isLittle = true
-        case (0xfe, 0xff), (0, 1...): isLittle = false
-        default: return nil
-        }
-        let units = (0..<bytes.count / 2).lazy.map { unit in
-            let (first, second) = (UInt16(bytes[2 * unit]), UInt16(bytes[2 * unit + 1]))
-            return isLittle ? second << 8 | first : first << 8 | second
-        }
-        return String(decoding: units, as: UTF16.self)
     }
 }

@@ -25,12 +25,16 @@ public struct Calling: Sendable {
         if program.isOfCeph {
             let words = environment("CEPH_ARGS")?.split(whereSeparator: \.isWhitespace).map(String.init) ?? []
             arguments = try extractOptions(from: words) + arguments
-            if cluster.isEmpty() { cluster.file = environment("CEPH_CONF") }
+            if cluster.isEmpty() {
+                cluster.file = environment("CEPH_CONF")
+            } else {
+                cluster.ambientFile = environment("CEPH_CONF")
+            }
             if identity.hasNoKey { identity.keyring = environment("CEPH_KEYRING") }
         }
         self.program = program
         if let monitors = environment("NACRE_MON") {
-            cluster = ClusterWords(monitors: monitors)
+            cluster = ClusterWords(monitors: monitors).or(cluster)
         } else if let file = environment("NACRE_CONF") {
             cluster = ClusterWords(file: file)
         }
@@ -39,11 +43,11 @@ public struct Calling: Sendable {
         }
     }
 
-    /// The cluster that a command line refers to.
-    func cluster(typed arguments: [String]) -> ClusterWords {
+    /// The cluster and the identity that a command line refers to.
+    func choices(typed arguments: [String]) -> (cluster: ClusterWords, identity: KeyChoice.Words) {
         var typed = Calling()
         _ = try? typed.extractOptions(from: Array(arguments.prefix { $0 != "--" }))
-        return typed.cluster.isEmpty() ? cluster : typed.cluster
+        return (typed.cluster.or(cluster), typed.identity.or(identity))
     }
 
     /// The options of every command that choose the cluster and the identity.

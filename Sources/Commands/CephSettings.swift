@@ -1,3 +1,4 @@
+import Authentication
 import Glibc
 import RBD
 import Wire
@@ -22,15 +23,37 @@ public struct CephSettings: Sendable {
             return ImageLayout(order: order)
         }
     }
+    /// The names of the default features of a new image; none if that is not set.
+    var features: [String] {
+        guard let text = value("rbd_default_features") else { return [] }
+        guard let bits = UInt64(text) else { return [text.filter { !$0.isWhitespace }] }
+        return ImageFeature.allCases.filter { bits & $0.rawValue != 0 && $0 != .dataPool }.map(\.name)
+    }
+    /// The settings for `rbd rm`. Those of the pool and the image take precedence.
+    var removal: [String: String] {
+        [ImageSetting.trashesRemoved, ImageSetting.trashSeconds].reduce(into: [:]) { $0[$1.name] = value($1.name) }
+    }
 
+    /// The entity whose sections of the cluster's file apply.
+    private(set) var entity = EntityName.administrator.text
     private var values: [String: String] = [:]
-    /// The cluster's file, which can also contain settings. It is read only when one is needed.
-    private var file: String?
+    /// The cluster's file, which can also contain settings. It is read only when one is needed. A command that cannot
+    /// read it fails when it looks for the monitors.
+    private var cluster: ClusterWords?
 
     private func value(_ name: String) -> String? {
         if let typed = values[name.replacing("_", with: "-")] { return typed }
-        let found = file.flatMap { try? ClusterFile($0) }?.setting(name)
+        guard let path = try? cluster?.path() else { return nil }
+        let found = (try? ClusterFile(path, for: entity, cluster: cluster?.cluster))?.value(of: name)
         return found?.isEmpty == false ? found : nil
+    }
+
+    /// Adds the key that the cluster's file names, unless one is given.
+    func completing(_ words: KeyChoice.Words) -> KeyChoice.Words {
+        var named = KeyChoice.Words()
+        (named.key, named.keyfile) = (value("key"), value("keyfile"))
+        named.keyring = value("keyring")?.split { ",; \t".contains($0) }.joined(separator: ",")
+        return words.or(named)
     }
 
     /// No settings.
@@ -39,8 +62,9 @@ public struct CephSettings: Sendable {
     /// Takes the settings out of the arguments after the program's name. Throws when the command would have to behave
     /// differently because of one of them, and cannot.
     public init(from arguments: inout [String]) throws(CommandError) {
+        let choices = Calling.current.choices(typed: arguments)
+        (cluster, entity) = (choices.cluster, choices.identity.entity)
         guard !Self.startDaemon(arguments) else { return }
-        file = try? Calling.current.cluster(typed: arguments).path()
         var rest: [String] = []
         var typed = arguments[...]
         while let word = typed.popFirst() {
@@ -63,9 +87,6 @@ public struct CephSettings: Sendable {
                 }
                 values[name] = value
             }
-        }
-        guard !["true", "1"].contains(values["rbd-move-to-trash-on-remove"]) else {
-            throw CommandError(errno: ENOTSUP, "--rbd-move-to-trash-on-remove is not possible: use `rbd trash mv`")
         }
         arguments = rest
     }

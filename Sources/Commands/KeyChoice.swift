@@ -25,6 +25,9 @@ public struct KeyChoice: Sendable {
         /// No options.
         public init() {}
 
+        /// The name of the entity.
+        var entity: String { name ?? id.map { "client.\($0)" } ?? EntityName.administrator.text }
+
         var hasNoKey: Bool { keyring == nil && keyfile == nil && key == nil }
 
         /// These options, completed by others where they are missing.
@@ -65,13 +68,13 @@ public struct KeyChoice: Sendable {
     }
 
     private init(finding words: Words, _ directory: String) {
-        let text = words.name ?? words.id.map { "client.\($0)" } ?? EntityName.administrator.text
+        let text = words.entity
         guard let name = EntityName(text) else {
             self.init(entry: nil, problem: "'\(text)' is no entity: give -n client.NAME")
             return
         }
         func alone(_ text: String, _ place: String) -> KeyChoice {
-            guard let secret = Secret(text: text.filter { !$0.isWhitespace }) else {
+            guard let secret = Secret(text: text.filter { !$0.isWhitespace && !"\"'".contains($0) }) else {
                 return KeyChoice(entry: nil, problem: "\(place) has no key")
             }
             return KeyChoice(Keyring.Entry(name: name, secret: secret))
@@ -82,7 +85,7 @@ public struct KeyChoice: Sendable {
         }
         if let path = words.keyfile {
             do throws(CommandError) {
-                self = alone(LocalFile.text(try LocalFile.read(path, atMost: 4096, what: "a key")), path)
+                self = alone(try LocalFile.text(path, atMost: 4096, what: "a key"), path)
                 warning = KeyFiles.warning(path)
             } catch {
                 self.init(entry: nil, problem: error.description)
@@ -148,8 +151,8 @@ public enum KeyFiles {
     }
 
     static func read(_ path: String) throws(CommandError) -> Keyring {
-        let bytes = try LocalFile.read(path, atMost: Keyring.sizeLimit, what: "a keyring")
-        do throws(AuthenticationError) { return try Keyring(String(bytes)) } catch {
+        let text = try LocalFile.text(path, atMost: Keyring.sizeLimit, what: "a keyring")
+        do throws(AuthenticationError) { return try Keyring(text) } catch {
             throw CommandError(errno: EINVAL, "\(path): \(error)")
         }
     }

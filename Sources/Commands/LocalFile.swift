@@ -24,10 +24,9 @@ package enum LocalFile {
         }
     }
 
-    /// The text of a file. Windows editors put a byte order mark at its beginning.
-    static func text(_ bytes: Bytes) -> String {
-        let text = String(bytes)
-        return text.unicodeScalars.first == "\u{feff}" ? String(text.unicodeScalars.dropFirst()) : text
+    /// Reads a text file, however an editor has saved it. See `read`.
+    package static func text(_ path: String, atMost limit: Int, what: String) throws(CommandError) -> String {
+        String(saved: try read(path, atMost: limit, what: what))
     }
 
     /// Creates or replaces the file. With the mode `0o600`, only its owner can read it, even if it existed before. A

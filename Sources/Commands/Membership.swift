@@ -72,7 +72,7 @@ public struct Membership: Hashable, Sendable {
         let path = "\(directory)/\(Self.clusterFile)"
         guard access(path, F_OK) == 0 else { return nil }
         monitors = try MonitorAddresses.chosen(ClusterWords(file: path))
-        let file = try ClusterFile(path)
+        let file = try ClusterFile(path, for: EntityName.administrator.text)
         cluster = file.value(of: Key.cluster).flatMap { UniqueID($0) }
         osds = file.value(of: Key.osds).flatMap { Int($0) }
         guest = file.value(of: Key.guest)

@@ -1,3 +1,4 @@
+import CephWire
 import ClusterMap
 import Glibc
 import Wire
@@ -10,6 +11,8 @@ public struct ClusterWords: Sendable {
     public var file: String?
     /// The name of the cluster whose file is in `/etc/nacre`.
     public var cluster: String?
+    /// A file that the environment names. Its other settings also apply when `monitors` are given.
+    var ambientFile: String?
 
     /// Options with these values.
     public init(monitors: String? = nil, file: String? = nil, cluster: String? = nil) {
@@ -29,11 +32,20 @@ public struct ClusterWords: Sendable {
         return Self.usualNames.contains(cluster) && access("\(directory)/\(cluster).conf", F_OK) != 0
     }
 
+    /// These options, or those of the environment if they choose no cluster.
+    func or(_ ambient: ClusterWords) -> ClusterWords {
+        guard !isEmpty() else { return ambient }
+        var words = self
+        words.ambientFile = ambient.file ?? ambient.ambientFile
+        return words
+    }
+
     /// The file with more information about the cluster. A file that is named takes precedence. If nothing was chosen,
     /// this is the file of the default cluster, if it exists.
     func path(in directory: String = MonitorAddresses.directory) throws(CommandError) -> String? {
         if let file { return file }
         guard let cluster, !isUsual(directory) else {
+            if let ambientFile, access(ambientFile, R_OK) == 0 { return ambientFile }
             let usual = MonitorAddresses.usualFile(in: directory)
             return monitors == nil && access(usual, R_OK) == 0 ? usual : nil
         }
@@ -68,10 +80,13 @@ public enum MonitorAddresses {
         _ words: ClusterWords, in directory: String = Self.directory
     ) throws(CommandError) -> [Endpoint] {
         let path = try words.path(in: directory)
-        let named = try path.map { path throws(CommandError) in try ClusterFile(path) }
+        let named = try path.map { path throws(CommandError) in
+            try ClusterFile(path, for: CephSettings.given.entity, cluster: words.cluster)
+        }
         if let monitors = words.monitors { return try parse(monitors) }
         guard let path, let named else { return try parse(standard) }
-        guard let hosts = named.value(of: "mon_host") else {
+        let hosts = named.value(of: "mon_host") ?? named.monitorAddresses.joined(separator: ",")
+        guard !hosts.isEmpty else {
             // The file may contain only settings.
             if words.isEmpty(in: directory) { return try parse(standard) }
             throw CommandError(errno: EINVAL, "\(path) names no monitor: write `mon_host = HOST:PORT` into it")
@@ -81,52 +96,44 @@ public enum MonitorAddresses {
         }
     }
 
-    /// Parses addresses that are separated by commas, semicolons or blanks.
+    /// Parses addresses that are separated by commas, semicolons or blanks. They may have Ceph's forms:
+    /// `v2:HOST:PORT/0`, and `[v2:…,v1:…]` for one monitor.
     static func parse(_ text: String) throws(CommandError) -> [Endpoint] {
-        var endpoints: [Endpoint] = []
-        for part in text.split(whereSeparator: { ",; \t".contains($0) }) {
-            endpoints.append(try Endpoint(reading: String(part), defaultPort: port))
+        let isSeparator: (Character) -> Bool = { ",; \t".contains($0) }
+        var (endpoints, rest) = ([Endpoint](), text.drop(while: isSeparator))
+        while !rest.isEmpty {
+            var forms = [rest.prefix { !isSeparator($0) }]
+            var end = forms[0].endIndex
+            if protocols.contains(where: rest.dropFirst().hasPrefix), rest.first == "[" {
+                var depth = 0
+                let inside = rest.dropFirst().prefix { character in
+                    depth += character == "[" ? 1 : character == "]" ? -1 : 0
+                    return depth >= 0
+                }
+                forms = inside.split(whereSeparator: isSeparator)
+                end = rest[inside.endIndex...].firstIndex(where: isSeparator) ?? rest.endIndex
+            }
+            for endpoint in try self.endpoints(of: forms) where !endpoints.contains(endpoint) {
+                endpoints.append(endpoint)
+            }
+            rest = rest[end...].drop(while: isSeparator)
         }
         guard !endpoints.isEmpty else { throw CommandError(errno: EINVAL, "no monitor is named: give HOST:PORT") }
         return endpoints
     }
-}
 
-/// A file in the format of a `ceph.conf`. The monitors are in its section `[global]`. Settings of clients can also be in `[client]`.
-struct ClusterFile {
-    private var values: [String: String] = [:]
-    private var clientValues: [String: String] = [:]
+    private static let protocols = ["v1:", "v2:", "any:"]
 
-    init(_ path: String) throws(CommandError) {
-        let bytes = try LocalFile.read(path, atMost: 1 << 20, what: "the file of a cluster")
-        var section: Substring = "[global]"
-        for line in LocalFile.text(bytes).split(whereSeparator: \.isNewline) {
-            let text = line.prefix { $0 != "#" && $0 != ";" }.trimmed
-            if text.hasPrefix("[") {
-                section = text
-            } else if let sign = text.firstIndex(of: "=") {
-                let (name, value) = (
-                    Self.normal(text[..<sign].trimmed), String(text[text.index(after: sign)...].trimmed)
-                )
-                if section == "[global]" { values[name] = value }
-                if section == "[client]" { clientValues[name] = value }
-            }
-        }
-    }
-
-    /// The words of a name may be separated by blanks, hyphens or underscores.
-    private static func normal(_ name: Substring) -> String { String(name.map { " -".contains($0) ? "_" : $0 }) }
-
-    func value(of name: String) -> String? { values[name] }
-
-    /// A client setting, whose name has underscores.
-    func setting(_ name: String) -> String? { clientValues[name] ?? values[name] }
-}
-
-extension Substring {
-    fileprivate var trimmed: Substring {
-        var text = drop(while: \.isWhitespace)
-        while text.last?.isWhitespace == true { text.removeLast() }
-        return text
+    /// Where to look for the monitor that has these addresses.
+    private static func endpoints(of forms: [Substring]) throws(CommandError) -> [Endpoint] {
+        var form = forms.first { $0.hasPrefix("v1:") } ?? forms[0]
+        // A host may be called `v2`.
+        let prefix = protocols.first { form.hasPrefix($0) && UInt16(form.dropFirst($0.count)) == nil }
+        form = form.dropFirst(prefix?.count ?? 0)
+        if let slash = form.lastIndex(of: "/"), UInt32(form[slash...].dropFirst()) != nil { form = form[..<slash] }
+        let endpoint = try Endpoint(reading: String(form), defaultPort: port)
+        // There a monitor with the default port admits only Ceph's clients.
+        guard prefix != nil, endpoint.port == CephMonitorMap.usualPort else { return [endpoint] }
+        return [endpoint, Endpoint(host: endpoint.host, port: port)]
     }
 }

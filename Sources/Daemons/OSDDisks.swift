@@ -53,7 +53,7 @@ package struct OSDDisks: Sendable {
         self.directory = directory
         let path = "\(directory)/\(Self.file)"
         guard access(path, F_OK) == 0 else { return }
-        let text = String(try LocalFile.read(path, atMost: 1 << 20, what: "a list of disks"))
+        let text = try LocalFile.text(path, atMost: 1 << 20, what: "a list of disks")
         for line in text.split(whereSeparator: \.isNewline) {
             guard let (osd, disk) = Self.disk(line) else {
                 throw CommandError(errno: EINVAL, "\(path): '\(line.prefix(80))' names no disk")

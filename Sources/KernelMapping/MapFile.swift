@@ -17,7 +17,7 @@ package struct MapFile: Hashable, Sendable {
     /// Reads the text of the file. Throws an error with the number of an invalid line, instead of guessing its meaning.
     package init(_ text: String) throws(LineError) {
         for (index, line) in text.split(separator: "\n", omittingEmptySubsequences: false).enumerated() {
-            let words = line.prefix { $0 != "#" }.split(whereSeparator: \.isWhitespace)
+            let words = line.prefix { $0 != "#" }.split(whereSeparator: \.isWhitespace).map(Self.unquoted)
             guard let image = words.first else { continue }
             guard words.count <= 2 else {
                 throw LineError(
@@ -30,6 +30,11 @@ package struct MapFile: Hashable, Sendable {
             }
             entries.append(entry)
         }
+    }
+
+    private static func unquoted(_ word: Substring) -> Substring {
+        let isQuoted = word.count > 2 && word.first == word.last && (word.first == "\"" || word.first == "'")
+        return isQuoted ? word.dropFirst().dropLast() : word
     }
 
     /// What is wrong with a line.

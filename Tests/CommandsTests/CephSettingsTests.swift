@@ -31,7 +31,7 @@ import Testing
         }
     }
 
-    @Test(arguments: ["rbd ls --debug-ms", "rbd rm a --rbd-move-to-trash-on-remove=true"])
+    @Test(arguments: ["rbd ls --debug-ms", "rbd rm a --rbd-default-pool"])
     func whatWouldBeSomethingElseIsRefused(typed: String) {
         var arguments = typed.split(separator: " ").map(String.init)
         #expect(throws: CommandError.self) { try CephSettings(from: &arguments) }

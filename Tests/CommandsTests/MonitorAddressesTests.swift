@@ -26,7 +26,7 @@ import Testing
 
     @Test func whatIsSaidCountsInOrder() throws {
         let conf = try write(
-            "# of the lab\nfsid = 1\n[global]\n  mon host = 127.0.0.1:7001, [::1]:7002 ; two\n[client]\nmon_host = x:1\n",
+            "# of the lab\nfsid = 1\n[global]\n  mon host = 127.0.0.1:7001, [::1]:7002 ; two\n[client.other]\nmon_host = x:1\n",
             to: "lab.conf")
         #expect(try chosen() == "127.0.0.1:6789")
         #expect(try chosen(file: conf) == "127.0.0.1:7001 [::1]:7002")
@@ -38,6 +38,24 @@ import Testing
         // So is any cluster called that nobody gave a name.
         #expect(try chosen(cluster: "ceph") == "127.0.0.1:6789" && chosen(given: "a", cluster: "ceph") == "a:6789")
         #expect(try chosen(given: "a;b:1 c,d", file: conf) == "a:6789 b:1 c:6789 d:6789")
+    }
+
+    @Test(arguments: [
+        ("v2:10.0.0.1:7000", "10.0.0.1:7000"), ("v2:10.0.0.1:3300", "10.0.0.1:3300 10.0.0.1:6789"),
+        (
+            "[v2:10.0.0.1:3300/0,v1:10.0.0.1:6789/0] [v2:10.0.0.2:3300, v1:10.0.0.2:6790]/0",
+            "10.0.0.1:6789 10.0.0.2:6790"
+        ),
+        ("[v2:[::1]:3300/0,v1:[::1]:6789/0],[::2]:1", "[::1]:6789 [::2]:1"), ("10.0.0.1:6789/0", "10.0.0.1:6789"),
+        ("v2:7000", "v2:7000"),
+    ])
+    func addressesMayHaveCephsForms(text: String, expected: String) throws {
+        #expect(try chosen(given: text) == expected)
+    }
+
+    @Test func oldFilesHaveASectionForEachMonitor() throws {
+        let old = try write("[mon.b]\nmon addr = b:2\n[mon.a]\nmon addr = a:1\n", to: "old.conf")
+        #expect(try chosen(file: old) == "a:1 b:2")
     }
 
     /// The cluster of a host has a file that counts when nothing is said.
@@ -56,7 +74,7 @@ import Testing
     /// Another cluster would be asked than the one that was meant.
     @Test func anUnknownClusterIsRefused() throws {
         let empty = try write("[osd]\nmon_host = 127.0.0.1\n", to: "empty.conf")
-        let strange = try write("mon_host = [v2:127.0.0.1:3300/0,v1:127.0.0.1:6789/0]\n", to: "strange.conf")
+        let strange = try write("mon_host = v3:127.0.0.1:3300/0\n", to: "strange.conf")
         func refusal(_ body: () throws -> String) -> CommandError? { #expect(throws: CommandError.self) { try body() } }
         let unknown = refusal { try chosen(given: "127.0.0.1", cluster: "backup") }
         #expect(unknown?.errno == 2 && unknown?.description.contains("backup.conf") == true)

@@ -83,7 +83,7 @@ extension CommandArguments {
     /// The keyring that is given as a file; nil without one.
     func keyring() throws(CommandFailure) -> Keyring? {
         guard !input.isEmpty else { return nil }
-        do throws(AuthenticationError) { return try Keyring(String(input)) } catch {
+        do throws(AuthenticationError) { return try Keyring(String(saved: input)) } catch {
             throw CommandFailure(EINVAL, error.description)
         }
     }

@@ -119,7 +119,7 @@ struct MapCommand: AsyncParsableCommand {
 
     /// Continues after a failure, and throws all failures at the end.
     private func mapAll() throws(CommandError) {
-        let text = String(try LocalFile.read(mapFile, atMost: MappingLimits.mapFileBytes, what: "a map file"))
+        let text = try LocalFile.text(mapFile, atMost: MappingLimits.mapFileBytes, what: "a map file")
         func wrong(_ line: Int, _ reason: String) -> CommandError {
             CommandError(errno: EINVAL, "\(mapFile), line \(line): \(reason)")
         }

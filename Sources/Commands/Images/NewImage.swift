@@ -19,6 +19,7 @@ public struct NewImage: Sendable {
         guard format == 2 else {
             throw Self.invalid("image format \(format) is not supported: give 2, or leave it out")
         }
+        let features = features.isEmpty ? CephSettings.given.features : features
         let named = try Self.features(named: features)
         self.size = try Self.size(size)
         if let order, !ImageLimits.order.contains(order) {

@@ -165,7 +165,7 @@ extension Cluster {
         try devices.follow(identity, to: size.rawValue, in: machine)
     }
 
-    /// Removes an image and its data, or moves it to the trash if its pool's settings say so.
+    /// Removes an image and its data, or moves it to the trash if the settings say so.
     func remove(_ spec: ImageSpec, progress: Progress?) async throws {
         let images = try await images(in: spec.place)
         var shared: [String: String] = [:]
@@ -173,6 +173,10 @@ extension Cluster {
         {
             // A key for a single namespace does not allow this.
             guard [EPERM, EACCES].contains(error.errno) else { throw error }
+        }
+        for (name, value) in CephSettings.given.removal where shared[name] == nil {
+            try ImageSetting.check(name, value)
+            shared[name] = value
         }
         guard let time = try await images.trashTime(ofRemoved: spec.image, poolSettings: shared) else {
             return try await images.remove(spec.image, progress: progress)

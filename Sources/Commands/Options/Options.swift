@@ -27,8 +27,7 @@ package struct ClusterOptions: ParsableArguments {
 
     /// The typed options, or else those from the environment.
     private var words: ClusterWords {
-        let typed = ClusterWords(monitors: mon, file: conf, cluster: cluster)
-        return typed.isEmpty() ? Calling.current.cluster : typed
+        ClusterWords(monitors: mon, file: conf, cluster: cluster).or(Calling.current.cluster)
     }
 
     /// Whether any option chooses a cluster.
@@ -71,7 +70,10 @@ package struct IdentityOptions: ParsableArguments {
         var words = KeyChoice.Words()
         (words.name, words.id, words.keyring, words.keyfile, words.key) = (name, id, keyring, keyfile, key)
         words.cluster = cluster
-        let choice = KeyChoice(words.or(Calling.current.identity))
+        words = words.or(Calling.current.identity)
+        var choice = KeyChoice(CephSettings.given.completing(words))
+        // Files for Ceph name keyrings that need not exist here.
+        if choice.entry == nil, case let usual = KeyChoice(words), usual.entry != nil { choice = usual }
         if let warning = choice.warning { Terminal.complain("\(Calling.current.program): \(warning)\n") }
         return choice
     }

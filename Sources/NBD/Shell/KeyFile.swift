@@ -27,10 +27,9 @@ public enum KeyFile {
 
     package static func parse(_ text: ArraySlice<UInt8>, from path: String) throws(Failure) -> [Name: Secret] {
         var keys: [Name: Secret] = [:]
+        let text = Array(String(saved: Bytes(Array(text))).utf8)
         for (index, line) in text.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false).enumerated() {
-            let blanks = line.reversed().prefix {
-                $0 == UInt8(ascii: " ") || $0 == UInt8(ascii: "\t") || $0 == UInt8(ascii: "\r")
-            }
+            let blanks = line.reversed().prefix { $0 == UInt8(ascii: " ") || $0 == UInt8(ascii: "\t") }
             let line = line.dropLast(blanks.count)
             // Other programs skip lines that are not keys; here, a damaged key is an error.
             guard let colon = line.lastIndex(of: UInt8(ascii: ":")) else { continue }
