@@ -55,6 +55,10 @@ extension Pool {
     /// The `pgp_num` that is wanted once all groups are clean where they are.
     public var wantedPlacementGroupCount: UInt32 { lowering?.target ?? groupCount }
 
+    /// The earlier name of `isPausedForMerge`.
+    @available(*, deprecated, renamed: "isPausedForMerge(_:)")
+    public func isQuiet(_ seed: UInt32) -> Bool { isPausedForMerge(seed) }
+
     /// True while the group is paused, because it is about to be merged.
     public func isPausedForMerge(_ seed: UInt32) -> Bool {
         guard let pending = lowering?.pending else { return false }

@@ -31,7 +31,7 @@ public struct Administration: Sendable {
         let form = entry.form(
             for: program.rawValue, isOfCeph: program.isOfCeph, isForPeople: output.format == .plain)
         arguments["form"] = form
-        try await PoolDeletion(entry.asked, arguments, monitor)?.check()
+        try await PoolDeletion.check(entry.asked, arguments, monitor)
         let reply = try await monitor.ask(
             entry.asked.split(separator: " ").map(String.init), arguments, try files.read(Command.inputKind))
         // Monitors of earlier releases know only one form.

@@ -58,7 +58,8 @@ public struct CommandName {
 
     /// Options without a value. All others consume the next word if they come before a command.
     static let switches: Set<String> = [
-        "--all", "--bulk", "--by-blocks", "--show-shadow", "--yes-i-really-really-mean-it-not-faking", "--allow-remote",
+        "--all", "--bulk", "--without-check", "--by-blocks", "--show-shadow",
+        "--yes-i-really-really-mean-it-not-faking", "--allow-remote",
         "--allow-shrink", "--descendants", "--dry-run", "--exact", "--exclusive",
         "--experimental-dump-help", "--flatten", "--force", "--help", "--ignore-quiesce-error", "--image-shared",
         "--long", "--merge-snapshots", "--new-format", "--no-cleanup", "--no-mon", "--no-progress", "--only-exports",

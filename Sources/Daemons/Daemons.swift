@@ -98,6 +98,7 @@ extension RunningDaemon {
         var configuration = configuration
         if !hasMaps(in: configuration.directory) { try MountPoints.check(configuration.directory) }
         configuration.logger = DaemonLog.logger("mon.\(configuration.name)")
+        configuration.inspectPool = { await PoolDeletion.objection(to: $0, monitors: $1, key: $2) }
         let monitor = MonitorDaemon(configuration)
         do {
             let serving = try await monitor.start()

@@ -29,6 +29,10 @@ package struct ClusterView {
     package let lines: [LogLine]
     /// The reports of gateways.
     package let gateways: GatewayWatch
+    /// The newest report of each pool's schedules.
+    package let schedules: [PoolID: ScheduleReport]
+    /// The monitor's monotonic clock.
+    package let nowMilliseconds: UInt64
     /// The addresses from which OSDs try to boot while they are up elsewhere.
     package let rivals: [OSDID: Endpoint]
     /// The values of options that were given when this monitor was started.
@@ -46,7 +50,7 @@ package struct ClusterView {
         peerLevels: @escaping () -> (osds: [OSDID: FormatLevel], clients: [String: FormatLevel]),
         entitiesHere: @escaping () -> Set<String>, quorum: [QuorumMember], firstMap: @escaping () -> Bytes,
         lines: [LogLine], gateways: GatewayWatch, rivals: [OSDID: Endpoint], started: [String: String], began: UInt64,
-        turnSilence: UInt64
+        turnSilence: UInt64, schedules: [PoolID: ScheduleReport], nowMilliseconds: UInt64
     ) {
         self.identity = identity
         self.map = map
@@ -66,6 +70,8 @@ package struct ClusterView {
         self.started = started
         self.began = began
         self.turnSilence = turnSilence
+        self.schedules = schedules
+        self.nowMilliseconds = nowMilliseconds
     }
 
     /// The groups of a pool in order.

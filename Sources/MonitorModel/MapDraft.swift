@@ -63,9 +63,11 @@ package struct MapDraft {
         map.osds[osd] = nil
         increment.osds[osd] = nil
         increment.removedOSDs.append(osd)
-        for key in [MonitorRecords.estranged(osd), MonitorRecords.journalEnd(osd)] where records[key] != nil {
-            setRecord(key, to: nil)
-        }
+        let kinds =
+            [
+                MonitorRecords.estranged, MonitorRecords.journalEnd, MonitorRecords.diskFault, MonitorRecords.repairs,
+            ] as [(OSDID) -> Bytes]
+        for key in kinds.map({ $0(osd) }) where records[key] != nil { setRecord(key, to: nil) }
         // Another disk may get the number, and makes a key of its own.
         let name = EntityName.osd(osd.rawValue)
         if records.entity(name) != nil { remove(name) }

@@ -1,3 +1,4 @@
+import Glibc
 import KeyValueStore
 import Storage
 import Wire
@@ -274,7 +275,8 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
             default: false
             }
         if completion.result < 0, !mayFail {
-            stop(StoreError(.failed, "a \(tag.kind) write or flush failed with errno \(-completion.result)"))
+            let operation = tag.kind == .flush ? "flush" : "write"
+            stop(StoreError(.failed, "a \(operation) failed: \(String(cString: strerror(-Int32(completion.result))))"))
             return
         }
         switch tag.kind {

@@ -15,6 +15,8 @@ public protocol GroupHost: GroupStore, GroupPeers, GroupClients, GroupBudget {
     /// The time of day on this machine, in nanoseconds since 1970. It is for people to read; no correctness depends on
     /// it.
     var wallNanoseconds: UInt64 { get }
+    /// The copy of an object on this OSD is damaged, and will be replaced.
+    func foundDamage(in object: ObjectID)
     /// Reports that something rare has happened; tests count these.
     func occurred(_ branch: RareBranch)
 }

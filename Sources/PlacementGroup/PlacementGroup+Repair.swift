@@ -103,6 +103,7 @@ extension PlacementGroup {
             commit(Transaction([.remove(object)]), .note)
             return false
         }
+        host.foundDamage(in: object)
         let lacking = MissingObject(object: object, need: need, have: .zero)
         commit(Transaction([copy.lack(lacking)]), .note)
         return true

@@ -15,7 +15,8 @@ public struct FormatLevel: RawRepresentable, Hashable, Comparable, Sendable, Cus
     /// Former names of images, kept for clients that have them open; listings of objects that exist at any snapshot.
     public static let second = FormatLevel(rawValue: 2)
     /// Images without `exclusive-lock`, with `deep-flatten`, or that librbd imports; addresses in the blocklist;
-    /// keys of type `aes256k`; settings of Ceph's clients, and their numbers in tickets.
+    /// keys of type `aes256k`; settings of Ceph's clients, and their numbers in tickets; faults and repairs of
+    /// disks; schedules that keep months or years, and the pools that have schedules.
     public static let third = FormatLevel(rawValue: 3)
     /// The newest level that this program reads.
     public static let newest = third

@@ -176,3 +176,11 @@ public final class MemoryPool: ObjectPool {
         return steps.contains { $0.isWrite } ? result.outputs.map { _ in .empty } : result.outputs
     }
 }
+
+extension MemoryPool: ClusterClock {
+    /// Without a clock of the OSDs, every time is right.
+    package func confirm(_ seconds: UInt64) async throws(RADOSError) {
+        guard let own = clock.map({ $0() / 1_000_000_000 }), max(own, seconds) - min(own, seconds) > 30 else { return }
+        throw RADOSError(errno: 62, "the clock is wrong", isAnswer: true)
+    }
+}

@@ -97,6 +97,7 @@ final class TestHost: GroupHost {
         if cluster.sendsParts { tuning.part = 3 } else { tuning.scan = 1 }
         return tuning
     }
+    func foundDamage(in object: ObjectID) {}
     func occurred(_ branch: RareBranch) { cluster.branches[branch, default: 0] += 1 }
     func leaseEnd(from members: [OSDID]) -> UInt64 { members.isEmpty ? .max : leaseEnd }
     func promise(to primary: OSDID) -> UInt32 { promises[primary] ?? 0 }

@@ -13,7 +13,7 @@ import RBD
         arguments: [
             ("30", nil, "30m", ""), ("90m", "00:00", "90m", "00:00:00+00:00"), ("24h", "14:00", "1d", "14:00:00+00:00"),
             ("1d", "23:30:10-05:00", "1d", "04:30:10+00:00"), ("2h", "01:00+02:00", "2h", "23:00:00+00:00"),
-            ("7d", "14:00Z", "7d", "14:00:00+00:00"),
+            ("7d", "14:00Z", "7d", "14:00:00+00:00"), ("1w", "2:00+0100", "7d", "01:00:00+00:00"),
         ] as [(String, String?, String, String)])
     func schedulesAreReadAndWritten(
         _ interval: String, _ start: String?, _ shownInterval: String, _ shownStart: String
@@ -26,13 +26,13 @@ import RBD
         #expect(next % schedule.interval == (schedule.start ?? 0) % schedule.interval)
     }
 
-    @Test(arguments: ["", "0", "0d", "x", "1w", "-1d", "1.5h", "+5", "367d", "99999999999999999999"])
+    @Test(arguments: ["", "0", "0d", "x", "53w", "-1d", "1.5h", "+5", "367d", "99999999999999999999"])
     func whatIsNoIntervalIsRefused(_ text: String) {
         let error = #expect(throws: RBDError.self) { try Schedule(interval: text) }
         #expect(error?.errno == 22)
     }
 
-    @Test(arguments: ["", "14", "24:00", "1:00", "12:60", "12:00:00:00", "12:00+", "12:00+5", "noon", "12:00 "])
+    @Test(arguments: ["", "14", "24:00", "1:0", "12:60", "12:00:00:00", "12:00+", "12:00+25", "noon", "12:00 "])
     func whatIsNoTimeIsRefused(_ text: String) {
         let error = #expect(throws: RBDError.self) { try Schedule(interval: "1d", start: text) }
         #expect(error?.errno == 22)

@@ -4,12 +4,14 @@ import Testing
 
 /// What a schedule keeps of its snapshots.
 @Suite struct RetentionTests {
-    @Test(arguments: ["24h,7d,4w", "1h", "48", "12, 7d", "4w,24h"]) func rulesAreReadAndWritten(_ text: String) throws {
+    @Test(arguments: ["24h,7d,4w", "1h", "48", "12, 7d", "4w,24h", "24h,7d,4w,12m,1y"]) func rulesAreReadAndWritten(
+        _ text: String
+    ) throws {
         #expect(try Retention(parsing: text).description == text.filter { $0 != " " })
     }
 
     @Test(arguments: [
-        "", "h", "0h", "-1h", "24h,", "24h,12h", "3m", "1.5h", "many", "700h,100d", "99999999999999999999",
+        "", "h", "0h", "-1h", "24h,", "24h,12h", "3s", "1.5h", "many", "700h,100d", "99999999999999999999",
     ])
     func whatKeepsNothingIsRefused(_ text: String) {
         let error = #expect(throws: RBDError.self) { try Retention(parsing: text) }
@@ -42,18 +44,24 @@ import Testing
             if random.oneIn(50) { moment += 86_400 * UInt64.random(in: 1...20, using: &random) }
             all.append(moment)
             left.append(moment)
-            for index in keep.superfluous(left).reversed() { left.remove(at: index) }
+            for index in keep.superfluous(left, now: moment).reversed() { left.remove(at: index) }
             // Taken away one by one they are the same as when nothing was taken away before.
             let wanted = model(all, rules.map { ($0.count, $0.unit.1) }).sorted().map { all[$0] }
             try #require(left == wanted && left.last == moment && left.count <= keep.most, "seed \(seed), \(keep)")
         }
     }
 
-    /// A clock that was wrong for a while does not take the last snapshot away.
-    @Test func theNewestStaysWhateverItsMomentIs() throws {
-        let keep = try Retention(parsing: "1h")
-        #expect(keep.superfluous([9_000_000, 3600]) == [0])
-        #expect(try Retention(parsing: "2").superfluous([5, 5, 5]) == [0])
-        #expect(keep.superfluous([]) == [])
+    @Test func monthsAndYearsAreThoseOfTheCalendar() throws {
+        // The last second of 2027, the first of 2028, the last of that February, and the first of March.
+        let moments: [UInt64] = [1_830_297_599, 1_830_297_600, 1_835_481_599, 1_835_481_600]
+        #expect(try Retention(parsing: "2m").superfluous(moments, now: .max) == [0, 1])
+        #expect(try Retention(parsing: "2y").superfluous(moments, now: .max) == [1, 2])
+    }
+
+    @Test func periodsCountOnceInAnyOrderAndNotBeforeTheirTime() throws {
+        let (keep, day) = (try Retention(parsing: "3d"), UInt64(86_400))
+        let moments = [day, 2 * day, 3 * day, 2 * day + 1, 3 * day + 1, 2 * day + 2, 9 * day]
+        #expect(keep.superfluous(moments, now: 3 * day + 1) == [1, 2, 3])
+        #expect(keep.superfluous([], now: 0) == [])
     }
 }

@@ -24,7 +24,7 @@ import RBD
         var schedules: SnapshotSchedules { SnapshotSchedules(images) }
 
         init(namespace: Name = "", clock: Clock = Clock(), ids: Counter = Counter()) {
-            pool = MemoryPool(groups: 1, namespace: namespace)
+            pool = MemoryPool(groups: 1, namespace: namespace) { UInt64(clock.now.seconds) * 1_000_000_000 }
             self.clock = clock
             images = Images(pool: pool, drawID: { ids.next() }, now: { clock.now }, pause: { _ in })
         }
@@ -78,6 +78,58 @@ import RBD
         #expect(
             try await bench.snapshots(of: "a")
                 == ["auto-2027-01-14-0000", "mine", "auto-2027-01-15-1600", "auto-2027-01-15-1700"])
+    }
+
+    /// A second gateway gets another wrong clock from time to time, and looks before or after the first.
+    @Test(arguments: testSeeds(6)) func aWrongClockRemovesNothingThatRightClocksKeep(seed: UInt64) async throws {
+        var random = SeededGenerator(seed: seed)
+        let clock = Clock(), keep = try Retention(parsing: "3h,4d,2w,2m")
+        let (right, mixed) = (Bench(clock: clock), Bench(clock: clock))
+        for bench in [right, mixed] {
+            try await bench.images.create("a", size: ByteCount(1 << 20))
+            try await bench.schedules.add(hourly, keeping: keep, for: .image("a"))
+        }
+        var offset: Int64 = 0
+        for _ in 0..<80 {
+            clock.pass(minutes: 60 * UInt32.random(in: 1...20, using: &random))
+            if random.oneIn(4) {
+                offset = [90, 8 * 3600, 86_400 * 400].randomElement(using: &random)! * (random.oneIn(2) ? 1 : -1)
+            }
+            let wrong = Timestamp(seconds: UInt32(Int64(clock.now.seconds) + offset), nanoseconds: 0)
+            let other = SnapshotSchedules(Images(pool: mixed.pool, now: { wrong }, pause: { _ in }))
+            for gateway in [mixed.schedules, other].shuffled(using: &random) { _ = try await gateway.workOff() }
+            _ = try await right.schedules.workOff()
+            try #require(try await mixed.snapshots(of: "a") == (try await right.snapshots(of: "a")), "seed \(seed)")
+        }
+    }
+
+    @Test(arguments: [false, true]) func scheduledSnapshotsGoWithTheirImage(fromTrash: Bool) async throws {
+        let bench = Bench()
+        let images = bench.images
+        let id = try await images.create("a", size: ByteCount(1 << 20)).id
+        try await bench.schedules.add(hourly, keeping: try Retention(parsing: "3"), for: .place)
+        for _ in 0..<3 { try await bench.passHour() }
+        let taken = try await bench.snapshots(of: "a")
+        try await images.protectSnapshot(taken[1], of: "a", true)
+        #expect(await #expect(throws: RBDError.self) { try await images.remove("a") }?.errno == Errno.notEmpty)
+        #expect(try await bench.snapshots(of: "a") == taken)
+        try await images.protectSnapshot(taken[1], of: "a", false)
+        if fromTrash {
+            try await images.moveToTrash("a", keptUntil: bench.clock.now)
+            try await images.removeFromTrash(id)
+        } else {
+            try await images.remove("a")
+        }
+        #expect(!bench.pool.objects.names.contains { "\($0)".contains(id) })
+        #expect((1...3).allSatisfy { bench.pool.snapshots.removed.contains(SnapID($0)) })
+    }
+
+    @Test(arguments: [
+        ("1w", "2:00", "7d 02:00:00"), ("1d", "02:00+0100", "1d 01:00:00"), ("1h", "2:30-05", "1h 07:30:00"),
+    ])
+    func timesAreReadAsPeopleWriteThem(interval: String, start: String, expected: String) throws {
+        let schedule = try Schedule(interval: interval, start: start)
+        #expect("\(schedule.intervalText) \(schedule.startText)" == expected + "+00:00")
     }
 
     /// The snapshots of a schedule that was removed stay, also where another one covers the image from then on.

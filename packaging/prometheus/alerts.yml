@@ -50,6 +50,40 @@ groups:
         annotations:
           summary: "{{ $labels.ceph_daemon }} is down"
           description: Its data has fewer copies. `nacre osd tree down` names its host.
+      - alert: NacreMonitorUnreachable
+        expr: up == 0 and on (job) ceph_health_status
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Prometheus cannot reach the monitor at {{ $labels.instance }}"
+          description: There will be no metrics and no alerts while that monitor leads.
+      - alert: NacreDiskFailed
+        expr: nacre_osd_disk_fault == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.device }} of {{ $labels.ceph_daemon }} on {{ $labels.hostname }} {{ $labels.cause }}"
+          description: Repair or replace the disk.
+      - alert: NacreDiskReturnsWrongData
+        expr: nacre_osd_repairs_total > 10
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.device }} of {{ $labels.ceph_daemon }} on {{ $labels.hostname }} had {{ $value }} damaged copies"
+          description: They were replaced from other OSDs. Replace the disk.
+      - alert: NacreScheduleStopped
+        expr: ceph_health_detail{name=~"SNAP_SCHEDULE_FAILED|SNAP_SCHEDULE_LATE"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A schedule fails or is late ({{ $labels.name }})"
+          description: Snapshots are missing. See `nacre health detail`.
+      - alert: NacrePoolNearQuota
+        expr: ceph_health_detail{name=~"POOL_NEAR_FULL|POOL_FULL"} == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: A pool is at or near its quota
+          description: Writes that need space fail at the quota. See `nacre health detail`.
       - alert: NacreGatewayMissed
         expr: sum without (state) (nacre_gateways{state=~"refused|silent"}) > 0
         for: 1m

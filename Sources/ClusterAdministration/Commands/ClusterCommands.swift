@@ -24,7 +24,8 @@ package enum ClusterCommands {
             HierarchyCommands.Usage.self, GroupCommands.MapObject.self, OSDCommands.In.self, OSDCommands.Out.self,
             OSDCommands.Down.self, OSDCommands.Remove.self, OSDCommands.Purge.self, OSDSafety.Lost.self,
             OSDSafety.OkToStop.self, OSDSafety.SafeToDestroy.self, OSDCommands.Reweight.self,
-            OSDCommands.PrimaryAffinity.self, UpmapCommands.SetItems.self, UpmapCommands.RemoveItems.self,
+            OSDCommands.PrimaryAffinity.self, OSDCommands.ClearRepairs.self, UpmapCommands.SetItems.self,
+            UpmapCommands.RemoveItems.self,
             RuleCommands.GetOSDMap.self, RuleCommands.GetMap.self, RuleCommands.SetMap.self,
 
             InventoryCommands.Find.self, InventoryCommands.Metadata.self, PerformanceCommands.Show.self,
@@ -103,6 +104,8 @@ package enum ClusterCommands {
         "log": .change(LogCommands.write),
         "auth monitor": .change(MonitorCommands.prime),
         "gateway report": .change(GatewayCommands.report),
+        "schedule report": .change(ScheduleCommands.report),
+        "time confirm": .read(ScheduleCommands.confirmTime),
         "osd images": .read(PerformanceCommands.images),
         "host drain": .change(HostCommands.drain),
         "host rm": .change(HostCommands.remove),

@@ -28,13 +28,15 @@ enum HostCommands {
             guard let record = draft.map.osds[osd] else { return false }
             return record.isIn == !isUndone || record.isAutomaticallyOut
         }
+        let room = DrainedRoom(without: Set(host.osds), view)
+        if !isUndone { try room.checkDown(host.name) }
         guard !osds.isEmpty else {
             return CommandResult(
                 host.osds.isEmpty
                     ? "host \(host.name) has no OSDs"
                     : "all OSDs of host \(host.name) are \(isUndone ? "in" : "out") already")
         }
-        if !isUndone { try DrainedRoom(without: Set(host.osds), view).check(host.name) }
+        if !isUndone { try room.check(host.name) }
         for osd in osds {
             guard var record = draft.map.osds[osd] else { continue }
             (record.reweight, record.keptReweight) = (isUndone ? record.keptReweight ?? OSDRecord.fullReweight : 0, nil)
@@ -70,6 +72,22 @@ struct DrainedRoom {
         self.rest = rest
     }
 
+    /// Groups need OSDs that are down until they are clean. Refuses when they could never become so.
+    func checkDown(_ name: String) throws(CommandFailure) {
+        guard osds.contains(where: { !view.map.isUp($0) && view.map.osds[$0]?.upFrom != Epoch.none }) else { return }
+        for pool in view.map.poolsInOrder {
+            let places = rest.placements(of: pool).map { $0.up.count { $0 != .none } }.min() ?? Int(pool.size)
+            if places < Int(pool.size) { throw Self.tooFew(places, in: pool, without: name) }
+        }
+    }
+
+    private static func tooFew(_ places: Int, in pool: Pool, without name: String) -> CommandFailure {
+        CommandFailure(
+            EBUSY,
+            "without host \(name) there are places for \(places) of the \(pool.size) copies of pool '\(pool.name)': "
+                + "let another host join first (`nacre auth invite`)")
+    }
+
     /// Refuses when some copies would have no OSD, or when OSDs would become too full.
     func check(_ name: String) throws(CommandFailure) {
         var coming: [OSDID: UInt64] = [:]
@@ -78,10 +96,7 @@ struct DrainedRoom {
             for (state, after) in zip(states, rest.placements(of: pool)) {
                 let before = state.group.placement.up.filter { $0 != .none }, places = after.up.filter { $0 != .none }
                 guard places.count >= min(before.count, Int(pool.size)) else {
-                    throw CommandFailure(
-                        EBUSY,
-                        "without host \(name) there are places for \(places.count) of the \(pool.size) copies of pool '\(pool.name)': "
-                            + "let another host join first (`nacre auth invite`)")
+                    throw Self.tooFew(places.count, in: pool, without: name)
                 }
                 guard let counts = state.statistics?.counts else { continue }
                 // An OSD that has a copy now needs no more space for it.

@@ -171,6 +171,27 @@ enum OSDCommands {
         return CommandResult(done.joined(separator: ", "))
     }
 
+    struct ClearRepairs: ClusterCommand {
+        static let entry = CommandEntry(
+            "osd clear-repairs", "Forget the damaged copies that OSDs had, which ends OSD_TOO_MANY_REPAIRS.",
+            .change(clearRepairs))
+        @OptionGroup var osds: ChosenOSDs
+        var arguments: [String: String] { osds.arguments }
+    }
+
+    static func clearRepairs(
+        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
+    ) throws(CommandFailure) -> CommandResult {
+        let osds = try arguments.osds(in: draft.map).sorted()
+        for osd in osds {
+            guard draft.map.osds[osd] != nil else { throw CommandFailure(ENOENT, "\(osd) does not exist") }
+            var count = draft.records.repairs(of: osd)
+            count.total = 0
+            draft.setRepairs(of: osd, to: count)
+        }
+        return CommandResult("cleared the repairs of \(osds.map(\.description).joined(separator: ", "))")
+    }
+
     struct Down: ClusterCommand {
         static let entry = CommandEntry(
             "osd down", "Mark OSDs down. One that is alive comes up again.", .change(markDown))

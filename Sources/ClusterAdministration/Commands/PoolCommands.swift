@@ -193,10 +193,12 @@ enum PoolCommands {
         @Argument(help: "Its name again.") var again: String?
         @Flag(name: [.long, .customLong("yes-i-really-really-mean-it-not-faking")], help: "Yes.")
         var yesIReallyReallyMeanIt = false
+        @Flag(help: "Do not check whether images in other pools need it, for example because it does not answer.")
+        var withoutCheck = false
         var arguments: [String: String] {
             var arguments = ["pool": name].adding("yes-i-really-really-mean-it", if: yesIReallyReallyMeanIt)
             arguments["pool2"] = again
-            return arguments
+            return arguments.adding(PoolInspection.skip, if: withoutCheck)
         }
     }
 
@@ -229,6 +231,7 @@ enum PoolCommands {
         }
         try PoolOptions.guardAllowed("nodelete", "it can be deleted", pool, draft.records)
         draft.forgetOptions(of: pool.id)
+        draft.setHasSchedules(false, pool.id)
         draft.remove(pool.id)
         return CommandResult("pool '\(name)' removed")
     }

@@ -109,7 +109,9 @@ extension ScriptGroups {
                     "apply_latency_ns": late * 1_000_000,
                 ] as JSONFields,
             ]
-            return own.with(space(said.capacity, said.used)).with(CephFields.statistics)
+            var fields = own.with(space(said.capacity, said.used)).with(CephFields.statistics)
+            fields["num_shards_repaired"] = view.records.repairs(of: id).total
+            return fields
         }
     }
 

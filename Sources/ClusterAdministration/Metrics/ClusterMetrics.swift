@@ -83,7 +83,8 @@ extension ClusterMetric {
         ("OSD_SLOW_PING_TIME_BACK", .warning), ("PG_AVAILABILITY", .warning), ("PG_DAMAGED", .error),
         ("PG_DEGRADED", .warning), ("POOL_FULL", .warning), ("SLOW_OPS", .warning), ("TOO_FEW_DISKS", .warning),
         ("TOO_FEW_HOSTS", .warning),
-        ("TOO_FEW_OSDS", .warning),
+        ("TOO_FEW_OSDS", .warning), ("OSD_DISK_FAILED", .warning), ("OSD_TOO_MANY_REPAIRS", .warning),
+        ("POOL_NEAR_FULL", .warning), ("SNAP_SCHEDULE_FAILED", .warning), ("SNAP_SCHEDULE_LATE", .warning),
     ]
 
     private static func number(_ severity: HealthReport.Severity) -> Double {
@@ -147,6 +148,14 @@ extension ClusterMetric {
             },
             ClusterMetric("ceph_osd_nearfull_ratio", .gauge, "The used share at which an OSD is nearly full") { _ in
                 FullRatio.near
+            },
+            ClusterMetric("nacre_schedule_last_run_seconds", .gauge, "The time of a schedule's last complete run") {
+                figures, text in
+                // A trash may have several schedules.
+                let runs = Dictionary(grouping: figures.view.scheduleStates) { ["\($0.kind)", $0.name] }
+                for (key, states) in runs.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) }) {
+                    text.add([("kind", key[0]), ("target", key[1])], states.map(\.done).max() ?? 0)
+                }
             },
             ClusterMetric("nacre_gateways", .gauge, "Gateways by state") { figures, text in
                 let counts = figures.view.gatewayCounts

@@ -12,8 +12,8 @@ extension ClusterMetric {
 
         /// Nil if the OSD has not reported a device.
         init?(of osd: OSD) {
-            guard let device = osd.said?.place?.device, !device.isEmpty else { return nil }
-            self.device = device.hasPrefix("/") ? device : "/dev/\(device)"
+            guard let place = osd.said?.place, !place.device.isEmpty else { return nil }
+            device = place.devicePath
             host = String((osd.record.machine ?? "").prefix { $0 != "." })
         }
 
@@ -31,7 +31,24 @@ extension ClusterMetric {
         }
     }
 
+    /// The labels of an OSD and its device, which are also known while it is down.
+    private static func labels(of osd: OSD, _ view: ClusterView) -> MetricsText.Labels {
+        let device = view.records.place(of: osd.id).map { $0.device.isEmpty ? $0.directory : $0.devicePath }
+        return [("ceph_daemon", "\(osd.id)"), ("hostname", osd.record.machine ?? ""), ("device", device ?? "")]
+    }
+
     static let ofOSDs: [ClusterMetric] = [
+        ClusterMetric("nacre_osd_repairs_total", .counter, "Damaged copies on the disk of an OSD") { figures, text in
+            for osd in figures.osds {
+                text.add(labels(of: osd, figures.view), figures.view.records.repairs(of: osd.id).total)
+            }
+        },
+        ClusterMetric("nacre_osd_disk_fault", .gauge, "1 for an OSD whose disk has failed or hangs") { figures, text in
+            for osd in figures.osds {
+                guard let fault = figures.view.records.diskFault(of: osd.id) else { continue }
+                text.add(labels(of: osd, figures.view) + [("cause", fault.text)], UInt64(1))
+            }
+        },
         ofEach("ceph_osd_up", .untyped, "1 for an OSD that is up") { $0.record.isUp ? 1 : 0 },
         ofEach("ceph_osd_in", .untyped, "1 for an OSD that is in") { $0.record.isIn ? 1 : 0 },
         ofEach("ceph_osd_weight", .untyped, "The share of its weight that is used") {

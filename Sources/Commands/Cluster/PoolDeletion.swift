@@ -1,52 +1,68 @@
+import Authentication
 import ClusterAdministration
+import ClusterMap
 import Glibc
 import RADOS
 import RBD
 import Wire
 
-/// Checks whether a pool is still needed before the monitors are told to delete it, because they know nothing about images.
-struct PoolDeletion {
-    private let pool: Name
-    private let connection: ClusterConnection
+/// Checks whether images still need a pool. Monitors do this as clients of their cluster before they delete one.
+package enum PoolDeletion {
+    /// How long the check may take. Commands wait 30 seconds for their answer.
+    private static let timeout: Duration = .seconds(20)
 
-    /// Nil if the command does not delete a pool, or if the monitors will refuse it.
-    init?(_ words: String, _ arguments: [String: String], _ monitor: any CommandAnswering) {
-        guard words == "osd pool delete", arguments["yes-i-really-really-mean-it"] != nil, let name = arguments["pool"],
-            arguments["pool2"] == name, let connection = monitor as? ClusterConnection
-        else { return nil }
-        (pool, self.connection) = (Name(name), connection)
+    /// Why the pool must stay: images need it, or nobody can tell. Nil if it may go.
+    package static func objection(to pool: Name, monitors: [Endpoint], key: Keyring.Entry?) async -> CommandFailure? {
+        let cluster: Cluster
+        do throws(RADOSError) {
+            cluster = try await Cluster.connect(monitors: monitors, name: ClientName.own("mon"), key: key)
+        } catch {
+            return unknown(pool, CommandError(error))
+        }
+        let objection = await objection(to: pool, in: cluster)
+        await cluster.shutdown()
+        return objection
     }
 
-    /// Throws EBUSY, naming the images that need the pool. If this cannot be determined, throws the reason.
-    func check() async throws(CommandError) {
-        // If a pool does not serve, nobody can use its contents, and they cannot be checked. Images elsewhere may still need it.
-        let isServing = try await serves()
-        let uses: [String]
-        do { uses = try await connection.cluster.uses(ofPool: pool, lookingInside: isServing) } catch {
-            let failure = CommandError(error)
-            guard ![EPERM, EACCES].contains(failure.errno) else {
-                return Notice.say("this key may not look whether images elsewhere need pool '\(pool)'")
-            }
-            throw CommandError(
-                errno: failure.errno,
-                "pool '\(pool)' is not deleted, as nobody knows whether images elsewhere need it: \(failure.description)"
-            )
+    /// Monitors of earlier releases do not check, so our command does.
+    static func check(
+        _ words: String, _ arguments: [String: String], _ monitor: any CommandAnswering
+    ) async throws(CommandError) {
+        guard let pool = PoolInspection.pool(words, arguments), let connection = monitor as? ClusterConnection,
+            try await connection.map().level < .third, let objection = await objection(to: pool, in: connection.cluster)
+        else { return }
+        throw CommandError(errno: objection.errno, objection.message)
+    }
+
+    private static func objection(to pool: Name, in cluster: Cluster) async -> CommandFailure? {
+        // Requests to a group that does not serve cannot be cancelled.
+        let (results, result) = AsyncStream.makeStream(of: CommandFailure?.self)
+        let timer = Task {
+            try await Task.sleep(for: timeout)
+            result.yield(unknown(pool, CommandError(errno: ETIMEDOUT, "some placement groups do not answer")))
         }
-        guard !uses.isEmpty else { return }
+        defer { timer.cancel() }
+        Task {
+            do { result.yield(needed(pool, by: try await cluster.uses(ofPool: pool, lookingInside: true))) } catch {
+                result.yield(unknown(pool, CommandError(error)))
+            }
+        }
+        return await results.first { _ in true } ?? nil
+    }
+
+    private static func needed(_ pool: Name, by uses: [String]) -> CommandFailure? {
+        guard !uses.isEmpty else { return nil }
         let more = uses.count > 4 ? ", and \(uses.count - 4) more" : ""
-        throw CommandError(
-            errno: EBUSY,
+        return CommandFailure(
+            EBUSY,
             "pool '\(pool)' is needed: \(uses.prefix(4).joined(separator: ", "))\(more): close, flatten or remove these images first"
         )
     }
 
-    private func serves() async throws(CommandError) -> Bool {
-        let map = try await connection.map()
-        guard let id = map.pool(named: pool)?.id else { return false }
-        let reply = try await connection.ask(["pg", "dump"], [:], .empty)
-        guard reply.errno == 0, let dump = try? GroupDump(json: reply.output) else { return true }
-        return dump.pgStats.allSatisfy {
-            !$0.pgid.hasPrefix("\(id.rawValue).") || $0.state.split(separator: "+").contains("active")
-        }
+    private static func unknown(_ pool: Name, _ failure: CommandError) -> CommandFailure {
+        CommandFailure(
+            failure.errno,
+            "pool '\(pool)' is not deleted, as nobody knows whether images elsewhere need it (\(failure.description)): "
+                + "try again, or add --\(PoolInspection.skip) to `nacre osd pool delete`")
     }
 }

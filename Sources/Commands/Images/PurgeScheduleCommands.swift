@@ -33,7 +33,7 @@ struct PurgeScheduleCommand: AsyncParsableCommand {
 
     struct Add: AsyncParsableCommand {
         static let configuration = CommandConfiguration(commandName: "add", abstract: "Add a schedule.")
-        @Argument(help: "How often: minutes, hours or days, as in 30m, 12h or 1d.") var interval: String
+        @Argument(help: "How often: minutes, hours, days or weeks, as in 30m, 12h, 1d or 1w.") var interval: String
         @Argument(help: "A time of the day at which one of the purges is, as in 14:00 (UTC) or 14:00:00-05:00.")
         var startTime: String?
         @OptionGroup var place: Place
@@ -43,7 +43,9 @@ struct PurgeScheduleCommand: AsyncParsableCommand {
             let (schedule, place) = (try Schedule(typed: interval, startTime), try place.spec)
             try await asking.rbd { cluster in
                 let places = try await cluster.pools(place)
-                for place in places { try await cluster.images(in: place).addPurgeSchedule(schedule) }
+                for place in places {
+                    try await cluster.changeSchedules(in: place) { try await $0.addPurgeSchedule(schedule) }
+                }
                 guard place == nil else { return }
                 asking.output.say(
                     "\(places.map(\.description).joined(separator: ", ")): pools that are made later have no schedule")
@@ -112,14 +114,18 @@ struct PurgeScheduleCommand: AsyncParsableCommand {
             let place = try place.spec
             let schedule = try interval.map { try Schedule(typed: $0, startTime) }
             try await asking.rbd { cluster in
-                if let place { return try await cluster.images(in: place).removePurgeSchedules(schedule) }
+                if let place {
+                    return try await cluster.changeSchedules(in: place) { try await $0.removePurgeSchedules(schedule) }
+                }
                 let common = try await cluster.commonSchedules().filter { schedule == nil || $0 == schedule }
                 guard !common.isEmpty else {
                     throw CommandError(
                         errno: ENOENT, "no such schedule is one of all pools: see 'trash purge schedule ls -R'")
                 }
                 for place in try await cluster.pools(nil) {
-                    for schedule in common { try await cluster.images(in: place).removePurgeSchedules(schedule) }
+                    try await cluster.changeSchedules(in: place) {
+                        for schedule in common { try await $0.removePurgeSchedules(schedule) }
+                    }
                 }
             }
         }

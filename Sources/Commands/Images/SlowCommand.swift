@@ -34,11 +34,16 @@ struct SlowCommand: AsyncParsableCommand {
             rows.sort {
                 ($0.request.isUnderWay ? 1 : 0, $0.request.total) > ($1.request.isUnderWay ? 1 : 0, $1.request.total)
             }
-            if !rows.isEmpty { try await Self.locate(&rows, info, cluster) }
+            let health = (try? await cluster.command(["health"])).flatMap { try? HealthReport(json: $0.output) }
+            func details(_ check: String) -> [String] { health?.checks[check]?.detail.map(\.message) ?? [] }
+            if !rows.isEmpty { try await Self.locate(&rows, info, cluster, writes: details("SLOW_OPS")) }
             asking.output.show(SlowOperations(rows), as: XMLNames("historic_ops")) { _ in Self.text(rows) }
             if rows.isEmpty, asking.output.format == .plain {
                 let said = users.map { (user: $0.user, hasSaid: $0.requests != nil) }
                 asking.output.say(SlowRequestSilence.reason(spec, said, gap: known.gap))
+            }
+            for line in ["OSD_DISK_FAILED", "OSD_TOO_MANY_REPAIRS", "OSD_SLOW"].flatMap(details) {
+                asking.output.say(line)
             }
         }
     }
@@ -71,16 +76,13 @@ struct SlowCommand: AsyncParsableCommand {
 
     /// Says which OSDs lead the groups that requests go to, and where those are that have not ended.
     private static func locate(
-        _ rows: inout [SlowOperation], _ info: ImageInfo, _ cluster: Cluster
+        _ rows: inout [SlowOperation], _ info: ImageInfo, _ cluster: Cluster, writes: [String]
     ) async throws {
         let map = try await cluster.map()
         let place = rows[0].spec.place
         guard let home = map.pool(named: place.pool), let pool = map.pools[info.header.dataPool ?? home.id] else {
             return
         }
-        let reply = try? await cluster.command(["health"])
-        let checks = reply.flatMap { try? HealthReport(json: $0.output).checks }
-        let writes = checks?["SLOW_OPS"]?.detail.map(\.message) ?? []
         for index in rows.indices {
             let object = info.object(at: rows[index].request.offset)
             guard let group = pool.group(of: object, in: place.namespace) else { continue }

@@ -46,15 +46,15 @@ struct SnapshotScheduleCommand: AsyncParsableCommand {
     struct Add: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "add", abstract: "Take snapshots on a schedule, and remove old ones.")
-        @Argument(help: "How often: minutes, hours or days, as in 30m, 12h or 1d.") var interval: String
+        @Argument(help: "How often: minutes, hours, days or weeks, as in 30m, 12h, 1d or 1w.") var interval: String
         @Argument(
             help: "A time of the day at which one of the snapshots is taken, as in 14:00 (UTC) or 14:00:00-05:00.")
         var startTime: String?
         @Option(
             help: ArgumentHelp(
                 """
-                What is kept: 24h,7d,4w keeps the newest of each of the last 24 hours, 7 days and 4 weeks that have one. A number \
-                alone keeps so many of the newest.
+                What is kept: 24h,7d,4w,12m,2y keeps the newest of each of the last 24 hours, 7 days, 4 weeks, 12 \
+                months and 2 years that have one. A number alone keeps so many of the newest.
                 """, valueName: "periods"))
         var keep: String
         @OptionGroup var target: Target
@@ -63,20 +63,23 @@ struct SnapshotScheduleCommand: AsyncParsableCommand {
             let (schedule, keep, thing) = (
                 try Schedule(typed: interval, startTime), try Retention(typed: keep), try target.named
             )
-            try await asking.images(in: thing.place) { images in
-                let schedules = SnapshotSchedules(images)
-                let count = try await schedules.imageCount(for: thing.subject)
-                let (most, limit) = (count * keep.most, MapLimits.snapshots)
-                guard most <= limit else {
-                    throw CommandError(
-                        errno: ENOSPC,
-                        "\(count) images would keep \(most) snapshots, and a pool takes \(limit): keep fewer of each")
+            try await asking.rbd { cluster in
+                try await cluster.changeSchedules(in: thing.place) { images in
+                    let schedules = SnapshotSchedules(images)
+                    let count = try await schedules.imageCount(for: thing.subject)
+                    let (most, limit) = (count * keep.most, MapLimits.snapshots)
+                    guard most <= limit else {
+                        throw CommandError(
+                            errno: ENOSPC,
+                            "\(count) images would keep \(most) snapshots, and a pool takes \(limit): keep fewer of each"
+                        )
+                    }
+                    try await schedules.add(schedule, keeping: keep, for: thing.subject)
+                    let next = Layout.time(schedule.next(after: UInt64(Images.systemTime().seconds)))
+                    asking.output.say(
+                        "\(thing): every \(schedule.intervalText) from \(next) on; \(count) images keep up to \(most) of the "
+                            + "\(limit) snapshots that a pool takes")
                 }
-                try await schedules.add(schedule, keeping: keep, for: thing.subject)
-                let next = Layout.time(schedule.next(after: UInt64(Images.systemTime().seconds)))
-                asking.output.say(
-                    "\(thing): every \(schedule.intervalText) from \(next) on; \(count) images keep up to \(most) of the "
-                        + "\(limit) snapshots that a pool takes")
             }
         }
     }
@@ -105,8 +108,10 @@ struct SnapshotScheduleCommand: AsyncParsableCommand {
         @OptionGroup var asking: AskingOptions
         func run() async throws {
             let thing = try target.named
-            try await asking.images(in: thing.place) {
-                try await SnapshotSchedules($0).remove(for: thing.subject)
+            try await asking.rbd { cluster in
+                try await cluster.changeSchedules(in: thing.place) {
+                    try await SnapshotSchedules($0).remove(for: thing.subject)
+                }
                 asking.output.say("\(thing): the snapshots that the schedule has made stay")
             }
         }
@@ -145,6 +150,13 @@ struct SnapshotScheduleCommand: AsyncParsableCommand {
 }
 
 extension Cluster {
+    /// Changes schedules, and tells the monitors, so that they warn if no gateway runs them.
+    func changeSchedules(in place: PoolSpec, _ body: (Images) async throws -> Void) async throws {
+        try await body(try await images(in: place))
+        // A key for one namespace cannot do this, and leaves it to the gateways.
+        try? await reportSchedules(of: place.pool)
+    }
+
     /// The schedules of what is named, and of all that is in it.
     fileprivate func snapshotSchedules(
         of thing: ScheduledThing?

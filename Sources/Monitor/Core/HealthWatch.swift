@@ -122,7 +122,7 @@ extension MonitorCore {
     func note(_ request: CommandRequest, by id: SessionID, _ reply: CommandReply, _ draft: inout MapDraft) {
         let words = CommandTable.fullWords(request.words)
         // Changes that programs make automatically are not logged.
-        guard !words.hasPrefix("osd pool selfmanaged-snap "), request.words != Self.gatewayWords,
+        guard !words.hasPrefix("osd pool selfmanaged-snap "), !Self.isReport(request),
             let peer = sessions[id]?.peer
         else { return }
         let hasKey = words.hasPrefix("auth ") || words == "osd new"

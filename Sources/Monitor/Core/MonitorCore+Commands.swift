@@ -13,9 +13,10 @@ extension MonitorCore {
             reply = CommandReply(number: request.number, errno: refusal.errno, message: Text.cut(refusal.message))
         } else {
             if request.words == Self.gatewayWords { hearGateway(request, from: session) }
+            if request.words == ScheduleReport.words { hearSchedules(request) }
             hearTurn(request)
             switch CommandTable.find(request.words) {
-            case .change: return want(request, from: session)
+            case .change: return wantAfterInspection(request, from: session)
             case .read(let read): reply = CommandTable.read(request, read, view)
             case nil: reply = CommandTable.unknown(request)
             }

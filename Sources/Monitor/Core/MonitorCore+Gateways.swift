@@ -5,9 +5,14 @@ extension MonitorCore {
     /// The words by which gateways report.
     static var gatewayWords: [String] { ["gateway", "report"] }
 
+    /// True for what gateways report. Their keys are only for images, and nobody has to audit it.
+    static func isReport(_ request: CommandRequest) -> Bool {
+        [gatewayWords, ScheduleReport.words].contains(request.words)
+    }
+
     /// True for requests that hosts repeat every few seconds. If their answers were remembered, there would be no space for others.
     static func isRoutine(_ request: CommandRequest) -> Bool {
-        [gatewayWords, turnWords, ["host", "keys"]].contains(request.words)
+        [gatewayWords, ScheduleReport.words, turnWords, ["host", "keys"]].contains(request.words)
     }
 
     /// Records a gateway's report. Its command is then judged like any other.
@@ -17,6 +22,14 @@ extension MonitorCore {
         else { return }
         let entity = peer.proven?.entity ?? ""
         gateways.record(report, from: id, by: entity, records.keyMark(of: entity))
+    }
+
+    /// Keeps a report of schedules. Its command is then judged like any other.
+    func hearSchedules(_ request: CommandRequest) {
+        guard let pool = try? CommandArguments(request).pool(in: map),
+            let report = try? ScheduleReport(decoding: request.input)
+        else { return }
+        schedules[pool.id] = report.states.isEmpty ? nil : report
     }
 
     /// Records the gateways that have been silent for too long.

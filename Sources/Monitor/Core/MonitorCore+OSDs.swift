@@ -95,6 +95,7 @@ extension MonitorCore {
             (record.reweight, record.keptReweight) = (kept, nil)
         }
         draft.settle(boot.id, record)
+        draft.setDiskFault(of: boot.id, to: nil)
         tell("\(boot.id) is up in epoch \(draft.epoch) at \(boot.endpoint)", &draft)
         return true
     }
@@ -139,7 +140,7 @@ extension MonitorCore {
     /// cluster, without an OSD that is in.
     func judgeOut(_ run: OSDRun, _ draft: inout MapDraft) {
         let osd = run.id
-        guard !draft.map.flags.contains(.noOut), !draft.records.keepsIn(osd, draft.map),
+        guard !draft.map.flags.contains(.noOut), !draft.records.keepsIn(osd, draft.map), !view.isInTurn(osd),
             var record = draft.map.osds[osd], !record.isUp, record.isIn,
             record.incarnation == run.incarnation,
             draft.map.osdsInOrder.contains(where: { $0.id != osd && $0.record.isIn && $0.record.isUp })
@@ -151,6 +152,8 @@ extension MonitorCore {
 
     /// Stores the statistics of an OSD if this run of it is up in the map.
     func record(_ statistics: OSDStatistics, from session: SessionID) {
+        hearDisk(statistics)
+        guard statistics.diskFault == nil else { return }
         if statistics.takesKey, sessions.canTakeKey(session) { handKey(to: session) }
         followKey(of: statistics.id, in: session, statistics)
         let run = OSDRun(id: statistics.id, incarnation: statistics.incarnation)

@@ -18,13 +18,17 @@ extension MonitorCore {
         guard let proven = peer.proven, let function = CommandTable.find(request.words) else { return nil }
         let words = CommandTable.fullWords(request.words)
         var rights: MonitorRights = .read
-        // Gateways report their state, although their keys are only for images.
-        if case .change = function, request.words != Self.gatewayWords { rights.insert(.write) }
+        if case .change = function, !Self.isReport(request) { rights.insert(.write) }
         // These commands show keys, which give access to everything, including encrypted disks.
         if words.hasPrefix("auth ") || words.hasPrefix("config-key ") || HostKeys.commands.contains(words) {
             rights.insert(.execute)
         }
         let capabilities = records.capabilities(of: proven)
+        if request.words == ScheduleReport.words, let pool = try? CommandArguments(request).pool(in: map),
+            !capabilities.rights(in: pool.name, for: pool.application).mayWriteSomewhere
+        {
+            return CommandFailure(EACCES, "\(proven.entity) may not write to pool '\(pool.name)'")
+        }
         if capabilities.allowsCommand(words, request.arguments, needing: rights) { return nil }
         if words.hasPrefix("osd pool selfmanaged-snap ") {
             return objection(toSnapshotsWith: request, by: proven, capabilities)

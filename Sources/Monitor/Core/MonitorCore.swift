@@ -36,6 +36,8 @@ public final class MonitorCore<Environment: MonitorEnvironment> {
     var health = HealthWatch()
     var level = LevelWatch()
     var gateways: GatewayWatch
+    /// The newest report of each pool's schedules.
+    var schedules: [PoolID: ScheduleReport] = [:]
     var turns = TurnWatch()
     var renewal = RenewalWatch()
     var rivals = RivalRuns()
@@ -53,6 +55,10 @@ public final class MonitorCore<Environment: MonitorEnvironment> {
         case alive(OSDRun, Epoch)
         /// The run is on another machine than the map says.
         case machine(OSDRun, String)
+        /// The disk of the run has this fault, or none any more.
+        case disk(OSDRun, DiskFault?)
+        /// The run has found so many damaged copies.
+        case repairs(OSDRun, UInt64)
         /// An OSD has been down for too long.
         case out(OSDRun)
         case acting(OSDRun, ActingRequest)
@@ -395,7 +401,8 @@ public final class MonitorCore<Environment: MonitorEnvironment> {
             record.markDown(in: draft.epoch, isDead: verdict.isProven)
             draft.settle(osd, record)
             noteJournal(of: osd, &draft)
-            tell("\(osd) is marked down in epoch \(draft.epoch): \(verdict.reason)", .warning, &draft)
+            let reason = draft.records.troubleOfDisk(of: osd) ?? verdict.reason
+            tell("\(osd) is marked down in epoch \(draft.epoch): \(reason)", .warning, &draft)
             return true
         case .acting(let run, let request):
             judgeActing(request, by: run, &draft)
@@ -437,6 +444,12 @@ public final class MonitorCore<Environment: MonitorEnvironment> {
             return true
         case .machine(let run, let machine):
             judgeMachine(run, machine, &draft)
+            return true
+        case .disk(let run, let fault):
+            judgeDisk(run, fault, &draft)
+            return true
+        case .repairs(let run, let count):
+            judgeRepairs(run, count, &draft)
             return true
         case .quota(let pool, let isReached):
             judgeQuota(pool, isReached: isReached, &draft)
@@ -545,6 +558,7 @@ public final class MonitorCore<Environment: MonitorEnvironment> {
             quorum: process.monitors, firstMap: process.firstMap,
             lines: health.lines, gateways: gateways, rivals: rivals.places(now: process.nowMilliseconds),
             started: [DaemonOption.downOutInterval.name: "\(times.downOut / 1000)"], began: began,
-            turnSilence: turns.silence(of: records.turn, now: process.nowMilliseconds))
+            turnSilence: turns.silence(of: records.turn, now: process.nowMilliseconds), schedules: schedules,
+            nowMilliseconds: process.nowMilliseconds)
     }
 }

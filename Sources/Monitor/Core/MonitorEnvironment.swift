@@ -85,6 +85,9 @@ public protocol MonitorEnvironment: AnyObject {
     /// A line for the daemon's log.
     func note(_ line: String)
 
+    /// Nil where no images exist, as in a simulation.
+    var poolInspector: PoolInspector? { get }
+
     /// The monitors, with and without a vote.
     var monitors: [QuorumMember] { get }
     /// Whether a monitor has said that it knows an epoch.
@@ -92,6 +95,7 @@ public protocol MonitorEnvironment: AnyObject {
 }
 
 extension MonitorEnvironment {
+    public var poolInspector: PoolInspector? { nil }
     /// No other monitors.
     public var monitors: [QuorumMember] { [] }
     public func isKnown(_ epoch: Epoch, by monitor: MonitorRecord) -> Bool { true }

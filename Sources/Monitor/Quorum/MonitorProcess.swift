@@ -12,6 +12,8 @@ public protocol MonitorProcess: AnyObject {
     var wallSeconds: UInt64 { get }
     /// The percentage of its file system that is free; nil without a file system.
     var diskFree: UInt8? { get }
+    /// See `MonitorEnvironment.poolInspector`.
+    var poolInspector: PoolInspector? { get }
     /// Returns this many random bytes that cannot be predicted, for keys.
     func unguessable(_ count: Int) -> Bytes
 
@@ -37,5 +39,6 @@ public protocol MonitorProcess: AnyObject {
 extension MonitorProcess {
     /// There is no file system in a simulation.
     public var diskFree: UInt8? { nil }
+    public var poolInspector: PoolInspector? { nil }
     public func decided(_ entries: [MapLogEntry]) {}
 }

@@ -355,6 +355,7 @@ extension QuorumMonitor: MonitorEnvironment {
     public var nowMilliseconds: UInt64 { process.nowMilliseconds }
     public var wallSeconds: UInt64 { process.wallSeconds }
     public func unguessable(_ count: Int) -> Bytes { process.unguessable(count) }
+    public var poolInspector: PoolInspector? { process.poolInspector }
     public var monitors: [QuorumMember] { quorum.reports }
     public func isKnown(_ epoch: Epoch, by monitor: MonitorRecord) -> Bool { quorum.isKnown(epoch, by: monitor) }
 

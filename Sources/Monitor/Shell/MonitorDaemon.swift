@@ -34,6 +34,8 @@ public struct MonitorConfiguration: Sendable {
     public var times: MonitorTimes
     /// Where its log lines go.
     public var logger: Logger
+    /// Why a pool must not be deleted, as a client with this key finds out through these monitors; see `PoolInspector`.
+    package var inspectPool: (@Sendable (Name, [Endpoint], Keyring.Entry?) async -> CommandFailure?)?
 
     /// A monitor `a` in `directory`.
     public init(

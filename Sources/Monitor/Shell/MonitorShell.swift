@@ -172,6 +172,18 @@ extension MonitorShell: MonitorProcess {
     var wallSeconds: UInt64 { UInt64(max(0, time(nil))) }
     func unguessable(_ count: Int) -> Bytes { .unguessable(count) }
 
+    var poolInspector: PoolInspector? {
+        guard let inspect = configuration.inspectPool, let endpoint = monitor?.identity.endpoint else { return nil }
+        return PoolInspector { [loop] pool, key, done in
+            loop.makeFutureWithTask { await inspect(pool, [endpoint], key) }.assumeIsolated().whenSuccess {
+                [weak self] objection in
+                guard let self, !isStopped else { return }
+                done(objection)
+                messenger?.requestTurnEnd()
+            }
+        }
+    }
+
     var diskFree: UInt8? {
         var info = statvfs()
         guard statvfs(configuration.directory, &info) == 0, info.f_blocks > 0 else { return nil }

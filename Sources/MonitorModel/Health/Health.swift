@@ -7,6 +7,8 @@ public enum FullRatio {
     public static let near = 0.85
     /// `OSD_FULL`: the OSD takes no more data.
     public static let full = 0.95
+    /// `POOL_NEAR_FULL`: of a pool's quota.
+    static let nearQuota = 0.9
 }
 
 extension ClusterView {
@@ -41,10 +43,12 @@ extension ClusterView {
         add(
             "POOL_FULL", .warning, "\(full.count) pool(s) full", count: full.count,
             full.map { "pool '\($0.name)' is full (running out of quota)" })
+        checkQuotas(add)
         checkKeptIn(add)
         checkMonitors(add)
         checkLevel(add)
         checkOSDs(add)
+        checkDiskFaults(add)
         checkHistories(add)
         checkRivals(add)
         checkDomains(add)
@@ -52,6 +56,7 @@ extension ClusterView {
         checkMachines(add)
         checkGroups(add)
         checkGateways(add)
+        checkSchedules(add)
         let mutes = records.mutes.filter { $0.covers(count: checks[$0.code]?.summary.count ?? 0, now: wallSeconds) }
         for mute in mutes { checks[mute.code]?.muted = true }
         let worst = checks.values.filter { $0.muted != true }.map(\.severity).max() ?? .ok
@@ -62,9 +67,14 @@ extension ClusterView {
     /// What to do about the findings of a check.
     private static let advice = {
         let space = "add OSDs, or remove images or snapshots"
+        let quota = "raise the quota with `nacre osd pool set-quota`, or remove images or snapshots"
         return [
             "OSD_NEARFULL": space, "OSD_FULL": "writes that need space are refused: " + space,
-            "POOL_FULL": "raise the quota with `nacre osd pool set-quota`, or remove images or snapshots",
+            "POOL_FULL": quota, "POOL_NEAR_FULL": quota,
+            "OSD_DISK_FAILED": "repair the disk and start its OSD again, or replace it: see docs/daily.md",
+            "OSD_TOO_MANY_REPAIRS": "replace the disk; `nacre osd clear-repairs ID` ends this warning",
+            "SNAP_SCHEDULE_FAILED": "see `nacre rbd snap schedule status`",
+            "SNAP_SCHEDULE_LATE": "a gateway must run whose key may write to the pool, and whose clock is right",
             "MON_DISK_LOW": "make room there: a monitor whose disk is full ends",
             "OSDMAP_FLAGS": "`nacre osd unset FLAG` lets it go on",
             "TOO_FEW_HOSTS": "copies go to different hosts by themselves when there are enough",
@@ -77,7 +87,8 @@ extension ClusterView {
             "OSD_OTHER_HISTORY":
                 "bring back the newest copy of the monitors' maps; where there is none, see docs/troubleshooting.md",
             "MON_EVEN": "`nacre mon add` another, or `nacre mon rm` one: an odd number is best",
-            "MON_CLOCK_SKEW": "nothing breaks by it but times in logs: set the clocks, best with an NTP service",
+            "MON_CLOCK_SKEW":
+                "set the clocks, best with an NTP service: schedules and S3 do not work on a host with a wrong one",
             "GATEWAY_DOWN": "start them; `nacre gateway rm NAME` forgets one that is gone for good",
             "GATEWAY_REFUSED": "give them their new keys: `nacre auth get ENTITY -o KEYRING`",
             "HOST_TURN_SILENT":
@@ -86,6 +97,20 @@ extension ClusterView {
         ]
     }()
 
+    /// Warns before writes fail.
+    private func checkQuotas(_ add: AddCheck) {
+        let near = map.poolsInOrder.compactMap { pool -> String? in
+            guard let quota = pool.quota, !quota.isReached else { return nil }
+            let contents = contents(of: pool)
+            let shares = [(contents.bytes, quota.bytes), (contents.objects, quota.objects)].filter { $0.1 > 0 }
+            guard let share = shares.map({ Double($0.0) / Double($0.1) }).max(), share >= FullRatio.nearQuota else {
+                return nil
+            }
+            return "pool '\(pool.name)' has \(Int(min(share, 1) * 100)) % of its quota"
+        }
+        add("POOL_NEAR_FULL", .warning, "\(near.count) pool(s) near their quota", near.count, near)
+    }
+
     private func checkOSDs(_ add: AddCheck) {
         let osds = map.osdsInOrder
         let down = osds.filter { !$0.record.isUp && $0.record.isIn }
@@ -93,7 +118,7 @@ extension ClusterView {
             "OSD_DOWN", .warning, "\(down.count) osds down", down.count,
             down.map { id, record in
                 (record.downAt == .none ? "\(id) was never up" : "\(id) is down since epoch \(record.downAt)")
-                    + place(of: id)
+                    + place(of: id) + (records.troubleOfDisk(of: id).map { ": \($0)" } ?? "")
             })
         let size = map.pools.values.map(\.size).max() ?? 0
         if osds.count < Int(size) {

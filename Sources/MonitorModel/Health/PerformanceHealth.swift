@@ -13,13 +13,17 @@ extension ClusterView {
             oldest = max(oldest, said.oldestWrite)
             lines.append("\(id) has \(said.slowWrites) slow ops, oldest one blocked for \(said.oldestWrite) sec")
             for write in said.performance?.slowWrites ?? [] where !write.waitingFor.isEmpty {
-                let others = write.waitingFor.map { "\($0)" }.joined(separator: ", ")
+                let others = write.waitingFor.map { "\($0)\(device(of: $0))" }.joined(separator: ", ")
                 lines.append("pg \(write.group) on \(id): a write waits \(write.seconds) sec for the disk of \(others)")
             }
         }
         add(
             "SLOW_OPS", .warning, "\(writes) slow ops, oldest one blocked for \(oldest) sec", Int(clamping: writes),
             lines)
+    }
+
+    private func device(of osd: OSDID) -> String {
+        records.place(of: osd).flatMap { $0.device.isEmpty ? nil : Text.clean(" (\($0.devicePath))") } ?? ""
     }
 
     /// Warns about OSDs that are much slower than the others, even if no request is waiting for them.
@@ -48,7 +52,10 @@ extension ClusterView {
             guard said.commitMilliseconds >= SlowOSD.milliseconds,
                 UInt64(said.commitMilliseconds) >= UInt64(usual) * SlowOSD.timesAsLong
             else { return nil }
-            return (id, "\(id) takes \(said.commitMilliseconds) ms for a write, others \(usual) ms: look at its disk")
+            return (
+                id,
+                "\(id) takes \(said.commitMilliseconds) ms for a write, others \(usual) ms: look at its \(records.disk(of: id))"
+            )
         }
     }
 }

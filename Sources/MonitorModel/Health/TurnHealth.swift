@@ -15,6 +15,11 @@ extension ClusterView {
         return osds.map { "osd.\($0)" } + monitors.map { "mon.\($0.monitor.name)" }
     }
 
+    /// True while the host of an OSD has the turn. It stops its daemons on purpose.
+    package func isInTurn(_ osd: OSDID) -> Bool {
+        records.turn?.osds.contains(osd.rawValue) == true && turnSilence < Self.longSilence
+    }
+
     /// Only the administrator knows whether a host is gone for good.
     func checkTurn(_ add: AddCheck) {
         guard let turn = records.turn, turnSilence >= Self.longSilence else { return }

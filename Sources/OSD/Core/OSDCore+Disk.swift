@@ -1,4 +1,9 @@
-/// Disks that neither complete nor fail operations, while the event loop still runs.
+import ObjectStore
+import Protocol
+import Storage
+import Wire
+
+/// Disks that hang, fail or return wrong data.
 extension OSDCore {
     /// Checks whether the disk hangs; call this every second. While it does, this OSD answers no heartbeats and does
     /// not report that it is alive. So it is marked down, its groups continue on other OSDs, and it comes back by
@@ -6,6 +11,8 @@ extension OSDCore {
     /// of a set the reads, too.
     func watchDisk() {
         let operation = environment.store.hangingOperation()
+        // The connection to the monitor may have been broken the last time.
+        if let operation { tellMonitor(DiskFault(.hangs, operation)) }
         guard isDiskHanging != (operation != nil) else { return }
         isDiskHanging.toggle()
         if let operation {
@@ -14,5 +21,25 @@ extension OSDCore {
             environment.note("\(id): the disk works again")
             sayAlive()
         }
+    }
+
+    /// The store has failed. The monitors learn why, so that they do not blame the network.
+    func stop(after error: StoreError) {
+        tellMonitor(DiskFault(.failed, error.description))
+        stop(because: error.description)
+    }
+
+    private func tellMonitor(_ fault: DiskFault) {
+        guard let map, map.level >= .third else { return }
+        var report = OSDStatistics(id: id, incarnation: incarnation, epoch: map.epoch, capacity: 0, used: 0, groups: [])
+        (report.diskFault, report.repairs, report.place) = (fault, repairs, place)
+        tellMonitor(.statistics(report))
+    }
+
+    public func foundDamage(in object: ObjectID) {
+        repairs += 1
+        guard repairs <= OSDLimits.loggedRepairs else { return }
+        let rest = repairs == OSDLimits.loggedRepairs ? "; further ones are only counted" : ""
+        environment.warn("\(id): its copy of \(object) is damaged, and is replaced by another OSD's\(rest)")
     }
 }

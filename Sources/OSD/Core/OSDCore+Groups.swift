@@ -86,7 +86,7 @@ extension OSDCore: GroupHost {
         environment.store.submit(transaction, token: UInt64(group.index))
         // The commit also reads metadata. If that fails, only a part of the transaction is applied, and every later
         // read sees that state.
-        if let reason = environment.store.stopReason { stop(because: reason.description) }
+        if let reason = environment.store.stopReason { stop(after: reason) }
     }
 
     public func read(_ object: ObjectID, offset: UInt64, length: Int, number: UInt32, for group: GroupSlot) {

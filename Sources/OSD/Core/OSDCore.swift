@@ -22,7 +22,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
     /// The address for its peers, if it is a different one.
     private let clusterEndpoint: Endpoint?
     private let machine: String?
-    private let place: StorePlace?
+    let place: StorePlace?
     /// The environment owns this object. Unsafe, because a counted reference would cost an atomic operation at every
     /// effect.
     unowned(unsafe) let environment: Environment
@@ -94,6 +94,8 @@ public final class OSDCore<Environment: OSDEnvironment> {
     private var lastSecond: UInt64 = 0
     /// See `watchDisk`.
     var isDiskHanging = false
+    /// Damaged copies that were found on the disk in this run.
+    var repairs: UInt64 = 0
 
     public init(
         id: OSDID, uuid: UniqueID, incarnation: UInt64, endpoint: Endpoint, clusterEndpoint: Endpoint? = nil,
@@ -287,13 +289,13 @@ public final class OSDCore<Environment: OSDEnvironment> {
                     group?.readCompleted(UInt32(truncatingIfNeeded: token), .data(data))
                 // The damage is not in the data, but in the metadata that locates it, so another copy of the object
                 // cannot repair it.
-                case .failure(let error) where error.code == .failed: stop(because: error.description)
+                case .failure(let error) where error.code == .failed: stop(after: error)
                 case .failure(let error):
                     environment.note("\(id): \(error)")
                     group?.readCompleted(UInt32(truncatingIfNeeded: token), .failed(error.description))
                 }
             case .failed(let error):
-                stop(because: error.description)
+                stop(after: error)
             }
         }
     }
@@ -432,6 +434,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
         result.release = Release.name
         result.journalEnd = toldJournalEnd
         result.images = environment.imageUse
+        (result.wallSeconds, result.repairs) = (environment.wallNanoseconds / 1_000_000_000, repairs)
         addPerformance(to: &result)
         return result
     }
@@ -470,7 +473,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
         do throws(StoreError) {
             return try body()
         } catch {
-            stop(because: error.description)
+            stop(after: error)
             return nil
         }
     }

@@ -66,6 +66,8 @@ public enum PeerName: Hashable, Sendable {
 
 /// The limits of an OSD, in one place. Those that administrators can change are in `DaemonOption`.
 public enum OSDLimits {
+    /// Damaged copies that an OSD names in its log.
+    static let loggedRepairs: UInt64 = 10
     /// How many messages of other OSDs may wait for an interval that this OSD's map has not reached yet.
     public static let earlyMessages = 65536
     /// Milliseconds that a client may wait for an epoch that does not arrive, before its session ends.

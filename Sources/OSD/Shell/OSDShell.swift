@@ -184,7 +184,9 @@ extension OSDShell: OSDEnvironment {
     func stop(because reason: String) {
         guard !isStopped else { return }
         isStopped = true
-        whenStopped?(reason)
+        // The monitor is to hear why, before peers tell it that the connections are gone.
+        messenger.requestTurnEnd()
+        loop.assumeIsolated().scheduleTask(in: .milliseconds(100)) { [self] in whenStopped?(reason) }
     }
 
     var tuning: GroupTuning { GroupTuning() }

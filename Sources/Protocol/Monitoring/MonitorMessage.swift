@@ -203,6 +203,12 @@ public struct OSDStatistics: Sendable {
     /// What Ceph's clients do with images, for other clients (`ImageUseReport`); empty where the OSD does not know, since it
     /// lets none in or is of an earlier release. Monitors of earlier releases skip it.
     public var images = Bytes.empty
+    /// The time of day on its machine, in seconds since 1970; 0 where it is not said.
+    public var wallSeconds: UInt64 = 0
+    /// Damaged copies on its disk that were found in this run, and are replaced from other OSDs.
+    public var repairs: UInt64 = 0
+    /// With a fault, the message says nothing else and is no sign of life. It is sent from the third level on.
+    public var diskFault: DiskFault?
 
     /// The traffic of clients in a pool.
     public struct PoolTraffic: Hashable, Sendable {
@@ -237,7 +243,7 @@ public struct OSDStatistics: Sendable {
     }
 
     public init(from reader: inout ByteReader) throws(WireError) {
-        self = try reader.versioned("OSD statistics", supported: 15) { r, version throws(WireError) in
+        self = try reader.versioned("OSD statistics", supported: 16) { r, version throws(WireError) in
             var statistics = OSDStatistics(
                 id: OSDID(try r.readI32()), incarnation: try r.readU64(), epoch: Epoch(try r.readU32()),
                 capacity: try r.readU64(), used: try r.readU64(),
@@ -285,12 +291,16 @@ public struct OSDStatistics: Sendable {
             if version >= 15 {
                 for index in statistics.groups.indices { statistics.groups[index].counts.sharedBytes = try r.readU64() }
             }
+            if version >= 16 {
+                (statistics.wallSeconds, statistics.repairs) = (try r.readU64(), try r.readU64())
+                statistics.diskFault = DiskFault(text: try r.readString(atMost: MonitorLimits.message))
+            }
             return statistics
         }
     }
 
     public func encode(into writer: inout ByteWriter) {
-        writer.versioned(!takesKey ? 6 : changesKey ? 15 : 8, compatible: 3) { w in
+        writer.versioned(!takesKey ? 6 : changesKey ? 16 : 8, compatible: 3) { w in
             w.writeI32(id.rawValue)
             w.writeU64(incarnation)
             w.writeU32(epoch.rawValue)
@@ -320,6 +330,9 @@ public struct OSDStatistics: Sendable {
             w.writeU64(journalEnd)
             w.writeBytes(images)
             for group in groups { w.writeU64(group.counts.sharedBytes) }
+            w.writeU64(wallSeconds)
+            w.writeU64(repairs)
+            w.writeString(diskFault?.text ?? "")
         }
     }
 }

@@ -261,7 +261,7 @@ public final class RADOSPool: ObjectPool {
     }
 
     /// Asks the monitors for a change of the pool.
-    private func command(_ words: [String], _ more: [String: String]) async throws(RADOSError) -> CommandReply {
+    func command(_ words: [String], _ more: [String: String]) async throws(RADOSError) -> CommandReply {
         let state = state
         // Another pool may have the name by now: only monitors of earlier releases use it.
         let arguments = more.merging(["pool": poolName.text, "poolid": "\(id)"]) { $1 }

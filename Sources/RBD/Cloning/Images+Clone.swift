@@ -212,12 +212,20 @@ extension Images {
         }
     }
 
-    /// Throws ENOTEMPTY while an image has snapshots, and names the clones that need them.
-    func refuseSnapshots(of info: ImageInfo) async throws(RBDError) {
+    /// Throws ENOTEMPTY while an image has snapshots, and names the clones that need them. With `exceptScheduled`, it
+    /// may have snapshots of schedules that nobody needs.
+    func refuseSnapshots(of info: ImageInfo, exceptScheduled: Bool = false) async throws(RBDError) {
         guard !info.header.snapshots.isEmpty else { return }
         try await sweep(info.id, info.name)
         try await sweepCopies(of: info)
-        let left = try await header(of: info.id, info.name)?.snapshots ?? []
+        guard let header = try await header(of: info.id, info.name) else { return }
+        var left = header.snapshots
+        if exceptScheduled {
+            let scheduled = try await scheduledSnapshots(of: ImageInfo(name: info.name, id: info.id, header: header))
+            let cloned = Set(try await clones(of: info.id, info.name, at: nil).children.map(\.snap))
+            let free = Set(scheduled.map(\.snapshot).filter { !$0.isProtected }.map(\.id)).subtracting(cloned)
+            left.removeAll { free.contains($0.id) }
+        }
         guard !left.isEmpty else { return }
         // A client that copies the image ends soon.
         if left.contains(where: \.isOfCopy) { try await refuseWatchers(info.id, info.name) }

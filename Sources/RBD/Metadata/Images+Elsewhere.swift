@@ -53,7 +53,7 @@ extension Cluster {
     }
 
     /// The images of a pool, and those of each of its namespaces.
-    private func places(in pool: Name) async throws -> [Images] {
+    func places(in pool: Name) async throws -> [Images] {
         let whole = try await self.pool(named: pool)
         var places = [Images(pool: whole)]
         for namespace in try await Namespaces(pool: whole).list() {

@@ -4,8 +4,9 @@ import Storage
 import Wire
 
 extension Images {
-    /// Removes an image and all its data. Throws EBUSY, naming the clients, when the image is open somewhere, ENOENT
-    /// when it does not exist. The remains of an interrupted creation or removal are removed, too.
+    /// Removes an image and all its data, with the snapshots that schedules have taken. Throws EBUSY, naming the clients,
+    /// when the image is open somewhere, ENOENT when it does not exist. The remains of an interrupted creation or removal
+    /// are removed, too.
     ///
     /// 1. The header is marked as being removed, in a request that also checks that nobody watches it. A client that
     ///    opens an image checks that there is no mark, in the request that creates its watch. So one of the two fails,
@@ -37,18 +38,28 @@ extension Images {
             try await refuseGrouped(info)
             if !claim.isCreating { try refuseMoving(header, name) }
             // Nobody has ever seen the snapshots of an image that was never complete.
-            if !claim.isCreating { try await refuseSnapshots(of: info) }
+            if !claim.isCreating { try await refuseSnapshots(of: info, exceptScheduled: true) }
             if !claim.isCreating { try await awaitReturn(to: info) }
             try await mark(claim.id, name, ImageNaming.number(header.snapshotSequence))
-            do throws(RBDError) { if !header.isBeingRemoved { try await confirm() } } catch {
+            do throws(RBDError) {
+                // A snapshot may have been cloned or protected before the mark.
+                if !claim.isCreating, !header.snapshots.isEmpty {
+                    try await refuseSnapshots(of: info, exceptScheduled: true)
+                }
+                if !header.isBeingRemoved { try await confirm() }
+            } catch {
                 let unmark: [ObjectOperation] = [.assertExists, .removeOmap(keys: [ImageNaming.removing])]
-                if error.errno == Errno.busy {
+                if [Errno.busy, Errno.notEmpty].contains(error.errno) {
                     _ = try await performGuarded(unmark, on: ImageNaming.header(claim.id), name)
                 }
                 throw error
             }
             if !claim.isCreating { try await refuseRenamed(claim.id, name, ImageNaming.removing) }
-            if claim.isCreating { try await forget(header.snapshots, of: header, name) }
+            if claim.isCreating {
+                try await forget(header.snapshots, of: header, name)
+            } else if !header.snapshots.isEmpty {
+                try await removeScheduledSnapshots(ofID: claim.id, name)
+            }
             try await removeData(of: header, name, progress)
             try await clearFormerNames(of: claim.id, name)
             try await removeHeader(claim.id, name)

@@ -40,7 +40,7 @@ extension ImageGroups {
 
     private func thin(ofID id: String, _ run: ScheduledRun, beforeNext: Bool = false) async throws(RBDError) {
         let moment = run.mark.moment
-        let superfluous = try await superfluousSnapshots(ofID: id, run.keep, before: beforeNext ? moment : nil)
+        let superfluous = try await superfluousSnapshots(ofID: id, run.keep, at: moment, beforeNext: beforeNext)
         for snapshot in superfluous where snapshot.name != ImageSnapshot.name(for: moment) {
             guard try await need(of: snapshot, ofID: id) == nil else { continue }
             guard await run.isCurrent() else { return }
@@ -50,9 +50,9 @@ extension ImageGroups {
 
     /// The snapshots of a group that a schedule has taken and would remove, whether somebody needs them or not.
     ///
-    /// - Parameter next: the moment of a snapshot that is about to be taken.
+    /// - Parameter beforeNext: true if a snapshot for `now` is about to be taken.
     func superfluousSnapshots(
-        ofID id: String, _ keep: Retention, before next: UInt64? = nil
+        ofID id: String, _ keep: Retention, at now: UInt64, beforeNext: Bool = false
     ) async throws(RBDError) -> [GroupSnapshot] {
         let moments = try await images.entries(
             of: Self.header(id), prefix: ImageNaming.scheduledPrefix, "the snapshots of a group"
@@ -69,7 +69,7 @@ extension ImageGroups {
         }.sorted { $0.moment < $1.moment }
         let whole = made.filter(\.snapshot.isComplete)
         return made.filter { !$0.snapshot.isComplete }.map(\.snapshot)
-            + keep.superfluous(whole.map(\.moment) + (next.map { [$0] } ?? [])).filter { $0 < whole.count }
+            + keep.superfluous(whole.map(\.moment) + (beforeNext ? [now] : []), now: now).filter { $0 < whole.count }
             .map { whole[$0].snapshot }
     }
 

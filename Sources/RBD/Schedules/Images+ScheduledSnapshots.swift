@@ -62,7 +62,7 @@ extension Images {
         guard let header = try await header(of: id, name) else { return }
         let info = ImageInfo(name: name, id: id, header: header)
         let superfluous = try await superfluousSnapshots(
-            of: info, run.keep, by: run.mark.maker, before: beforeNext ? run.mark.moment : nil)
+            of: info, run.keep, by: run.mark.maker, at: run.mark.moment, beforeNext: beforeNext)
         guard !superfluous.isEmpty else { return }
         let needs = try await needs(of: superfluous, in: info)
         guard await run.isCurrent() else { return }
@@ -77,26 +77,41 @@ extension Images {
 
     /// The snapshots of an image that a schedule has taken and would remove, whether somebody needs them or not.
     ///
-    /// - Parameter next: the moment of a snapshot that is about to be taken.
+    /// - Parameter beforeNext: true if a snapshot for `now` is about to be taken.
     func superfluousSnapshots(
-        of info: ImageInfo, _ keep: Retention, by maker: Bytes, before next: UInt64? = nil
+        of info: ImageInfo, _ keep: Retention, by maker: Bytes, at now: UInt64, beforeNext: Bool = false
     ) async throws(RBDError) -> [ImageSnapshot] {
-        let prefix = ImageNaming.scheduledPrefix
-        let marks = try await entries(of: ImageNaming.header(info.id), prefix: prefix, "image '\(shown(info.name))'") {
-            entry throws(WireError) in (entry.key, try ScheduledMark(entry.value))
-        }
-        let made = info.header.snapshots.compactMap { snapshot -> (snapshot: ImageSnapshot, moment: UInt64)? in
-            let key = ImageNaming.scheduledKey(snapshot.id)
-            guard let mark = marks.first(where: { $0.0 == key })?.1, mark.maker == maker,
-                snapshot.name == ImageSnapshot.name(for: mark.moment)
-            else { return nil }
-            return (snapshot, mark.moment)
-        }
+        let made = try await scheduledSnapshots(of: info).filter { $0.mark.maker == maker }
         // What an interrupted removal has left is none any more.
         let whole = made.filter { !$0.snapshot.isBeingRemoved }
-        let superfluous = keep.superfluous(whole.map(\.moment) + (next.map { [$0] } ?? []))
+        let superfluous = keep.superfluous(whole.map(\.mark.moment) + (beforeNext ? [now] : []), now: now)
         return made.filter(\.snapshot.isBeingRemoved).map(\.snapshot)
             + superfluous.filter { $0 < whole.count }.map { whole[$0].snapshot }
+    }
+
+    /// The snapshots of an image that schedules have taken, and that nobody has renamed.
+    func scheduledSnapshots(
+        of info: ImageInfo
+    ) async throws(RBDError) -> [(snapshot: ImageSnapshot, mark: ScheduledMark)] {
+        let prefix = ImageNaming.scheduledPrefix
+        let found = try await entries(of: ImageNaming.header(info.id), prefix: prefix, "image '\(shown(info.name))'") {
+            entry throws(WireError) in (entry.key, try ScheduledMark(entry.value))
+        }
+        let marks = Dictionary(found) { $1 }
+        return info.header.snapshots.compactMap { snapshot in
+            let mark = marks[ImageNaming.scheduledKey(snapshot.id)]
+            return mark.flatMap { snapshot.name == ImageSnapshot.name(for: $0.moment) ? (snapshot, $0) : nil }
+        }
+    }
+
+    /// Removes them from an image that is being removed. Throws ENOTEMPTY if it still has snapshots then.
+    func removeScheduledSnapshots(ofID id: String, _ name: Name) async throws(RBDError) {
+        guard let header = try await header(of: id, name) else { return }
+        let info = ImageInfo(name: name, id: id, header: header)
+        for (snapshot, _) in try await scheduledSnapshots(of: info) {
+            try await takeOut(snapshot, info, evenIfCloned: false)
+        }
+        try await refuseSnapshots(of: info)
     }
 
     /// Which of these snapshots somebody needs. That of clones is asked again in the request that begins a removal.

@@ -14,6 +14,14 @@ struct StoredSchedule: Sendable {
     /// The value as it was read.
     var value: Bytes
 
+    /// How far it is, for the monitors.
+    func state(_ kind: ScheduleReport.Kind, of name: String) -> ScheduleReport.State {
+        let isRun = schedule.last(until: record.done) == record.done
+        // To empty a trash may take hours.
+        let due = max(schedule.next(after: record.done), kind == .purge && record.worker != 0 ? record.heard : 0)
+        return ScheduleReport.State(kind, of: name, done: isRun ? record.done : 0, due: due, problem: record.problem)
+    }
+
     /// The value with another record.
     func value(with record: RunRecord) -> Bytes {
         .encoding {
@@ -32,12 +40,19 @@ struct RunResult: Sendable {
 }
 
 extension Images {
+    /// The pool, and the namespace if there is one.
+    var placeName: String { namespace.isEmpty ? pool.name.text : "\(pool.name)/\(namespace)" }
+
     /// Does what is due by a schedule, unless another is at it (`RunRecord`), and returns why something could not be done. `work` gets the
-    /// moment that the run is for.
+    /// moment that the run is for, and a time of day that the cluster has confirmed.
     func workOff(
-        _ stored: StoredSchedule, _ work: @escaping @Sendable (UInt64) async -> RunResult
+        _ stored: StoredSchedule, _ work: @escaping @Sendable (UInt64, Timestamp) async -> RunResult
     ) async throws(RBDError) -> [RBDError] {
-        guard let moment = stored.record.due(stored.schedule, at: UInt64(now().seconds)) else { return [] }
+        let began = now()
+        guard let moment = stored.record.due(stored.schedule, at: UInt64(began.seconds)) else { return [] }
+        do throws(RADOSError) { try await (pool as? any ClusterClock)?.confirm(UInt64(began.seconds)) } catch {
+            return [RBDError(errno: error.errno, "no schedule of '\(placeName)' is run here: \(error.description)")]
+        }
         let worker: UInt64
         do { worker = try await pool.client() } catch { throw RBDError(error, "the schedules of '\(pool.name)'") }
         var stored = stored
@@ -45,7 +60,7 @@ extension Images {
         record.work(on: moment, by: worker, at: UInt64(now().seconds))
         guard try await replace(&stored, with: record) else { return [] }
         let result = await withTaskGroup(of: RunResult?.self) { tasks in
-            tasks.addTask { await work(moment) }
+            tasks.addTask { await work(moment, began) }
             tasks.addTask { await Self.passTime() }
             while let event = await tasks.next() {
                 if let result = event {
@@ -82,43 +97,5 @@ extension Images {
         guard try await performGuarded(steps, on: stored.object, "") else { return false }
         stored.value = value
         return true
-    }
-}
-
-extension Cluster {
-    /// Does what schedules want, in every pool and namespace that this client may change, until the task is cancelled: purges trash and
-    /// takes snapshots. `report` hears of what cannot be done.
-    public func keepSchedules(report: @escaping @Sendable (String) -> Void) async {
-        // Each for itself: to remove a large image takes longer than snapshots can wait.
-        async let purges: Void = forEachPlace { images in
-            for failure in try await images.purgeIfDue() {
-                report("purging the trash of '\(images.pool.name)': \(failure)")
-            }
-        }
-        async let snapshots: Void = forEachPlace { images in
-            for failure in try await SnapshotSchedules(images).workOff() { report("scheduled snapshot: \(failure)") }
-        }
-        _ = await (purges, snapshots)
-    }
-
-    /// Calls `body` for the images of every pool and namespace, again and again.
-    private func forEachPlace(_ body: @Sendable (Images) async throws -> Void) async {
-        while true {
-            // Until the next full minute: the work of the last one must not make the next come later.
-            let minute = UInt64(ImageLimits.scheduleLookSeconds)
-            do { try await Task.sleep(for: .seconds(minute - UInt64(Images.systemTime().seconds) % minute)) } catch {
-                return
-            }
-            for pool in (try? await pools()) ?? [] {
-                // One that may not be looked into is another's to work for.
-                guard let whole = try? await self.pool(named: pool.name),
-                    let namespaces = try? await Namespaces(pool: whole).list()
-                else { continue }
-                for namespace in [""] + namespaces {
-                    guard let place = try? await self.pool(named: pool.name, namespace: namespace) else { continue }
-                    try? await body(Images(pool: place))
-                }
-            }
-        }
     }
 }

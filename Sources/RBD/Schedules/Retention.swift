@@ -1,25 +1,30 @@
+import Glibc
 import Protocol
 import Wire
 
-/// Which of the snapshots that a schedule has made are kept: `24h,7d,4w` keeps the newest of each of the last 24 hours, 7 days and 4
-/// weeks that have one, in UTC. A number alone keeps so many of the newest.
+/// Which of the snapshots that a schedule has made are kept: `24h,7d,4w,12m,2y` keeps the newest of each of the last 24
+/// hours, 7 days, 4 weeks, 12 months and 2 years that have one, in UTC. A number alone keeps so many of the newest.
 ///
-/// Hours without a snapshot do not count, so neither an outage nor a clock that is set forward takes the old ones away.
+/// Periods without a snapshot do not count, so an outage does not take the old ones away.
 public struct Retention: Hashable, Sendable, CustomStringConvertible {
     /// Of what one snapshot each is kept.
     enum Period: UInt8, CaseIterable, Sendable {
         case snapshot = 0
-        case hour, day, week
+        case hour, day, week, month, year
 
-        fileprivate var letter: String { ["", "h", "d", "w"][Int(rawValue)] }
+        fileprivate var letter: String { ["", "h", "d", "w", "m", "y"][Int(rawValue)] }
 
         /// The number of the period in which a moment is. Weeks begin on Monday.
         fileprivate func number(_ moment: UInt64, _ index: Int) -> UInt64 {
             switch self {
-            case .snapshot: UInt64(index)
-            case .hour: moment / 3600
-            case .day: moment / 86_400
-            case .week: (moment / 86_400 + 3) / 7
+            case .snapshot: return UInt64(index)
+            case .hour: return moment / 3600
+            case .day: return moment / 86_400
+            case .week: return (moment / 86_400 + 3) / 7
+            case .month, .year:
+                var (clock, parts) = (time_t(clamping: moment), tm())
+                gmtime_r(&clock, &parts)
+                return UInt64(parts.tm_year) * 12 + (self == .month ? UInt64(parts.tm_mon) : 0)
             }
         }
     }
@@ -34,18 +39,21 @@ public struct Retention: Hashable, Sendable, CustomStringConvertible {
     /// Snapshots of an image that are kept at most, beside those that somebody needs.
     public var most: Int { rules.reduce(0) { $0 + Int($1.count) } }
 
+    /// The level from which all gateways can read it.
+    var level: FormatLevel { rules.contains { $0.period == .month || $0.period == .year } ? .third : .first }
+
     /// What people write. Throws EINVAL.
     public init(parsing text: String) throws(RBDError) {
         var rules: [Rule] = []
         for part in text.split(separator: ",", omittingEmptySubsequences: false) {
-            let word = part.drop { $0 == " " }
+            let word = part.lowercased().filter { !$0.isWhitespace }
             let period = Period.allCases.last { word.hasSuffix($0.letter) } ?? .snapshot
             guard let count = Schedule.number(word.dropLast(period.letter.count)), count > 0,
                 !rules.contains(where: { $0.period == period })
             else {
                 throw .invalid(
-                    "'\(ImageSpec.shown(text))' does not say what is kept: give numbers of hours, days and weeks, as in 24h,7d,4w, "
-                        + "or a number of snapshots")
+                    "'\(ImageSpec.shown(text))' does not say what is kept: give numbers of hours, days, weeks, months "
+                        + "and years, as in 24h,7d,4w,12m,2y, or a number of snapshots")
             }
             rules.append(Rule(count: UInt32(clamping: count), period: period))
         }
@@ -77,18 +85,18 @@ public struct Retention: Hashable, Sendable, CustomStringConvertible {
     /// As `init` reads it.
     public var description: String { rules.map { "\($0.count)\($0.period.letter)" }.joined(separator: ",") }
 
-    /// Which snapshots need not be kept, of those that were made for these moments, in the order in which they were made. Never the last.
-    package func superfluous(_ moments: [UInt64]) -> [Int] {
+    /// Which snapshots need not be kept, of those that were made for these moments, in any order. One for a moment after
+    /// `now` was made by a wrong clock, or `now` is wrong: it stays, and takes no other's place.
+    package func superfluous(_ moments: [UInt64], now: UInt64) -> [Int] {
+        let past = moments.indices.filter { moments[$0] <= now }
+        let newestFirst = past.sorted { (moments[$0], $0) > (moments[$1], $1) }
         var kept: Set<Int> = []
         for rule in rules {
-            var (left, last) = (rule.count, UInt64?.none)
-            for index in moments.indices.reversed() where left > 0 {
-                let number = rule.period.number(moments[index], index)
-                guard number != last else { continue }
-                (left, last) = (left - 1, number)
-                kept.insert(index)
+            var periods: Set<UInt64> = []
+            for index in newestFirst where periods.count < rule.count {
+                if periods.insert(rule.period.number(moments[index], index)).inserted { kept.insert(index) }
             }
         }
-        return moments.indices.filter { !kept.contains($0) }
+        return past.filter { !kept.contains($0) }
     }
 }

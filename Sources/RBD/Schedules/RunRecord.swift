@@ -15,7 +15,7 @@ package struct RunRecord: Hashable, Sendable {
     package private(set) var worker: UInt64 = 0
     /// When that was heard of last.
     package private(set) var heard: UInt64 = 0
-    /// How often the run has failed, and why the last time.
+    /// How often the run has failed, and why the last try has, even if that was of an earlier run.
     package private(set) var failures: UInt8 = 0
     package private(set) var problem = ""
 
@@ -39,7 +39,7 @@ package struct RunRecord: Hashable, Sendable {
 
     /// `worker` is at the run of this moment, now.
     package mutating func work(on moment: UInt64, by worker: UInt64, at now: UInt64) {
-        if moment != self.moment { (failures, problem) = (0, "") }
+        if moment != self.moment { failures = 0 }
         (self.moment, self.worker, heard) = (moment, worker, now)
     }
 

@@ -11,14 +11,15 @@ public struct Schedule: Hashable, Sendable {
     private static let day: UInt64 = 86_400
     private static let units: [(letter: Character, seconds: UInt64)] = [("d", day), ("h", 3600), ("m", 60)]
 
-    /// Parses a schedule as people write it: `1d`, `12h`, `30m` or `30`, and perhaps `14:00` or `14:00:00-05:00`. Throws EINVAL.
+    /// Parses a schedule as people write it: `1w`, `1d`, `12h`, `30m` or `30`, and perhaps `2:00`, `14:00+0100` or
+    /// `14:00:00-05:00`. Throws EINVAL.
     public init(interval text: String, start time: String? = nil) throws(RBDError) {
-        let unit = Self.units.first { $0.letter == text.last }
+        let unit = (Self.units + [("w", 7 * Self.day)]).first { $0.letter == text.last }
         guard let count = Self.number(unit == nil ? text[...] : text.dropLast()),
             (1...ImageLimits.longestInterval / (unit?.seconds ?? 60)).contains(count)
         else {
             throw .invalid(
-                "'\(ImageSpec.shown(text))' is no interval: give minutes, hours or days, as in 30m, 12h or 1d, a year at most"
+                "'\(ImageSpec.shown(text))' is no interval: give minutes, hours, days or weeks, as in 30m, 12h, 1d or 1w, a year at most"
             )
         }
         interval = count * (unit?.seconds ?? 60)
@@ -48,20 +49,26 @@ public struct Schedule: Hashable, Sendable {
         if clock.last == "Z" {
             clock.removeLast()
         } else if let sign = clock.lastIndex(where: { "+-".contains($0) }) {
-            guard let zone = seconds(clock[sign...].dropFirst()) else { return nil }
+            var offset = clock[sign...].dropFirst()
+            if !offset.contains(":") {
+                offset = offset.count == 4 ? "\(offset.prefix(2)):\(offset.suffix(2))" : "\(offset):00"
+            }
+            guard let zone = seconds(offset) else { return nil }
             shift = clock[sign] == "+" ? day - zone : zone
             clock = clock[..<sign]
         }
         return seconds(clock).map { ($0 + shift) % day }
     }
 
-    /// `14:00` or `14:00:00`.
+    /// `2:00`, `14:00` or `14:00:00`.
     private static func seconds(_ text: Substring) -> UInt64? {
         let parts = text.split(separator: ":", omittingEmptySubsequences: false)
         guard (2...3).contains(parts.count) else { return nil }
         var sum: UInt64 = 0
         for (part, (most, unit)) in zip(parts, [(24, 3600), (60, 60), (60, 1)] as [(UInt64, UInt64)]) {
-            guard part.count == 2, let value = number(part), value < most else { return nil }
+            guard part.count == 2 || part.count == 1 && unit == 3600, let value = number(part), value < most else {
+                return nil
+            }
             sum += value * unit
         }
         return sum

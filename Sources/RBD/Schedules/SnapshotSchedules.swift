@@ -128,6 +128,22 @@ public struct SnapshotSchedules: Sendable {
         return found
     }
 
+    /// How far they are, for the monitors.
+    func states() async throws(RBDError) -> [ScheduleReport.State] {
+        var states: [ScheduleReport.State] = []
+        for entry in try await entries() {
+            let name: String
+            switch try await subject(of: entry.target) {
+            case nil: continue
+            case .place?: name = images.placeName
+            case .image(let image)?: name = "\(images.placeName)/\(image)"
+            case .group(let group)?: name = "group \(images.placeName)/\(group)"
+            }
+            states.append(entry.stored.state(.snapshots, of: name))
+        }
+        return states
+    }
+
     /// Nil for what is no more.
     private func subject(of target: Target) async throws(RBDError) -> SnapshotSchedule.Subject? {
         switch target {
@@ -161,6 +177,11 @@ public struct SnapshotSchedules: Sendable {
     public func add(
         _ schedule: Schedule, keeping keep: Retention, for subject: SnapshotSchedule.Subject
     ) async throws(RBDError) {
+        guard await images.pool.level >= keep.level else {
+            throw RBDError(
+                errno: Errno.notSupported,
+                "months and years cannot be kept yet: wait until the cluster needs \(keep.level.release)")
+        }
         let (key, definition) = (try await target(subject).key, Self.definition(schedule, keep))
         let value = Bytes.encoding {
             $0.writeRaw(definition)
@@ -210,7 +231,9 @@ public struct SnapshotSchedules: Sendable {
             needs = try await images.needs(of: name, schedule.keep, by: maker(.image(id: "")))
         case .group(let name):
             let id = try await groups.id(of: name)
-            for snapshot in try await groups.superfluousSnapshots(ofID: id, schedule.keep) {
+            for snapshot in try await groups.superfluousSnapshots(
+                ofID: id, schedule.keep, at: UInt64(images.now().seconds))
+            {
                 if let need = try await groups.need(of: snapshot, ofID: id) { needs.append(need) }
             }
         case .place:
@@ -231,7 +254,7 @@ public struct SnapshotSchedules: Sendable {
     public func workOff() async throws(RBDError) -> [RBDError] {
         var failures: [RBDError] = []
         for entry in try await entries() {
-            failures += try await images.workOff(entry.stored) { moment in await run(entry, for: moment) }
+            failures += try await images.workOff(entry.stored) { moment, _ in await run(entry, for: moment) }
         }
         return failures
     }
@@ -320,7 +343,7 @@ extension Images {
             if error.errno == Errno.noEntry { return [] }
             throw error
         }
-        let superfluous = try await superfluousSnapshots(of: info, keep, by: maker)
+        let superfluous = try await superfluousSnapshots(of: info, keep, by: maker, at: UInt64(now().seconds))
         return superfluous.isEmpty ? [] : Array(try await needs(of: superfluous, in: info).values)
     }
 }

@@ -34,7 +34,7 @@ extension Images {
 
     /// The schedules by which this trash is purged, the shortest first.
     public func purgeSchedules() async throws(RBDError) -> [Schedule] {
-        try await storedSchedules().map(\.schedule).sorted {
+        try await storedPurgeSchedules().map(\.schedule).sorted {
             ($0.interval, $0.start ?? 0) < ($1.interval, $1.start ?? 0)
         }
     }
@@ -50,7 +50,7 @@ extension Images {
 
     /// Ends a schedule, or all. Throws ENOENT when there is none.
     public func removePurgeSchedules(_ schedule: Schedule?) async throws(RBDError) {
-        let chosen = try await storedSchedules().map(\.schedule).filter { schedule == nil || $0 == schedule }
+        let chosen = try await storedPurgeSchedules().map(\.schedule).filter { schedule == nil || $0 == schedule }
         guard !chosen.isEmpty else {
             throw RBDError(
                 errno: Errno.noEntry,
@@ -59,7 +59,7 @@ extension Images {
         try await perform([.removeOmap(keys: chosen.map(\.purgeKey))], on: ImageNaming.trash, "")
     }
 
-    private func storedSchedules() async throws(RBDError) -> [StoredSchedule] {
+    func storedPurgeSchedules() async throws(RBDError) -> [StoredSchedule] {
         try await entries(of: ImageNaming.trash, prefix: Schedule.purgePrefix, "the trash") {
             entry throws(WireError) in
             var reader = ByteReader(entry.value)
@@ -73,10 +73,9 @@ extension Images {
     /// removed.
     public func purgeIfDue() async throws(RBDError) -> [RBDError] {
         var failures: [RBDError] = []
-        for schedule in try await storedSchedules() {
-            failures += try await workOff(schedule) { _ in
+        for schedule in try await storedPurgeSchedules() {
+            failures += try await workOff(schedule) { _, now in
                 do throws(RBDError) {
-                    let now = now()
                     // One that was restored and given up again meanwhile is kept.
                     let expired = try await trash().filter { $0.entry.keptUntil <= now }
                     return RunResult(failures: await purge(expired, isForced: false))

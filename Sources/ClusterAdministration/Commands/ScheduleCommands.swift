@@ -1,0 +1,52 @@
+import Glibc
+import Protocol
+import Wire
+
+/// What gateways ask and tell when they run schedules.
+enum ScheduleCommands {
+    /// Seconds by which two right clocks may seem to differ.
+    private static let tolerance: UInt64 = 30
+
+    /// The monitor keeps the report in memory. Only the fact that the pool has schedules is stored.
+    static func report(
+        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
+    ) throws(CommandFailure) -> CommandResult {
+        let pool = try arguments.pool(in: draft.map)
+        guard let report = try? ScheduleReport(decoding: arguments.input) else {
+            throw CommandFailure(EINVAL, "the report of schedules cannot be read")
+        }
+        if draft.map.level >= .third { draft.setHasSchedules(!report.states.isEmpty, pool.id) }
+        return CommandResult("")
+    }
+
+    /// Refuses a time of day unless more than half of the hosts have it. The leader's clock may be the wrong one.
+    static func confirmTime(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult
+    {
+        guard let seconds = UInt64(try arguments.required("seconds")) else {
+            throw CommandFailure(EINVAL, "the time is no number of seconds")
+        }
+        let clocks = view.clocksOfHosts
+        let others = clocks.filter { max($0, seconds) - min($0, seconds) > tolerance }.sorted()
+        guard 2 * others.count >= clocks.count else { return CommandResult("") }
+        throw CommandFailure(
+            ETIME,
+            "this clock says \(Text.time(seconds)), and \(others.count) of \(clocks.count) hosts another time, such as "
+                + "\(Text.time(others[others.count / 2])): set the clocks, best with an NTP service")
+    }
+}
+
+extension ClusterView {
+    /// The time of day on each host that has a monitor or an OSD that serves. Never empty.
+    fileprivate var clocksOfHosts: [UInt64] {
+        let clocks = HostTable(self).hosts.compactMap { host -> UInt64? in
+            if let monitor = host.monitors.first(where: \.isReady) {
+                return UInt64(max(0, Int64(wallSeconds) &+ monitor.clockSkew))
+            }
+            let reports = host.osds.filter(map.isUp).compactMap { watch.reports[$0] }
+            return reports.first { $0.statistics.wallSeconds > 0 }.map {
+                $0.statistics.wallSeconds &+ (nowMilliseconds - $0.heard.last) / 1000
+            }
+        }
+        return clocks.isEmpty ? [wallSeconds] : clocks
+    }
+}

@@ -1,0 +1,36 @@
+import Authentication
+import ClusterMap
+import Protocol
+import Wire
+
+/// Looks whether images need a pool. A monitor knows nothing of images, so this is a client of its cluster.
+public struct PoolInspector {
+    /// Calls back later, on the monitor's event loop: with the reason why the pool must stay, or with nil.
+    package var inspect: (_ pool: Name, _ key: Keyring.Entry?, _ done: @escaping (CommandFailure?) -> Void) -> Void
+
+    package init(_ inspect: @escaping (Name, Keyring.Entry?, @escaping (CommandFailure?) -> Void) -> Void) {
+        self.inspect = inspect
+    }
+}
+
+extension MonitorCore {
+    /// Queues a command that may change the map. One that deletes a pool waits for its inspection, whoever has sent it.
+    func wantAfterInspection(_ request: CommandRequest, from session: SessionID) {
+        guard let inspector = process.poolInspector, !map.osds.isEmpty,
+            let name = PoolInspection.pool(CommandTable.fullWords(request.words), request.arguments),
+            let pool = map.pool(named: name)
+        else { return want(request, from: session) }
+        // OSDs may read every pool, unlike the sender.
+        let key = map.osdsInOrder.lazy.compactMap { [records] in records.entity(.osd($0.id.rawValue)) }.first
+        // The name may be another pool's by the end of the inspection.
+        var inspected = request
+        inspected.arguments["poolid"] = request.arguments["poolid"] ?? "\(pool.id.rawValue)"
+        inspector.inspect(name, key) { [weak self] objection in
+            guard let self else { return }
+            guard let objection else { return want(inspected, from: session) }
+            let reply = CommandReply(
+                number: request.number, errno: objection.errno, message: Text.cut(objection.message))
+            process.send(.commandReply(reply), to: session)
+        }
+    }
+}

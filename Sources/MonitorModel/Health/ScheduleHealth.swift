@@ -1,0 +1,42 @@
+import ClusterMap
+import Protocol
+import Wire
+
+/// The pools that have schedules are stored. How far these are, only the leader knows, from the reports of gateways.
+extension MonitorRecords {
+    static func schedules(_ pool: PoolID) -> Bytes { Bytes("schedules/\(pool.rawValue)") }
+}
+
+extension MapDraft {
+    package mutating func setHasSchedules(_ hasAny: Bool, _ pool: PoolID) {
+        let key = MonitorRecords.schedules(pool)
+        if (records[key] != nil) != hasAny { setRecord(key, to: hasAny ? Bytes("1") : nil) }
+    }
+}
+
+extension ClusterView {
+    /// Seconds after which a run is late. Gateways look once a minute, and take over from each other after two.
+    private static let scheduleGrace: UInt64 = 600
+
+    /// The schedules of all pools, as they were reported last.
+    package var scheduleStates: [ScheduleReport.State] { map.poolsInOrder.flatMap { schedules[$0.id]?.states ?? [] } }
+
+    func checkSchedules(_ add: AddCheck) {
+        func label(_ state: ScheduleReport.State) -> String {
+            (state.kind == .purge ? "the purge of the trash of " : "the snapshots of ") + Text.short(state.name)
+        }
+        let states = scheduleStates
+        let failed = states.filter { !$0.problem.isEmpty }.map { "\(label($0)): \(Text.clean($0.problem))" }
+        add("SNAP_SCHEDULE_FAILED", .warning, "\(failed.count) schedule(s) failed", failed.count, failed)
+        let limit = wallSeconds - min(wallSeconds, Self.scheduleGrace)
+        var late = states.filter { $0.problem.isEmpty && $0.due < limit }.map {
+            "\(label($0)): due at \(Text.time($0.due))"
+        }
+        for pool in map.poolsInOrder where began < limit && schedules[pool.id] == nil {
+            if records[MonitorRecords.schedules(pool.id)] != nil {
+                late.append("no gateway runs the schedules of pool '\(pool.name)'")
+            }
+        }
+        add("SNAP_SCHEDULE_LATE", .warning, "\(late.count) schedule(s) late", late.count, late)
+    }
+}

@@ -1,0 +1,62 @@
+import ClusterMap
+import Protocol
+import Wire
+
+/// The damaged copies of an OSD that were replaced, since the count was last cleared.
+package struct RepairCount: Hashable {
+    package var total: UInt64 = 0
+    /// The run that has reported last, and how many it had found by then.
+    fileprivate var incarnation: UInt64 = 0
+    fileprivate var ofRun: UInt64 = 0
+
+    /// The count after a report of a run.
+    package func adding(_ repairs: UInt64, ofRun run: UInt64) -> RepairCount {
+        let known = run == incarnation ? ofRun : 0
+        return repairs > known ? RepairCount(total: total &+ (repairs - known), incarnation: run, ofRun: repairs) : self
+    }
+}
+
+/// What OSDs have reported about their disks. It outlasts the OSDs' processes, and their being marked out.
+extension MonitorRecords {
+    static func diskFault(_ osd: OSDID) -> Bytes { Bytes("osd-disk/\(osd.rawValue)") }
+    static func repairs(_ osd: OSDID) -> Bytes { Bytes("osd-repairs/\(osd.rawValue)") }
+
+    /// Nil once the OSD serves again.
+    package func diskFault(of osd: OSDID) -> DiskFault? {
+        self[Self.diskFault(osd)].flatMap { DiskFault(text: String($0)) }
+    }
+
+    package func repairs(of osd: OSDID) -> RepairCount {
+        let numbers = self[Self.repairs(osd)].map { String($0).split(separator: " ").compactMap { UInt64($0) } } ?? []
+        guard numbers.count >= 3 else { return RepairCount() }
+        return RepairCount(total: numbers[0], incarnation: numbers[1], ofRun: numbers[2])
+    }
+
+    /// The disk of an OSD for people: its device, or else its directory.
+    package func disk(of osd: OSDID) -> String {
+        guard let place = place(of: osd) else { return "disk" }
+        return Text.clean(place.device.isEmpty ? "disk under \(place.directory)" : "disk \(place.devicePath)")
+    }
+
+    /// What is wrong with the disk of an OSD, for people.
+    package func troubleOfDisk(of osd: OSDID) -> String? {
+        diskFault(of: osd).map { "its \(disk(of: osd)) \(Text.clean($0.text))" }
+    }
+}
+
+extension StorePlace {
+    /// The device as commands take it.
+    package var devicePath: String { device.hasPrefix("/") ? device : "/dev/\(device)" }
+}
+
+extension MapDraft {
+    package mutating func setDiskFault(of osd: OSDID, to fault: DiskFault?) {
+        guard records.diskFault(of: osd) != fault else { return }
+        setRecord(MonitorRecords.diskFault(osd), to: fault.map { Bytes($0.text) })
+    }
+
+    package mutating func setRepairs(of osd: OSDID, to count: RepairCount) {
+        guard records.repairs(of: osd) != count else { return }
+        setRecord(MonitorRecords.repairs(osd), to: Bytes("\(count.total) \(count.incarnation) \(count.ofRun)"))
+    }
+}

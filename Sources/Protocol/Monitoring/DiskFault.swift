@@ -1,0 +1,31 @@
+import Wire
+
+/// Why the disk of an OSD does not serve.
+public struct DiskFault: Hashable, Sendable {
+    public enum Kind: String, Sendable {
+        /// An operation has failed, and the OSD has stopped.
+        case failed
+        /// An operation does not end. The OSD comes back when it does.
+        case hangs
+    }
+
+    public var kind: Kind
+    /// For people.
+    public var cause: String
+
+    /// Characters of a cause.
+    private static let limit = 256
+
+    /// A fault of this kind. A long cause is cut.
+    public init(_ kind: Kind, _ cause: String) { (self.kind, self.cause) = (kind, String(cause.prefix(Self.limit))) }
+
+    /// Reads `text`; nil if it is none.
+    public init?(text: String) {
+        let words = text.split(separator: ": ", maxSplits: 1, omittingEmptySubsequences: false)
+        guard words.count == 2, let kind = Kind(rawValue: String(words[0])) else { return nil }
+        self.init(kind, String(words[1]))
+    }
+
+    /// As it is sent and stored: `failed: CAUSE`.
+    public var text: String { "\(kind.rawValue): \(cause)" }
+}

@@ -1,0 +1,61 @@
+import Wire
+
+/// How far the schedules of a pool are, as the file of the command `schedule report`.
+package struct ScheduleReport: Hashable, Sendable {
+    package static let words = ["schedule", "report"]
+
+    package enum Kind: UInt8, Sendable { case snapshots, purge }
+
+    package struct State: Hashable, Sendable {
+        package var kind: Kind
+        /// What it is for, as people name it.
+        package var name: String
+        /// The moment of the last complete run, in seconds since 1970; 0 before the first.
+        package var done: UInt64
+        /// The oldest moment whose run is not complete.
+        package var due: UInt64
+        /// Why the last try failed; empty if it did not.
+        package var problem: String
+
+        package init(_ kind: Kind, of name: String, done: UInt64, due: UInt64, problem: String) {
+            (self.kind, self.name, self.done, self.due, self.problem) = (kind, name, done, due, problem)
+        }
+    }
+
+    package let states: [State]
+
+    /// Schedules in one report.
+    private static let limit = 10_000
+
+    /// Of too many schedules, those that fail or are due first are kept.
+    package init(_ states: [State]) {
+        let ordered = states.sorted { ($0.problem.isEmpty ? 1 : 0, $0.due) < ($1.problem.isEmpty ? 1 : 0, $1.due) }
+        self.states = Array(ordered.prefix(Self.limit))
+    }
+
+    package init(decoding bytes: Bytes) throws(WireError) {
+        var reader = ByteReader(bytes)
+        states = try reader.versioned("report of schedules", supported: 1) { r, _ throws(WireError) in
+            try r.readArray(atMost: Self.limit) { r throws(WireError) in
+                guard let kind = Kind(rawValue: try r.readU8()) else { throw WireError("an unknown kind of schedule") }
+                return State(
+                    kind, of: try r.readString(atMost: MonitorLimits.message), done: try r.readU64(),
+                    due: try r.readU64(), problem: try r.readString(atMost: MonitorLimits.message))
+            }
+        }
+    }
+
+    package var encoded: Bytes {
+        .encoding { writer in
+            writer.versioned(1) { w in
+                w.writeArray(states) { w, state in
+                    w.writeU8(state.kind.rawValue)
+                    w.writeString(state.name)
+                    w.writeU64(state.done)
+                    w.writeU64(state.due)
+                    w.writeString(state.problem)
+                }
+            }
+        }
+    }
+}
