@@ -2,6 +2,7 @@
 """usage: answers.py NACRE FILE: asks what an earlier release was asked, and prints a line for each answer that lacks something.
 
 FILE has pairs of a command's arguments and what it printed. An answer may say more than it did, and lay it out another way.
+In JSON, every field keeps its value.
 """
 
 import json
@@ -9,11 +10,22 @@ import re
 import subprocess
 import sys
 
+# These depend on when the cluster is asked.
+CHANGING = ("access_timestamp", "modify_timestamp", "current_num_bytes", "current_num_objects")
+
 
 def words(text):
     """The words of each line, without remarks in brackets, and sizes in one form."""
-    plain = re.sub(r"\(.*?\)", "", text)
+    plain = re.sub(rf"\(.*?\)|(?<={CHANGING[0]}).*|(?<={CHANGING[1]}).*", "", text)
     return [set(re.sub(r"\b(\d+)\.0\b", r"\1", line).replace(",", " ").split()) for line in plain.splitlines()]
+
+
+def within(old, new):
+    if isinstance(old, dict) and isinstance(new, dict):
+        return all(key in new and (key in CHANGING or within(value, new[key])) for key, value in old.items())
+    if isinstance(old, list) and isinstance(new, list):
+        return len(old) == len(new) and all(map(within, old, new))
+    return old == new
 
 
 if len(sys.argv) != 3:
@@ -23,6 +35,10 @@ with open(path, encoding="utf-8") as file:
     asked = json.load(file)
 for arguments, expected in asked:
     result = subprocess.run([program, *arguments], capture_output=True, text=True, timeout=60, check=False)
+    if arguments[-1] == "json":
+        if result.returncode != 0 or not within(json.loads(expected), json.loads(result.stdout)):
+            print(f"{' '.join(arguments)} answers differently: {(result.stdout + result.stderr)[:600]!r}")
+        continue
     found = words(result.stdout)
     for line in words(expected):
         if not any(line <= other for other in found):

@@ -2,19 +2,34 @@
 # The cluster whose directory is kept of a release. Needs common.sh.
 
 # shellcheck disable=SC2034  # used by the scripts that source this
-release_packages=(iproute2 jq python3-libnbd qemu-utils zstd)
+release_packages=(iproute2 jq python3-boto3 python3-libnbd qemu-utils zstd)
 mon_addr=
 uri= # of the NBD server
+s3_addr=
 
 # start_up DIR: all of it in one process.
 start_up() {
   pick_port
   mon_addr=127.0.0.1:$port
   pick_port
+  s3_addr=127.0.0.1:$port
+  pick_port
   uri=nbd://127.0.0.1:$port
-  spawn up "$NACRE" up --data "$1" --osds 4 --capacity 1G --mon-listen "$mon_addr" --nbd-listen "127.0.0.1:$port"
+  spawn up "$NACRE" up --data "$1" --osds 4 --capacity 1G --mon-listen "$mon_addr" --nbd-listen "127.0.0.1:$port" \
+    --s3-listen "$s3_addr"
   await_ready up 90
 }
 
 # n ARGUMENT...: a command to it.
 n() { bounded 60 "$NACRE" "$@" -m "$mon_addr"; }
+
+# results record|compare FILE: tools/releases/results.py on a new cluster.
+results() {
+  rm -rf --one-file-system "$work/new"
+  start_up "$work/new" >&2
+  NACRE_MON=$mon_addr bounded 600 /usr/bin/python3 "$here/results.py" "$1" "$NACRE" "$2"
+  halt up >&2
+}
+
+# interface record|compare [FILE]: tools/releases/interface.py on the modules that were built with the program.
+interface() { bounded 600 /usr/bin/python3 "$here/interface.py" "$1" "$(dirname "$(readlink -f "$NACRE")")" "${@:2}"; }
