@@ -114,7 +114,7 @@ actor OSDLookups: CephLookups {
             return .proceed
         }
         // All objects are refused, because `rbd export-diff` can hang if it fails after it has begun to read.
-        if object.imageHasBlocks { return .failed(Errno.notSupported) }
+        if try await object.imageShowsBlocks() { return .failed(Errno.notSupported) }
         if object.imageMayHaveGaps { return try await object.hasGap() ? .failed(Errno.notSupported) : .proceed }
         if imagesWithoutGaps.count >= Self.rememberedImages { imagesWithoutGaps = [] }
         imagesWithoutGaps.insert(image)

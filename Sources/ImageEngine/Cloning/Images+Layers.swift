@@ -65,9 +65,25 @@ extension Images {
 
     /// The images that show through one with this parent, the nearest first. Throws ENOENT, naming what is missing.
     package func layers(from parent: ImageParent?, _ name: Name) async throws(RBDError) -> [ImageLayer] {
-        var (layers, next): ([ImageLayer], ImageParent?) = ([], parent)
+        try await ancestors(from: parent, name).map { each in
+            ImageLayer(
+                pool: each.header.dataPool ?? each.link.pool, namespace: each.link.namespace,
+                prefix: Array(each.header.objectPrefix.utf8), layout: each.header.layout, snap: each.link.snap,
+                overlap: each.snapshot.parent?.overlap.rawValue ?? 0, flattensDeeply: each.header.flattensDeeply)
+        }
+    }
+
+    /// A snapshot that shows through a clone.
+    package struct Ancestor {
+        let link: ImageParent
+        package let header: ImageHeader
+        let snapshot: ImageSnapshot
+    }
+
+    package func ancestors(from parent: ImageParent?, _ name: Name) async throws(RBDError) -> [Ancestor] {
+        var (ancestors, next): ([Ancestor], ImageParent?) = ([], parent)
         while let parent = next {
-            guard layers.count < ImageLimits.depth else {
+            guard ancestors.count < ImageLimits.depth else {
                 throw .invalid(
                     "image '\(shown(name))' is a clone of a clone, more than \(ImageLimits.depth) deep: flatten one")
             }
@@ -83,15 +99,10 @@ extension Images {
                     "image '\(shown(name))': its parent, snapshot \(parent.snap) of image \(parent.id) in pool "
                         + "'\(there.pool.name)', does not exist")
             }
-            layers.append(
-                ImageLayer(
-                    pool: header.dataPool ?? parent.pool, namespace: parent.namespace,
-                    prefix: Array(header.objectPrefix.utf8),
-                    layout: header.layout, snap: parent.snap, overlap: snapshot.parent?.overlap.rawValue ?? 0,
-                    flattensDeeply: header.flattensDeeply))
+            ancestors.append(Ancestor(link: parent, header: header, snapshot: snapshot))
             next = snapshot.parent
         }
-        return layers
+        return ancestors
     }
 
     /// A reader for the data of these layers.

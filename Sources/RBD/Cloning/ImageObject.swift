@@ -62,8 +62,22 @@ package struct ImageObject: Sendable {
 
     // MARK: Versions
 
-    /// True if the image is a clone by blocks, whose versions do not say where it shows the parent.
-    package var imageHasBlocks: Bool { !header.hasWholeObjects }
+    /// True if the image or an ancestor is a clone by blocks, whose versions do not say where it shows the parent. librbd
+    /// ignores an error from an ancestor, so the image itself must refuse.
+    package func imageShowsBlocks() async throws(RBDError) -> Bool {
+        guard header.hasWholeObjects else { return true }
+        for parent in Set(([header.parent] + header.snapshots.map(\.parent)).compactMap { $0?.cut(to: ByteCount(0)) }) {
+            do throws(RBDError) {
+                if try await images.ancestors(from: parent, name).contains(where: { !$0.header.hasWholeObjects }) {
+                    return true
+                }
+            } catch {
+                // A flatten may have released this parent meanwhile.
+                guard error.errno == Errno.noEntry else { throw error }
+            }
+        }
+        return false
+    }
 
     /// False if no object of the image has a gap, now or later.
     package var imageMayHaveGaps: Bool {

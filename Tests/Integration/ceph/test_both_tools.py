@@ -26,6 +26,15 @@ def test_diff_of_a_clone_by_blocks_is_refused(tools):
     tools.refused("ours", "feature", "disable", "/kid", "exclusive-lock", status=errno.EOPNOTSUPP)
 
 
+def test_diff_over_a_parent_by_blocks_is_refused(tools):
+    tools.make_gold()
+    tools.run("ours", "clone", "--by-blocks", "/gold@s", "/kid")
+    tools.run("ours", "snap", "create", "/kid@b")
+    tools.run("ours", "clone", "--image-feature", "layering", "/kid@b", "/whole")
+    tools.refused("theirs", "diff", "/whole", status=errno.EOPNOTSUPP)
+    tools.refused("theirs", "export-diff", "/whole", "diff", status=errno.EOPNOTSUPP)
+
+
 def test_data_of_a_flattened_clone_by_blocks_is_not_read_as_zeros(tools):
     tools.run("ours", "create", "--size", "1M", "/empty")
     tools.run("ours", "snap", "create", "/empty@s")
