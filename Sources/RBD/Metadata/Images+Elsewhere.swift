@@ -14,11 +14,14 @@ extension Images {
         }.compactMap(\.self)
     }
 
-    /// Lines that name the users of this place's images, and the clones of these images in other pools.
+    /// Lines that name the users of this place's images, and their clones and migrations in other pools.
     public func usesElsewhere() async throws(RBDError) -> [String] {
         try await sideBySide(try await all()) { image async throws(RBDError) -> [String] in
             var lines: [String] = []
             let watchers = try await living(try await watchers(of: image), ofHeader: image.id, image.name)
+            if let move = image.header.move, move.other.pool != pool.id {
+                lines.append("'\(shown(image.name))' is part of a migration: commit or abort it")
+            }
             if !watchers.isEmpty {
                 let users = await people(watchers, ofHeader: image.id, image.name)
                 lines.append("'\(shown(image.name))' is in use by \(users)")

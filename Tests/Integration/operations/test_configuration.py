@@ -9,7 +9,7 @@ from harness.workspace import NACRE
 FILES = [
     "[client.admin]\nrbd default pool = POOL\n[client]\nrbd default pool = none\n",
     "[client.other]\nrbd default pool = none\n[client]\nrbd_default_pool = 'POOL' ; ours\n",
-    'rbd default pool = none\n[global]\r\nrbd default pool = "POOL"\r\n',
+    '[global]\r\nrbd default pool = none\r\n[global]\r\nrbd default pool = "POOL"\r\n',
     "[client]\nrbd default data pool = POOL\nrbd default pool = \\\n${rbd_default_data_pool}\n",
 ]
 
@@ -29,7 +29,7 @@ def test_the_default_pool_is_that_of_ceph_conf(cluster, workspace, pool, text):
 def test_the_file_can_send_removed_images_to_the_trash(cluster, workspace, pool):
     cluster.rbd("create", "--size", "1M", f"{pool}/disk")
     conf = workspace / "c.conf"
-    conf.write_text("[client]\nrbd move to trash on remove = true\n")
+    conf.write_text(cluster.nacre("config", "generate-minimal-conf") + "rbd move to trash on remove = true\n")
     cluster.rbd("-c", conf, "rm", f"{pool}/disk")
     assert [entry["name"] for entry in cluster.rbd.json("trash", "ls", pool)] == ["disk"]
 
@@ -43,4 +43,9 @@ def test_no_client_deletes_a_pool_that_a_clone_needs(cluster, ceph, pool):
     for program in (cluster.nacre, ceph.ceph):
         assert f"{pool}/vm" in program.refused(*words, status=errno.EBUSY)
     cluster.rbd("flatten", f"{pool}/vm")
+    cluster.rbd("create", "--size", "1M", "templates/moving")
+    cluster.rbd("migration", "prepare", "templates/moving", f"{pool}/moved")
+    assert "migration" in ceph.ceph.refused(*words, status=errno.EBUSY)
+    for step in ("execute", "commit"):
+        cluster.rbd("migration", step, f"{pool}/moved")
     ceph.ceph(*words)
