@@ -20,7 +20,7 @@ import Wire
         "PUT /mails/a?annotation&annotationName=n", "DELETE /mails/a?annotation&annotationName=n",
         "GET /mails/a?annotation&annotationName=n", "PUT /mails/a?future=1", "PUT /mails/a?versionId=null",
         "DELETE /mails/a?tagging", "DELETE /mails?future", "PUT /mails?future", "GET /mails?future",
-        "POST /mails/a?restore", "PUT /mails/a?acl&tagging", "GET /mails/a?uploads",
+        "POST /mails/a?restore", "PUT /mails/a?acl&tagging", "GET /mails/a?uploads", "GET /mails/a?torrent=true",
     ])
     func unknownWordsAreRefused(line: String) async throws {
         let words = line.split(separator: " ").map(String.init)
@@ -28,7 +28,7 @@ import Wire
         try await expectUnchanged()
     }
 
-    @Test(arguments: ["?x-id=GetObject", "?v=3", "?1700000000", "?x-note", "?versionId=null"])
+    @Test(arguments: ["?x-id=GetObject", "?v=3", "?1700000000", "?x-note", "?download", "?versionId=null"])
     func wordsWithoutMeaningAreAccepted(query: String) async throws {
         #expect(try await fixture.text("GET", "/mails/a" + query) == "precious")
     }
@@ -68,6 +68,36 @@ import Wire
             await fixture.ask("PUT", "/mails/a?X-Amz-Meta-Owner=me&x-amz-checksum-crc32=AAAAAA%3D%3D", [1]).status
                 == 200)
         #expect(await fixture.ask("HEAD", "/mails/a")["x-amz-meta-owner"] == "me")
+    }
+
+    @Test func presignedUploadsHaveTheirHeadersInTheQuery() async throws {
+        #expect(
+            await fixture.ask("PUT", "/mails/a?Content-Type=image%2Fjpeg&Cache-Control=no-cache", [1]).status == 200)
+        let stored = await fixture.ask("HEAD", "/mails/a")
+        #expect(stored["content-type"] == "image/jpeg" && stored["cache-control"] == "no-cache")
+    }
+
+    @Test func anUploadKeepsItsConditionUntilItIsComplete() async throws {
+        let upload = try await fixture.beginUpload("/mails/lock", ["if-none-match": "*"])
+        let tag = await fixture.ask("PUT", upload + "&partNumber=1", [1])["ETag"]
+        #expect(await fixture.ask("PUT", "/mails/lock", [2]).status == 200)
+        #expect(await fixture.complete(upload, tag).status == 412)
+        #expect(await fixture.ask("DELETE", "/mails/lock").status == 204)
+        #expect(await fixture.complete(upload, tag).status == 200)
+        #expect(await fixture.ask("HEAD", "/mails/lock")["if-none-match"] == nil)
+    }
+
+    @Test func aCopyTakesARedirectLocation() async throws {
+        let fields = ["x-amz-copy-source": "/mails/a", "x-amz-website-redirect-location": "/x"]
+        #expect(await fixture.ask("PUT", "/mails/a", [], fields).status == 200)
+        #expect(await fixture.ask("HEAD", "/mails/a")["x-amz-website-redirect-location"] == "/x")
+        try await expectUnchanged()
+    }
+
+    @Test(arguments: [("FULL_CONTROL", 200), ("READ", 501)])
+    func theOwnerKeepsAllRights(permission: String, status: Int) async throws {
+        let policy = try await fixture.text("GET", "/mails/a?acl").replacing("FULL_CONTROL", with: permission)
+        #expect(await fixture.ask("PUT", "/mails/a?acl", Array(policy.utf8)).status == status)
     }
 
     @Test func metadataStaysText() async throws {

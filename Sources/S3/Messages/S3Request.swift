@@ -99,12 +99,15 @@ package struct Address: Sendable {
     /// The items of the query that stand for headers.
     var headers: HeaderFields {
         var fields = HeaderFields()
-        for (word, value) in query {
-            let name = word.lowercased()
-            let isHeader = name.hasPrefix("x-amz-") || word == "content-md5" || word == "content-type"
-            if isHeader, !Self.ofSignature.contains(name) { fields.add(name, value) }
-        }
+        for (word, value) in query where Self.isHeader(word) { fields.add(word, value) }
         return fields
+    }
+
+    /// SDKs move these headers into the query of a presigned URL. `Expires` belongs to the signature there.
+    static func isHeader(_ word: String) -> Bool {
+        let name = word.lowercased()
+        if name.hasPrefix("x-amz-") { return !ofSignature.contains(name) }
+        return name == "content-md5" || name != "expires" && S3Call.keptHeaders.contains(name)
     }
 
     private static let ofSignature: Set<String> = [

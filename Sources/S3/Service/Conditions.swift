@@ -3,6 +3,8 @@ import Wire
 
 /// What must be true of an object for a request to be done, by headers that begin with `prefix`.
 struct Conditions: Sendable {
+    static let headers = ["if-match", "if-none-match", "if-modified-since", "if-unmodified-since"]
+
     private let matches: String?
     private let matchesNot: String?
     private let isModifiedSince: Moment?

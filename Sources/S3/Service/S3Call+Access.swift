@@ -58,6 +58,9 @@ extension S3Call {
         for grant in list.all("Grant") where grant["Grantee"]?["ID"]?.text != user.text {
             throw S3Error(.notImplemented, "Rights for others are not implemented: a bucket is its owner's alone")
         }
+        guard policy["Owner"]?["ID"]?.text ?? user.text == user.text,
+            list.all("Grant").contains(where: { $0["Permission"]?.text == "FULL_CONTROL" })
+        else { throw S3Error(.notImplemented, "Other rights are not implemented: the owner keeps FULL_CONTROL") }
         return S3Response()
     }
 }

@@ -39,13 +39,17 @@ extension S3Call {
     private func complete(
         _ number: UInt64, _ completion: Completion, _ key: Name, in bucket: S3Store.Bucket
     ) async throws(S3Error) -> S3Response {
-        let conditions = try Conditions(ofChange: request.fields)
         let upload = try await store.upload(number, of: key, in: bucket.record.id)
+        var (details, stated) = (upload.record.details, request.fields)
+        for field in details.fields where Conditions.headers.contains(field.name) && request.fields[field.name] == nil {
+            stated.add(field.name, field.value)
+        }
+        details.fields.removeAll { Conditions.headers.contains($0.name) }
+        let conditions = try Conditions(ofChange: stated)
         // The bytes of the parts are counted already.
         let reservation = try await store.reserve(0, for: .object(key), in: bucket)
         defer { withExtendedLifetime(reservation) {} }
         let (attempt, size, checksum) = try await keepParts(completion, of: upload)
-        var details = upload.record.details
         if let checksum { details.fields.append(checksum) }
         let content = StoredContent(size: size, place: .upload(number, attempt: attempt), digest: .empty)
         let tag = completion.tag

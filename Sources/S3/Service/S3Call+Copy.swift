@@ -45,7 +45,8 @@ extension S3Call {
         let (conditions, kind) = (try Conditions(ofChange: request.fields), try wantedChecksum())
         let (other, otherKey) = try await source()
         let isOntoItself = other.record.id == bucket.record.id && otherKey == key
-        guard !isOntoItself || directive != nil || kind != nil else {
+        let redirect = stated.fields.first { $0.name == "x-amz-website-redirect-location" }
+        guard !isOntoItself || directive != nil || kind != nil || redirect != nil else {
             throw S3Error(
                 .invalidRequest,
                 "This copy request is illegal because it is trying to copy an object to itself without changing the object's "
@@ -54,7 +55,9 @@ extension S3Call {
         var details = stated
         let entry = try await withSource(otherKey, in: other) { object throws(S3Error) -> ObjectEntry? in
             details = directive == nil ? object.details : stated
-            details.fields.removeAll { $0.name.hasPrefix("x-amz-checksum-") }
+            details.fields.removeAll { $0.name.hasPrefix("x-amz-checksum-") || $0.name == redirect?.name }
+            if let redirect { details.fields.append(redirect) }
+            try Self.checkSize(of: details)
             guard isOntoItself, kind == nil else {
                 let kind = kind ?? object.details.checksumKind
                 return try await copy(object, to: key, &details, kind, in: bucket, conditions)

@@ -41,11 +41,13 @@ extension S3Call {
                 .metadataTooLarge,
                 "Your metadata headers exceed the maximum allowed metadata size of \(S3Limits.metadata) bytes")
         }
-        guard details.encoded.count <= S3Limits.details else {
-            throw S3Error(
-                .metadataTooLarge, "The headers to be kept with the object exceed \(S3Limits.details) bytes")
-        }
+        try Self.checkSize(of: details)
         return details
+    }
+
+    static func checkSize(of details: ObjectDetails) throws(S3Error) {
+        guard details.encoded.count > S3Limits.details else { return }
+        throw S3Error(.metadataTooLarge, "The headers to be kept with the object exceed \(S3Limits.details) bytes")
     }
 
     private static func check(_ field: ObjectDetails.Field) throws(S3Error) {

@@ -19,6 +19,7 @@ extension S3Call {
         var record = UploadRecord(
             bucket: bucket.record.id, key: key, began: store.now().milliseconds, details: try details())
         _ = try await expectation(try Conditions(ofChange: request.fields), key, in: bucket)
+        try await keepConditions(in: &record.details)
         _ = try await store.reserve(0, for: .object(key), in: bucket)
         var fields: [(name: String, value: String)] = []
         if let kind = try wantedChecksum() {
@@ -48,6 +49,19 @@ extension S3Call {
             })
         response.fields += fields
         return response
+    }
+
+    /// Some clients state their conditions only at the beginning of an upload. They are checked again at its end.
+    private func keepConditions(in details: inout ObjectDetails) async throws(S3Error) {
+        let stated = request.fields.all.filter { Conditions.headers.contains($0.name) }
+        guard !stated.isEmpty else { return }
+        guard await store.index.level >= .third else {
+            throw S3Error(
+                .notImplemented,
+                "State conditions when you complete the upload, until the cluster needs \(FormatLevel.third.release)")
+        }
+        details.fields += stated.map { ObjectDetails.Field($0.name, $0.value) }
+        try Self.checkSize(of: details)
     }
 
     private func partNumber() throws(S3Error) -> UInt16 {

@@ -48,7 +48,7 @@ enum S3Operation: Sendable {
     // MARK: The table
 
     private static let copySource = "x-amz-copy-source"
-    private static let conditions = ["if-match", "if-none-match", "if-modified-since", "if-unmodified-since"]
+    private static let conditions = Conditions.headers
     private static let checksums = ChecksumKind.allCases.map(\.field)
     private static let body = checksums + ["x-amz-trailer", "x-amz-checksum-algorithm", "x-amz-checksum-type"]
     private static let newObject = conditions + ["x-amz-acl", "x-amz-storage-class", "x-amz-website-redirect-location"]
@@ -119,11 +119,14 @@ enum S3Operation: Sendable {
             Row(.onBucket(.deleteSetting), "DELETE", $0)
         }
 
-    private static let selectors = Set(table.compactMap(\.selector))
-    private static let parameters = Set(table.flatMap(\.words))
-    private static let signatureWords: Set<String> = [
-        "AWSAccessKeyId", "Expires", "Signature", "content-md5", "content-type",
-    ]
+    /// With those of S3's reads that are not implemented. They select their operation with any value.
+    private static let selectors = Set(table.compactMap(\.selector)).union([
+        "analytics", "annotation", "intelligent-tiering", "inventory", "legal-hold", "metrics", "retention", "session",
+        "torrent",
+    ])
+    /// Words that a read may have without a value. Links to downloads often have the last one.
+    private static let parameters = Set(table.flatMap(\.words) + ["download"])
+    private static let signatureWords: Set<String> = ["AWSAccessKeyId", "Expires", "Signature"]
 
     /// Headers that every operation accepts. They describe the client or its signature, or concern a feature that no
     /// bucket here has, so that they change no result.
@@ -186,7 +189,7 @@ enum S3Operation: Sendable {
 
     /// S3 ignores words that begin with `x-`, and those with `x-amz-` are checked as headers.
     private static func isCommon(_ word: String) -> Bool {
-        word.hasPrefix("x-") || word.hasPrefix("X-") || signatureWords.contains(word)
+        word.hasPrefix("x-") || word.hasPrefix("X-") || signatureWords.contains(word) || Address.isHeader(word)
     }
 
     private static func accepts(_ word: String, _ value: String, in row: Row) -> Bool {

@@ -33,7 +33,7 @@ def test_stalled_clients_keep_nobody_waiting(cluster, gateway, s3, bucket):
     _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
     capped = S3Gateway(cluster, "capped", gateway.key)
-    resource.prlimit(capped.process.pid, resource.RLIMIT_DATA, (1024 * MIB, 1024 * MIB))
+    resource.prlimit(capped.process.child.pid, resource.RLIMIT_DATA, (1024 * MIB, 1024 * MIB))
     client, data = capped.client(), random_bytes(12 * MIB)
     client.put_object(Bucket=bucket, Key="large", Body=data)
     download, upload = (
