@@ -111,7 +111,8 @@ struct EmptyDisk {
             let known = OtherProgram.run(["blkid", "-p", "-o", "export", path], hearsErrors: false)
             if known?.text.split(whereSeparator: \.isNewline).contains("UUID=\(id)") == true { return }
             // The first block of the file system is written last. Until then, `blkid` finds nothing, and returns 2.
-            guard isNew, known?.status == 2 else {
+            // For a partition, it returns 0 and describes only the entry in the table.
+            guard isNew, known?.status == 2 || known?.status == 0, signatures == nil else {
                 throw CommandError(
                     errno: EEXIST, "the disk \(path) no longer has the file system of its OSD: nothing was changed")
             }

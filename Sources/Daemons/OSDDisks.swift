@@ -248,10 +248,7 @@ package struct OSDDisks: Sendable {
         // The directory is created after the file system.
         try device.make(id, isNew: access(place, F_OK) != 0, for: directory)
         try make(place)
-        let end = OtherProgram.run(["mount", "-t", "ext4", "-o", "noatime,nosuid,nodev", device.path, place])
-        guard end?.status == 0 else {
-            throw CommandError(errno: EIO, "\(device.path) cannot be mounted: \(end?.lastLine ?? "there is no mount")")
-        }
+        try DiskMount.mount(device.path, at: place)
     }
 
     private static func make(_ directory: String) throws(CommandError) {

@@ -50,6 +50,8 @@ extension Up {
                 }
                 waiting -= 1
             case .late(let before):
+                // A setup ends when it is ready, and would leave its new disks half done.
+                guard !isSetup || plan.newDisks.isEmpty else { continue }
                 guard before == waiting, await companions.goOnWithoutHanging() else { continue }
                 waiting = 0
             }

@@ -9,6 +9,12 @@ extension Up {
     /// The directory with all data of the service.
     public static let serviceDirectory = "/var/lib/nacre"
 
+    /// Its settings `ProtectHome` and `PrivateTmp` hide these directories from the service.
+    private static let hiddenFromService = ["/home", "/root", "/run/user", "/tmp", "/var/tmp"]
+    /// How long a missing disk is waited for, during the first minutes after a boot.
+    private static let lateDiskTimeout: Duration = .seconds(30)
+    private static let bootSeconds = 300
+
     /// Runs before each start of the service. Mounts the disks that were given to OSDs, and lets commands find the
     /// cluster. Failures are logged.
     public static func prepare(_ directory: String) async throws(CommandError) {
@@ -16,14 +22,41 @@ extension Up {
             DaemonLog.logger("up").error("\(error.description)")
         }
         let disks = try OSDDisks(in: directory)
+        var uptime = timespec()
+        clock_gettime(CLOCK_BOOTTIME, &uptime)
+        let deadline = ContinuousClock.now + (uptime.tv_sec < bootSeconds ? lateDiskTimeout : .zero)
         await withTaskGroup { group in
             for (name, disk) in disks.disks {
                 guard case .device = disk.kind else { continue }
                 group.addTask {
-                    do throws(CommandError) { try await disks.bring(name) } catch {
+                    do throws(CommandError) { try await bring(name, of: disks, until: deadline) } catch {
                         DaemonLog.logger("up").error("\(directory)/\(name): \(error.description)")
                     }
                 }
+            }
+        }
+    }
+
+    /// systemd does not wait for a disk that only a controller, multipath or LVM brings later.
+    private static func bring(
+        _ name: String, of disks: OSDDisks, until deadline: ContinuousClock.Instant
+    ) async throws(CommandError) {
+        while true {
+            do throws(CommandError) { return try await disks.bring(name) } catch {
+                guard error.errno == ENODEV, .now < deadline else { throw error }
+            }
+            do { try await Task.sleep(for: .milliseconds(500)) } catch { throw CommandError(error) }
+        }
+    }
+
+    /// Refuses new directories for OSDs that the service could not see.
+    func checkVisibleToService(_ disks: [OSDDisks.Disk]) throws(CommandError) {
+        guard isSetup, Self.absolute(directory) == Self.serviceDirectory else { return }
+        for disk in disks {
+            for place in Self.hiddenFromService where (disk.path + "/").hasPrefix(place + "/") {
+                throw CommandError(
+                    errno: EINVAL,
+                    "the service cannot see \(disk.path): choose a directory outside \(place), such as in /srv")
             }
         }
     }

@@ -173,6 +173,7 @@ public struct Up: Sendable {
         }
         let named = try disks.examine(
             self.disks, for: osdsPerDisk, leavingOut: Set(known.stores.filter(\.value.isRemoved).keys))
+        try checkVisibleToService(named)
         let perDisk = osdsPerDisk ?? 1
         try checkAddress(for: member)
         // Release 0.1 recorded nothing about a cluster of one host.
