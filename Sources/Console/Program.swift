@@ -9,6 +9,8 @@ import Wire
 package enum Program {
     /// Runs the command that this process was started for.
     package static func run() async {
+        // Without root, Dispatch cannot raise the priority of its threads. It would say so in the system's log.
+        setenv("LIBDISPATCH_LOG", "NO", 0)
         var calling = Calling()
         do {
             let typed = try TypedArguments.read()

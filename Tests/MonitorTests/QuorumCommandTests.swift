@@ -50,6 +50,7 @@ import Wire
         let versions = try VersionCounts(json: try world.command(client, 5, "versions").output)
         #expect(versions.text.contains("\"1.1\": 1") && versions.text.contains("\"1.2\": 1"))
         #expect(!versions.text.contains("1.3"))
+        #expect(versions.text.contains("mon.a") && versions.text.contains("mon.b"))
     }
 
     /// Neither knows what the other has promised.

@@ -42,7 +42,7 @@ while read -r expression; do
 done < <(jq -r '.panels[] | select(.title != "Problems") | .targets[].expr' "$top/packaging/prometheus/dashboard.json")
 has_figures 'ceph_pool_metadata{name="with\"quotes\\"}' || fail "a name with quotes is another for Prometheus"
 has_figures 'ceph_osd_up{cluster="nacre",job="ceph"} == 1' || fail "dashboards that choose a cluster find no OSDs"
-curl --silent "http://$prometheus/api/v1/rules" | jq -e '[.data.groups[].rules[].health] | length == 10 and all(. == "ok")' >log/rules.txt ||
+curl --silent "http://$prometheus/api/v1/rules" | jq -e '[.data.groups[].rules[].health] | length == 15 and all(. == "ok")' >log/rules.txt ||
   fail "alerts cannot be evaluated: $(curl --silent "http://$prometheus/api/v1/rules")"
 
 # The panels of disks need OSDs on a whole disk that node_exporter knows.

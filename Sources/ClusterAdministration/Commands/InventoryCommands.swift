@@ -89,7 +89,18 @@ extension ClusterView {
         let deciding = quorum.filter { $0.isMember && $0.isReady }.map { $0.release ?? "unknown" }
         let monitors =
             deciding.isEmpty ? [Release.name: 1] : Dictionary(deciding.map { ($0, 1) }, uniquingKeysWith: +)
-        return VersionCounts(mon: monitors, osd: osds, overall: osds.merging(monitors, uniquingKeysWith: +))
+        let overall = osds.merging(monitors, uniquingKeysWith: +)
+        return VersionCounts(mon: monitors, osd: osds, overall: overall, runBy: overall.count > 1 ? runBy : nil)
+    }
+
+    private var runBy: [String: [String]] {
+        let monitors = quorum.filter { $0.isMember && $0.isReady }.map {
+            ($0.release ?? "unknown", ["mon.\($0.monitor.name)"])
+        }
+        let hosts = map.osdsInOrder.filter(\.record.isUp).map { id, _ in
+            (release(of: id), [watch.reports[id]?.statistics.machine.map { "OSDs of \($0)" } ?? "\(id)"])
+        }
+        return Dictionary(monitors + hosts, uniquingKeysWith: +).mapValues { Set($0).sorted() }
     }
 
     /// The version that an OSD reports.

@@ -45,6 +45,8 @@ package struct VersionCounts: ReadableReport {
     var osd: [String: Int]
     /// Both.
     var overall: [String: Int]
+    /// While versions differ: the monitors, and the hosts with OSDs, that run each.
+    var runBy: [String: [String]]?
 
     /// Always JSON, as administrators know it from Ceph.
     package var text: String { String(json(pretty: true)) }

@@ -126,8 +126,9 @@ final class MonitorDirectory {
         throw MonitorError(
             errno: EIO,
             "the log of maps in \(storePath) is damaged: epochs \(last.next) to \(newest) cannot be read, and others know "
-                + "them. Nothing was changed; where other monitors decide, begin anew with an empty directory and --join. Else "
-                + "bring back a copy of \(path) that has them. Where there is none, see --accept-lost-epochs \(newest)")
+                + "them. Nothing was changed; where other monitors decide, run `nacre mon rm` for this one, remove \(path), and "
+                + "start again (`nacre mon` with --join). Else bring back a copy of \(path) that has them. Where there is none, see --accept-lost-epochs \(newest)"
+        )
     }
 
     private func create(name: String, joins: Bool, _ firstMap: OSDMap) throws -> (MapLog, RocksDBStore) {
