@@ -12,6 +12,8 @@ import sys
 
 # These depend on when the cluster is asked.
 CHANGING = ("access_timestamp", "modify_timestamp", "current_num_bytes", "current_num_objects")
+# Release 0.2 listed these for images that did not have them. See "Answers that were corrected" in docs/upgrades.md.
+CORRECTED = r', object-map, fast-diff, deep-flatten|,"object-map","fast-diff","deep-flatten"'
 
 
 def words(text):
@@ -33,7 +35,8 @@ if len(sys.argv) != 3:
 program, path = sys.argv[1:]
 with open(path, encoding="utf-8") as file:
     asked = json.load(file)
-for arguments, expected in asked:
+for arguments, printed in asked:
+    expected = re.sub(CORRECTED, "", printed)
     result = subprocess.run([program, *arguments], capture_output=True, text=True, timeout=60, check=False)
     if arguments[-1] == "json":
         if result.returncode != 0 or not within(json.loads(expected), json.loads(result.stdout)):

@@ -41,7 +41,10 @@ class Declaration:
 def digest(build: Path) -> list[Node]:
     modules = [name for name in EXPORTED + BELOW if (build / "Modules" / f"{name}.swiftmodule").exists()]
     # SwiftPM writes the maps of C modules that have none of their own.
-    maps = [*build.glob("*.build/module.modulemap"), *build.parent.glob("checkouts/*/Sources/*/include/*.modulemap")]
+    maps = [
+        *build.glob("*.build/module.modulemap"),
+        *build.resolve().parents[1].glob("checkouts/*/Sources/*/include/*.modulemap"),
+    ]
     with tempfile.NamedTemporaryFile() as output:
         command = ["swift-api-digester", "-dump-sdk", "-abort-on-module-fail", "-I", str(build / "Modules")]
         command += [word for name in modules for word in ("-module", name)]

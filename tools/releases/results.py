@@ -48,6 +48,9 @@ def record(program: str, commands: list[str]) -> None:
     for command in commands:
         if command and not command.startswith("#"):
             result = run(program, command)
+            if command.startswith("ceph status"):
+                # As in Ceph, it has a rate only while that is not zero.
+                result["fields"] = [each for each in result["fields"] if "_sec" not in each]
             # A field with a type or with members needs no entry of its own.
             result["fields"] = [
                 each
