@@ -12,8 +12,8 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
     /// A request that is being answered.
     private final class Exchange {
         let stream: RequestStream
-        /// The client waits for a word before it sends the body.
-        var expectsWord: Bool
+        /// The client waits for `100 Continue` before it sends the body.
+        var expectsContinue: Bool
         let isLast: Bool
         /// A client of HTTP/1.0 has to be told that the connection stays.
         let isOld: Bool
@@ -22,7 +22,7 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
 
         init(_ stream: RequestStream, _ head: HTTPRequestHead, _ fields: HeaderFields) {
             self.stream = stream
-            expectsWord = fields["expect"]?.lowercased() == "100-continue"
+            expectsContinue = fields["expect"]?.lowercased() == "100-continue" && head.version != .http1_0
             (isLast, isOld) = (!head.isKeepAlive || fields["upgrade"] != nil, head.version == .http1_0)
         }
 
@@ -180,14 +180,18 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
             guard !exchange.stream.isEnded, exchange.stream.unread < exchange.reads * GatewayLimits.read / 2 else {
                 return
             }
-            if exchange.expectsWord {
+            if exchange.expectsContinue {
                 // Not before somebody wants the body: the client may be refused without sending it.
                 guard exchange.stream.isAwaited else { return }
-                exchange.expectsWord = false
-                send(Payload(Bytes("HTTP/1.1 100 Continue\r\n\r\n")))
+                sendContinue(for: exchange)
             }
         }
         context.read()
+    }
+
+    private func sendContinue(for exchange: Exchange) {
+        exchange.expectsContinue = false
+        send(Payload(Bytes("HTTP/1.1 100 Continue\r\n\r\n")))
     }
 
     // MARK: Answers
@@ -195,6 +199,8 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
     private func answer(_ response: S3Response, to exchange: Exchange) async {
         let closes = exchange.isLast || !exchange.stream.isEnded || server.isStopping
         if exchange.buffer.take() != nil { setReads(1) }
+        // The body was empty. Without this, botocore misreads the next answer on the connection, and hangs.
+        if exchange.expectsContinue, !closes { sendContinue(for: exchange) }
         send(response, connection: closes ? "close" : exchange.isOld ? "keep-alive" : nil)
         var isWhole = true
         switch response.content {

@@ -25,6 +25,13 @@ def test_a_presigned_url_takes_a_plain_put(gateway, s3, bucket, signature):
     assert (stored["Body"].read(), stored["Metadata"]) == (b"hello", metadata)
 
 
+def test_an_empty_upload_gets_100_continue(gateway, s3, bucket):
+    url = s3.generate_presigned_url("put_object", Params={"Bucket": bucket, "Key": "empty"})
+    with gateway.begin("PUT", url, "Content-Length: 0", "Expect: 100-continue") as connection:
+        lines = connection.makefile("rb")
+        assert [lines.readline()[:12] for _ in range(3)] == [b"HTTP/1.1 100", b"\r\n", b"HTTP/1.1 200"]
+
+
 def test_load_balancers_need_no_key(gateway):
     assert direct.open(f"http://{gateway.address}/swift/healthcheck").status == 200
 
