@@ -46,12 +46,12 @@ extension Cluster {
     public func uses(ofPool name: Name, lookingInside: Bool = true) async throws -> [String] {
         guard let pool = try await pools().first(where: { $0.name == name }) else { return [] }
         var lines: [String] = []
-        if lookingInside {
-            for place in try await places(in: name) { lines += try await place.usesElsewhere() }
-        }
         for other in try await pools() where other.id != pool.id {
             for place in try await places(in: other.name) { lines += try await place.images(withDataIn: pool.id) }
         }
+        // The pool itself may not answer, so it is read only if the others give no reason to keep it.
+        guard lookingInside, lines.isEmpty else { return lines }
+        for place in try await places(in: name) { lines += try await place.usesElsewhere() }
         return lines
     }
 
