@@ -11,6 +11,12 @@ bounded 60 nbdcopy "$work/data" "$kept"
 
 health_names() { n health --format json | jq -e --arg check "$1" '.checks[$check] != null' >/dev/null; }
 wait_until 60 "HEALTH_OK" health_is HEALTH_OK
+# This section damages more copies than a sound disk has, which raises a warning of its own.
+is_repaired() {
+  local osd
+  for osd in $(n osd ls); do n osd clear-repairs "$osd" >>"$work/log/commands.txt" 2>&1 || return; done
+  health_is HEALTH_OK
+}
 prefix=$(rbd info --format json kept | jq -r .block_name_prefix)
 
 # spoil OSD BLOCK: turns over the bytes of the image's 4 KiB block in the store of an OSD that is stopped.
@@ -71,7 +77,7 @@ await_ready "osd.$primary" 60
 wait_until 60 "the list after a restart" health_names PG_DAMAGED
 
 n pg repair "$group" >>"$work/log/commands.txt"
-wait_until 60 "HEALTH_OK after the repair" health_is HEALTH_OK
+wait_until 60 "HEALTH_OK after the repair" is_repaired
 before=$(n pg query "$group" --format json | jq .scrub.last_deep_scrub_stamp)
 deeply_scrubbed() { (($(n pg query "$group" --format json | jq .scrub.last_deep_scrub_stamp) > before)); }
 is_later() { ((EPOCHSECONDS > before)); }
@@ -86,12 +92,12 @@ halt "osd.$primary"
 spoil "$primary" 9000 || fail "the block is not in the store of osd.$primary"
 spawn_osd "$primary"
 await_ready "osd.$primary" 60
-primary_leads() { n osd map rbd "$object" --format json | jq -e --argjson osd "$primary" '.acting[0] == $osd' >/dev/null && health_is HEALTH_OK; }
+primary_leads() { n osd map rbd "$object" --format json | jq -e --argjson osd "$primary" '.acting[0] == $osd' >/dev/null && is_repaired; }
 wait_until 60 "osd.$primary to lead pg $group again" primary_leads
 bounded 60 nbdcopy "$kept" - | cmp - "$work/data" || fail "a read of a bad block was not answered from a good copy"
 repaired() { (($(n pg query "$group" --format json | jq .scrub.num_objects_repaired) > 0)); }
 wait_until 30 "the bad copy to be replaced" repaired
-wait_until 60 "HEALTH_OK after the read" health_is HEALTH_OK
+wait_until 60 "HEALTH_OK after the read" is_repaired
 n pg query "$group" >>"$work/log/commands.txt"
 
 # A store that has lost a part of its file says so when it starts: what was there is fetched from others, unasked.
@@ -102,7 +108,7 @@ kept_length=$(od -An -t u8 -j 124 -N 8 "$cluster/osd.2/block")
 truncate -s $((journal + kept_length + (32 << 20))) "$cluster/osd.2/block"
 spawn_osd 2
 await_ready osd.2 60
-wait_until 60 "HEALTH_OK after a part of a file was lost" health_is HEALTH_OK
+wait_until 60 "HEALTH_OK after a part of a file was lost" is_repaired
 grep -q 'cannot vouch for all data of .* objects, which count as missing' "${log_of[osd.2]}" ||
   fail "osd.2 does not say that it lost data: $(tail -n 3 "${log_of[osd.2]}")"
 bounded 60 nbdcopy "$kept" - | cmp - "$work/data" || fail "data was lost with a part of one file"
@@ -164,7 +170,7 @@ wait_until 30 "health detail to name both groups" names_both
 for group in "$older_group" "$gone_group"; do n pg list-unfound "$group" >>"$work/log/commands.txt"; done
 n pg mark-unfound-lost "$older_group" revert | tee -a "$work/log/commands.txt" | matches '1 unfound' || fail "no revert"
 n pg mark_unfound_lost "$gone_group" delete | tee -a "$work/log/commands.txt" | matches '1 unfound' || fail "no removal"
-wait_until 90 "HEALTH_OK without what was lost" health_is HEALTH_OK
+wait_until 90 "HEALTH_OK without what was lost" is_repaired
 dd if="$work/before" of="$work/data" bs=4M skip=$((older / 1024)) seek=$((older / 1024)) count=1 conv=notrunc status=none
 dd if=/dev/zero of="$work/data" bs=4M seek=$((gone / 1024)) count=1 conv=notrunc status=none
 bounded 60 nbdcopy "$kept" - | cmp - "$work/data" || fail "the image is not what is left of it"
