@@ -41,8 +41,8 @@ extension Images {
 }
 
 extension Cluster {
-    /// Lines that say what would fail without a pool: disks in use, clones in other pools, and images elsewhere that
-    /// have their data there. Without `lookingInside`, only the last of these, and the pool itself is not read.
+    /// Lines that say what would fail without a pool. They name the images elsewhere that have their data there. If there
+    /// are none, and with `lookingInside`, they name disks in use, and clones and migrations in other pools.
     public func uses(ofPool name: Name, lookingInside: Bool = true) async throws -> [String] {
         guard let pool = try await pools().first(where: { $0.name == name }) else { return [] }
         var lines: [String] = []

@@ -15,7 +15,7 @@ package struct RunRecord: Hashable, Sendable {
     package private(set) var worker: UInt64 = 0
     /// When that was heard of last.
     package private(set) var heard: UInt64 = 0
-    /// How often the run has failed, and why the last try has, even if that was of an earlier run.
+    /// How often this run has failed, and the reason for the last failure. The reason may be from an earlier run.
     package private(set) var failures: UInt8 = 0
     package private(set) var problem = ""
 
