@@ -69,6 +69,11 @@ actor OSDLookups: CephLookups {
                     of: String(clone.name), header: parent.name, in: parent.pool, at: snap)
                 // librbd takes ENOENT for success, and keeps a parent that still has clones.
                 return isNeeded ? .failed(Errno.noEntry) : .proceed
+            case .removal(let header):
+                let id = String(header.name[ImageNaming.headerPrefix.utf8.count..<header.name.count])
+                // A header that cannot be read can still be removed.
+                try? await Images(pool: try await Self.pool(of: header, cluster)).clearFormerNames(of: id, Name(id))
+                return .proceed
             }
         } catch let error as RADOSError {
             // The pool may be newer than this client's map. If it is gone, the OSD refuses the next attempt itself.

@@ -182,8 +182,11 @@ extension Images {
             let there: Images
             do { there = try await images(in: former.pool, former.namespace) } catch { continue }
             guard let claim = try await there.storedClaim(former.name), claim.isMoving else { continue }
-            // The name may be reserved for the clients of another image by now.
-            if claim.id != id, try await there.place(afterMoveOf: claim.id)?.id != id { continue }
+            // The name may be reserved for the clients of another image by now. An OSD does this with its own key, so
+            // the header alone must not decide about a name in another pool or namespace.
+            let own = ImagePlace(pool: pool.id, namespace: pool.namespace, id: id)
+            let named = ImagePlace(pool: former.pool, namespace: former.namespace, id: claim.id)
+            if named != own, try await there.place(afterMoveOf: claim.id) != own { continue }
             try await there.removeName(former.name, of: claim.id)
         }
     }

@@ -235,6 +235,17 @@ def test_rbd_changes_an_image_that_nbd_writes_to(tools):
     tools.check("silver", patched(GOLD, 0, b"after.!").ljust(MIB, b"\0"))
 
 
+@pytest.mark.parametrize("tool", TOOLS)
+def test_removing_an_image_frees_its_former_name(tools, workspace, tool):
+    client = NBDClient(workspace, tools.cluster.create_image(f"{tools.pool}/disk"))
+    tools.run("ours", "mv", "/disk", "/renamed")
+    client.kill()
+    wait_until("the image is closed", lambda: not tools.cluster.rbd.json("status", f"{tools.pool}/renamed")["watchers"])
+    tools.refused("theirs", "create", "--size", "1M", "/disk", status=errno.EEXIST)
+    tools.run(tool, "rm", "--no-progress", "/renamed")
+    tools.run("theirs", "create", "--size", "1M", "/disk")
+
+
 def test_nbd_takes_an_image_from_a_client_that_a_command_has_paused(tools, workspace):
     uri = tools.cluster.create_image(f"{tools.pool}/disk")
     tools.ceph.qemu_io("-c", "write 0 512", uri)

@@ -18,6 +18,9 @@ package enum CephLookup: Sendable {
     /// A clone, named by its id, is about to leave a snapshot of the image with this header. Ceph's clients do that
     /// too early if they hide the last snapshot that shows the parent instead of removing it.
     case detach(Place, from: Place, at: SnapID)
+    /// This header of an image is about to be removed. Ceph's clients do not know the image's former names, so these
+    /// are removed now.
+    case removal(Place)
 
     /// An object by its pool, namespace and name.
     package struct Place: Sendable {

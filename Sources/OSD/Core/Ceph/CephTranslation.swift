@@ -114,6 +114,7 @@ struct CephTranslation {
                 pool: clone.pool, namespace: Bytes(clone.namespace.text), name: Bytes(clone.id))
             return .detach(child, from: place, at: clone.snap)
         }
+        if ImageRequests.isHeader(place.name), plan.steps == [.remove] { return .removal(place) }
         guard ImageRequests.isData(place.name) else { return nil }
         if case .rollback(let snap)? = plan.steps.first { return .rollback(place, to: snap) }
         if plan.steps.contains(.listSnaps) { return .versions(place) }
