@@ -71,7 +71,10 @@ package struct BlockOverlap: Hashable, Sendable {
 
     /// The bytes of the blocks, of an object of `size` bytes.
     package func bytes(upTo size: UInt64) -> UInt64 {
-        ranges(upTo: size).reduce(0) { $0 + $1.upperBound - $1.lowerBound }
+        let whole = Int(size / SnapLimits.overlapBlock)
+        var blocks = bits.prefix(whole / 8).reduce(0) { $0 + $1.nonzeroBitCount }
+        for block in whole / 8 * 8..<whole where contains(block: block) { blocks += 1 }
+        return UInt64(blocks) * SnapLimits.overlapBlock + (contains(block: whole) ? size % SnapLimits.overlapBlock : 0)
     }
 
     /// The blocks as byte ranges, which end at `size` at the latest.
