@@ -3,27 +3,47 @@ import Protocol
 import Storage
 import Wire
 
-/// Which requests use which object now, and which requests wait, in their order of arrival.
+/// Which requests use which part of which object now, and which requests wait, in their order of arrival.
 ///
 /// Writes follow each other without waiting. Reads, and requests whose outcome depends on the object's state, wait for
-/// the writes before them, so no client learns of data that could still be lost.
+/// the earlier writes that they overlap, so no client learns of data that could still be lost. Writes wait for the
+/// earlier reads that they overlap. See `ObjectSpan` for what a request covers.
 struct ObjectQueue {
     typealias Waiting = (request: OperationRequest, client: SessionID)
 
+    /// A request may pass at most this many waiting ones, which bounds the time of a search.
+    private static let mostPassed = 64
+
     private struct Activity {
-        var readers = 0
-        var writers = 0
-        /// A change is in progress and waits for data it reads: nothing else may begin. It counts as a writer.
-        var isHeld = false
+        var reads = ObjectSpans()
+        var writes = ObjectSpans()
+        /// Requests in progress that wait for the disk. While there is one, nothing else may begin.
+        var holds = 0
         /// A request that waited is being started.
         var isWaking = false
         var waiting: Deque<Waiting> = []
-        var isIdle: Bool { readers == 0 && writers == 0 && waiting.isEmpty }
+        var isWritten: Bool { holds > 0 || !writes.isEmpty }
+        var isIdle: Bool { reads.isEmpty && !isWritten && waiting.isEmpty }
 
-        /// True when the work in progress lets the request begin.
-        func allows(_ request: OperationRequest) -> Bool {
-            if isHeld || writers > 0 && request.steps.contains(where: \.readsState) { return false }
-            return readers == 0 || !request.isWrite
+        /// True when the work in progress, and the first `passing` waiting requests, let the request begin.
+        func allows(_ request: OperationRequest, passing: Int) -> Bool {
+            guard holds == 0, passing <= ObjectQueue.mostPassed else { return false }
+            let span = request.span, isWrite = request.isWrite
+            if isWrite, reads.overlap(span) { return false }
+            if writes.overlap(span), request.steps.contains(where: \.readsState) { return false }
+            return waiting.prefix(passing).allSatisfy { earlier, _ in
+                // Writes keep their order, whatever they cover.
+                !(isWrite && earlier.isWrite) && !span.overlaps(earlier.span)
+            }
+        }
+
+        /// The position of the first waiting request that may begin.
+        var firstAllowed: Int? {
+            for (index, next) in waiting.prefix(ObjectQueue.mostPassed).enumerated() {
+                if allows(next.request, passing: index) { return index }
+                if next.request.span == .whole { return nil }
+            }
+            return nil
         }
     }
 
@@ -39,17 +59,17 @@ struct ObjectQueue {
     /// beginning.
     func mayBegin(_ request: OperationRequest) -> Bool {
         guard let activity = activities[request.object] else { return true }
-        return activity.waiting.isEmpty && activity.allows(request)
+        return activity.allows(request, passing: activity.waiting.count)
     }
 
     /// True while the object has no work in progress and no waiting requests.
     func isIdle(_ object: ObjectID) -> Bool { activities[object] == nil }
 
     /// True while the object is being written.
-    func isWritten(_ object: ObjectID) -> Bool { activities[object].map { $0.writers > 0 } ?? false }
+    func isWritten(_ object: ObjectID) -> Bool { activities[object]?.isWritten ?? false }
 
     /// True while a request reads the object, or holds it.
-    func isInUse(_ object: ObjectID) -> Bool { activities[object].map { $0.readers > 0 || $0.isHeld } ?? false }
+    func isInUse(_ object: ObjectID) -> Bool { activities[object].map { !$0.reads.isEmpty || $0.holds > 0 } ?? false }
 
     /// True while requests wait for the object.
     func isAwaited(_ object: ObjectID) -> Bool { activities[object]?.waiting.isEmpty == false }
@@ -70,26 +90,36 @@ struct ObjectQueue {
 
     // MARK: Uses
 
-    mutating func beginRead(of object: ObjectID) { activities[object, default: Activity()].readers += 1 }
-    mutating func beginWrite(to object: ObjectID) { activities[object, default: Activity()].writers += 1 }
-
-    /// A read or a write has ended. True when no write is in progress any more.
-    mutating func end(on object: ObjectID, isWrite: Bool) -> Bool {
-        guard var activity = activities[object] else { preconditionFailure("\(object) is not in use") }
-        if isWrite { activity.writers -= 1 } else { activity.readers -= 1 }
-        precondition(activity.writers >= 0 && activity.readers >= 0, "\(object) released twice")
-        activities[object] = activity.isIdle ? nil : activity
-        return activity.writers == 0
+    /// What a request does with its object.
+    enum Use {
+        case read(ObjectSpan)
+        case write(ObjectSpan)
+        /// Nothing else may begin on the object. This counts as a write.
+        case hold
     }
 
-    /// Lets nothing else begin on the object.
-    mutating func hold(_ object: ObjectID) {
-        beginWrite(to: object)
-        activities[object]?.isHeld = true
+    mutating func begin(_ use: Use, of object: ObjectID) {
+        switch use {
+        case .read(let span): activities[object, default: Activity()].reads.insert(span)
+        case .write(let span): activities[object, default: Activity()].writes.insert(span)
+        case .hold: activities[object, default: Activity()].holds += 1
+        }
     }
 
-    /// The held object can be used again when its write has ended.
-    mutating func stopHolding(_ object: ObjectID) { activities[object]?.isHeld = false }
+    /// A use has ended. True when no write is in progress any more.
+    mutating func end(_ use: Use, of object: ObjectID) -> Bool {
+        guard let index = activities.index(forKey: object) else { preconditionFailure("\(object) is not in use") }
+        switch use {
+        case .read(let span): activities.values[index].reads.remove(span)
+        case .write(let span): activities.values[index].writes.remove(span)
+        case .hold:
+            precondition(activities.values[index].holds > 0, "\(object) is not held")
+            activities.values[index].holds -= 1
+        }
+        guard activities.values[index].isIdle else { return !activities.values[index].isWritten }
+        activities.remove(at: index)
+        return true
+    }
 
     // MARK: Waiting
 
@@ -120,21 +150,18 @@ struct ObjectQueue {
 
     var isLeaseAwaited: Bool { !awaitingLease.isEmpty }
 
-    /// The object's next waiting request, if the work in progress lets it begin.
-    func next(on object: ObjectID) -> OperationRequest? {
-        guard let activity = activities[object], let next = activity.waiting.first?.request, activity.allows(next)
-        else {
-            return nil
-        }
-        return next
+    /// The object's first waiting request that may begin, and its position among the waiting ones.
+    func next(on object: ObjectID) -> (request: OperationRequest, position: Int)? {
+        guard let activity = activities[object], let index = activity.firstAllowed else { return nil }
+        return (activity.waiting[index].request, index)
     }
 
     /// False while nothing uses the object, and while a request that waited for it is being started.
     func mayWake(_ object: ObjectID) -> Bool { activities[object]?.isWaking == false }
 
-    /// Removes the next request, which begins now.
-    mutating func beginNext(on object: ObjectID) -> Waiting? {
-        guard let next = activities[object]?.waiting.popFirst() else { return nil }
+    /// Removes a waiting request, which begins now.
+    mutating func beginNext(on object: ObjectID, at position: Int) -> Waiting? {
+        guard let next = activities[object]?.waiting.remove(at: position) else { return nil }
         activities[object]?.isWaking = true
         return next
     }

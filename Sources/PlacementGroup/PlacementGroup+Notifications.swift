@@ -22,7 +22,7 @@ extension PlacementGroup {
         _ request: OperationRequest, _ client: SessionID, _ payload: Bytes, timeoutMilliseconds: UInt32,
         in draft: ObjectDraft
     ) {
-        defer { release(request.object, writer: false) }
+        defer { endRead(request) }
         guard request.steps.count == 1 else { return answer(request, client, errno: Errno.invalid) }
         guard draft.exists else { return answer(request, client, errno: Errno.noEntry) }
         if let number = notifications.first(where: { $0.value.request == request.id })?.key {

@@ -119,14 +119,14 @@ extension PlacementGroup {
     private func readFailed(of version: ObjectID, _ request: OperationRequest, _ client: SessionID) {
         if inspect(version) { return readAgain(request, client) }
         answer(request, client, errno: Errno.inputOutput)
-        request.isWrite ? unhold(request.object) : release(request.object, writer: false)
+        request.isWrite ? unhold(request.object) : endRead(request)
     }
 
     /// Starts a request with reads again, once nothing blocks it any more.
     private func readAgain(_ request: OperationRequest, _ client: SessionID) {
         if request.isWrite { return beginAgain(request, client) }
         requests.waitFirst(request, client)
-        release(request.object, writer: false)
+        endRead(request)
     }
 
     /// This copy of an object is about to be replaced: client reads in progress on it start again.
@@ -144,11 +144,13 @@ extension PlacementGroup {
             // Ordinary reads take the short path.
             guard draft.exists else {
                 answer(request, client, errno: Errno.noEntry, outputs: request.dialect == nil ? [] : outputs)
-                return release(request.object, writer: false)
+                return endRead(request)
             }
             let pending = PendingRead(purpose: .request(request, client, outputs: outputs, step: step))
-            return host.read(
-                draft.object, offset: offset, length: Int(length), number: newRead(pending), for: slot)
+            // A write may extend the object before the read ends.
+            let size = host.size(of: draft.object) ?? 0
+            let length = min(UInt64(length), size - min(size, offset))
+            return host.read(draft.object, offset: offset, length: Int(length), number: newRead(pending), for: slot)
         }
         draft.outputs = outputs
         continueRead(Execution(request: request, client: client, draft: draft, step: step))
@@ -171,7 +173,7 @@ extension PlacementGroup {
             case .failed(let errno):
                 if execution.toleratesFailure(errno) { continue }
                 answer(request, client, errno: errno, outputs: execution.outputsAfterFailure)
-                return release(request.object, writer: false)
+                return endRead(request)
             case .reads(let offset, let length):
                 return fetch(offset: offset, length: length, for: execution)
             }
@@ -181,7 +183,7 @@ extension PlacementGroup {
 
     private func finishRead(_ request: OperationRequest, _ client: SessionID, _ outputs: [Bytes]) {
         answer(request, client, outputs: outputs)
-        release(request.object, writer: false)
+        endRead(request)
     }
 
     /// Reads stored data for a step, which then runs again.

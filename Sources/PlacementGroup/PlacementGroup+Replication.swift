@@ -7,6 +7,9 @@ import Wire
 struct PendingWrite {
     var version: Version
     var object: ObjectID
+    /// What it changes of the object, and the object's version before it.
+    var span: ObjectSpan
+    var prior: Version
     var client: SessionID
     var request: RequestID
     var outputs: [Bytes]
@@ -47,11 +50,12 @@ extension PlacementGroup {
             body: earlier.isEmpty
                 ? .replicate(entry: entry, operations: transaction, trimTo: trimTo)
                 : .replicateTogether(entries: earlier + [entry], operations: transaction, trimTo: trimTo))
+        let span = changedSpan(of: request)
         writes.append(
             PendingWrite(
-                version: version, object: request.object, client: client, request: request.id, outputs: outputs,
-                errno: errno, watch: request.watch, message: message))
-        requests.beginWrite(to: request.object)
+                version: version, object: request.object, span: span, prior: prior, client: client, request: request.id,
+                outputs: outputs, errno: errno, watch: request.watch, message: message))
+        requests.begin(.write(span), of: request.object)
         if recovery.isWorking {
             replicatePartly(message, earlier + [entry])
         } else {
@@ -69,6 +73,15 @@ extension PlacementGroup {
             apply(transaction, entries, trimTo: trimTo, .write(version, interval: interval))
             for (object, before) in zip(counted, bytes) { totals.changed(from: before, to: versionBytes(of: object)) }
         }
+    }
+
+    /// The blocks in which reads would notice a write that is about to be applied.
+    private func changedSpan(of request: OperationRequest) -> ObjectSpan {
+        let span = request.span
+        guard span != .whole, case .write(let offset, let data) = request.steps[0] else { return .whole }
+        // An object that is missing or removed has no size, so a write that creates it covers all of it.
+        let size = host.size(of: request.object) ?? 0
+        return offset + UInt64(data.count) <= size ? span : span.including(from: size)
     }
 
     /// The version of the next entry, or of one after it.
@@ -313,7 +326,7 @@ extension PlacementGroup {
             for listing in write.listings { host.reply(listing.reply, to: listing.client) }
             if write.request == .none { gaveUp(write.version) }
             if write.watch != nil { renewed(by: write) }
-            release(write.object, writer: true)
+            release(.write(write.span), of: write.object)
             if write.request == .none { trimCompleted(write.version) }
         }
         if scrub.awaitsCommits { beginExaminations() }

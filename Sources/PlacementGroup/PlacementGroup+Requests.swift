@@ -94,19 +94,22 @@ extension PlacementGroup {
     }
 
     /// An operation on the object has ended: requests that waited for it continue, in their order of arrival.
-    func release(_ object: ObjectID, writer: Bool) {
-        if requests.end(on: object, isWrite: writer), recovery.awaitsWrites {
-            resumeRecovery(of: object)
-        }
+    func release(_ use: ObjectQueue.Use, of object: ObjectID) {
+        if requests.end(use, of: object), recovery.awaitsWrites { resumeRecovery(of: object) }
         wake(object)
     }
+
+    /// A request that changes nothing has ended.
+    func endRead(_ request: OperationRequest) { release(.read(request.span), of: request.object) }
 
     /// Continues requests that waited for the object, in their order of arrival.
     func wake(_ object: ObjectID) {
         // A request that ends immediately leads to another call of this method. That call leaves the next request to
         // the loop that is already running. Otherwise the stack would grow with each waiting request.
         guard requests.mayWake(object) else { return }
-        while let first = requests.next(on: object), mayProceed(first), let next = requests.beginNext(on: object) {
+        while let (first, position) = requests.next(on: object), mayProceed(first),
+            let next = requests.beginNext(on: object, at: position)
+        {
             defer { requests.endWaking(object) }
             if isFenced(next.request) {
                 answer(next.request, next.client, errno: Errno.blocklisted)
@@ -133,7 +136,7 @@ extension PlacementGroup {
         } else if let errno = postponed.obstacle(to: request) {
             answer(request, client, errno: errno)
         } else {
-            requests.beginRead(of: request.object)
+            requests.begin(.read(request.span), of: request.object)
             read(request, client, outputs: [], step: 0)
         }
     }
@@ -141,21 +144,25 @@ extension PlacementGroup {
     func answer(
         _ request: OperationRequest, _ client: SessionID, errno: Int32 = 0, outputs: [Bytes] = []
     ) {
-        let version = request.dialect == nil ? copy.info.lastUpdate : version(of: request.object)
+        let version = request.dialect == nil ? copy.info.lastUpdate : versionSeen(by: request)
         host.reply(
             OperationReply(number: request.id.number, outcome: .done(errno: errno), version: version, outputs: outputs),
             to: client)
     }
 
-    /// Lets nothing else begin on the object until `unhold`.
-    func hold(_ object: ObjectID) {
-        requests.hold(object)
+    /// The object's version for a reply. A read that has passed writes gets the version before them, because they may
+    /// still be lost.
+    private func versionSeen(by request: OperationRequest) -> Version {
+        let object = request.object
+        guard !request.isWrite, requests.isWritten(object), let passed = writes.first(where: { $0.object == object })
+        else { return version(of: object) }
+        return passed.prior
     }
 
-    func unhold(_ object: ObjectID) {
-        requests.stopHolding(object)
-        release(object, writer: true)
-    }
+    /// Lets nothing else begin on the object until `unhold`.
+    func hold(_ object: ObjectID) { requests.begin(.hold, of: object) }
+
+    func unhold(_ object: ObjectID) { release(.hold, of: object) }
 
     /// Starts a held request again, before all others that wait for its object.
     func beginAgain(_ request: OperationRequest, _ client: SessionID) {
@@ -165,7 +172,7 @@ extension PlacementGroup {
 
     /// A request that changed nothing must not hold up those behind it.
     func settleFailed(_ object: ObjectID) {
-        requests.beginWrite(to: object)
-        release(object, writer: true)
+        hold(object)
+        unhold(object)
     }
 }

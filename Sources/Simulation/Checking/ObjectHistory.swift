@@ -3,7 +3,7 @@ public struct ObjectHistory: Sendable {
     /// A request.
     public struct Operation: Sendable {
         /// The client. Changes of one client to one object take effect in the order in which they were begun, and its
-        /// reads come after its earlier changes.
+        /// reads come after its earlier changes, unless they `mayPass` them.
         public var client: Int
         /// The requested steps.
         public var steps: [ObjectModel.Step]
@@ -11,6 +11,14 @@ public struct ObjectHistory: Sendable {
         public var scope: VersionedObject.Scope
         /// The answer; nil when there was none. Then the request took effect at any time after its beginning, or never.
         public var outcome: ObjectModel.Outcome?
+
+        /// True for a single read of the head, and a single write of other blocks.
+        fileprivate func mayPass(_ other: Operation) -> Bool {
+            guard steps.count == 1, other.steps.count == 1, scope.snap == nil, case .read(let read) = steps[0],
+                case .write(let written, _) = other.steps[0]
+            else { return false }
+            return !read.overlaps(written)
+        }
     }
 
     enum Event {
@@ -158,7 +166,7 @@ private struct Search {
         for (other, at) in place where other < number && operations[other].client == operation.client {
             // A read whose answer was lost is repeated, after a later change that was kept.
             guard operations[other].steps.contains(where: \.isWrite) else { continue }
-            guard next.settled & (1 << UInt64(at)) == 0 else { continue }
+            guard next.settled & (1 << UInt64(at)) == 0, !operation.mayPass(operations[other]) else { continue }
             // A change without an answer may never have been executed, but not after its successor.
             guard operations[other].outcome == nil else { return nil }
             next.settled |= 1 << UInt64(at)
