@@ -1,5 +1,6 @@
 import CSupport
 import Glibc
+import KeyValueStore
 
 /// The block file, with direct I/O through io_uring, or through a few threads if the system forbids or lacks that.
 ///
@@ -80,16 +81,16 @@ public final class FileDevice: BlockDevice {
         }
         var error: Int32 = 0
         if withoutRing {
-            engine = .threads(IOThreads(file: opened, eventDescriptor: events))
+            engine = .threads(FileOperation.threads(eventDescriptor: events))
             fallbackReason = "it is switched off"
         } else if let reason = FileSpace(descriptor: opened, path: path).reasonAgainstRing {
-            engine = .threads(IOThreads(file: opened, eventDescriptor: events))
+            engine = .threads(FileOperation.threads(eventDescriptor: events))
             fallbackReason = reason
         } else if let ring = nacre_ring_create(Self.entries, events, &error) {
             engine = .ring(ring)
             fallbackReason = nil
         } else {
-            engine = .threads(IOThreads(file: opened, eventDescriptor: events))
+            engine = .threads(FileOperation.threads(eventDescriptor: events))
             fallbackReason =
                 "\(String(cString: strerror(error))); allow it with sysctl kernel.io_uring_disabled=0, or in the "
                 + "container's seccomp profile"
@@ -153,6 +154,10 @@ public final class FileDevice: BlockDevice {
         return left - min(left, keptFree)
     }
 
+    private func queue(_ operation: FileOperation, tag: IOTag) {
+        if case .threads(let threads) = engine { threads.queue((operation, descriptor, tag)) }
+    }
+
     private func queued(_ result: Int32) {
         if result < 0 && queueError == 0 { queueError = -result }
     }
@@ -161,8 +166,7 @@ public final class FileDevice: BlockDevice {
     public func write(_ parts: [UnsafeRawBufferPointer], at offset: UInt64, durable: Bool, tag: IOTag) {
         let sync: Int32 = durable && !unsafeNoFlush ? 1 : 0
         guard case .ring(let ring) = engine else {
-            if case .threads(let threads) = engine { threads.write(parts, at: offset, durable: sync != 0, tag: tag) }
-            return
+            return queue(.write(parts, offset: offset, durable: sync != 0), tag: tag)
         }
         if parts.count == 1 { return write(parts[0], at: offset, durable: durable, tag: tag) }
         let vector = UnsafeMutablePointer<iovec>.allocate(capacity: parts.count)
@@ -179,7 +183,7 @@ public final class FileDevice: BlockDevice {
         switch engine {
         case .ring(let ring):
             queued(nacre_ring_write(ring, descriptor, bytes.baseAddress, UInt32(bytes.count), offset, sync, tag))
-        case .threads(let threads): threads.write([bytes], at: offset, durable: sync != 0, tag: tag)
+        case .threads: queue(.write([bytes], offset: offset, durable: sync != 0), tag: tag)
         }
     }
 
@@ -188,7 +192,7 @@ public final class FileDevice: BlockDevice {
         switch engine {
         case .ring(let ring):
             queued(nacre_ring_read(ring, descriptor, buffer.baseAddress, UInt32(buffer.count), offset, tag))
-        case .threads(let threads): threads.read(into: buffer, at: offset, tag: tag)
+        case .threads: queue(.read(buffer, offset: offset), tag: tag)
         }
     }
 
@@ -201,7 +205,7 @@ public final class FileDevice: BlockDevice {
         }
         switch engine {
         case .ring(let ring): queued(nacre_ring_datasync(ring, descriptor, tag))
-        case .threads(let threads): threads.flush(tag: tag)
+        case .threads: queue(.flush, tag: tag)
         }
     }
 
@@ -213,7 +217,7 @@ public final class FileDevice: BlockDevice {
         switch engine {
         case .ring(let ring):
             queued(nacre_ring_allocate(ring, descriptor, self.size, size - self.size, Self.growthTag))
-        case .threads(let threads): threads.allocate(self.size, size - self.size, tag: Self.growthTag)
+        case .threads: queue(.allocate(offset: self.size, length: size - self.size), tag: Self.growthTag)
         }
     }
 
@@ -252,7 +256,7 @@ public final class FileDevice: BlockDevice {
         completions.append(contentsOf: ready)
         ready.removeAll(keepingCapacity: true)
         switch engine {
-        case .threads(let threads): threads.reap { complete(tag: $0, result: $1, &completions) }
+        case .threads(let threads): threads.reap { complete(tag: $0.tag, result: $0.result, &completions) }
         case .ring(let ring):
             while true {
                 let count = Int(nacre_ring_reap(ring, reaped, UInt32(Self.reapLimit)))
@@ -367,7 +371,7 @@ public final class FileDevice: BlockDevice {
         let result: Int32
         switch engine {
         case .ring(let ring): result = nacre_ring_wait(ring)
-        case .threads(let threads): result = threads.wait()
+        case .threads(let threads): return threads.wait()
         }
         guard result >= 0 else { throw DeviceError(code: -result, "io_uring: \(String(cString: strerror(-result)))") }
     }

@@ -1,0 +1,148 @@
+import DequeModule
+import Glibc
+
+/// A few threads that do blocking work for an event loop.
+///
+/// The owner queues jobs, and hands them over with `submit`. They begin in the order of submission, run in parallel and
+/// end in any order. An eventfd announces their outcomes.
+///
+/// Sendable: the mutex protects what the threads share; only the owner uses the rest.
+package final class WorkerThreads<Job, Outcome>: @unchecked Sendable {
+    private let limit: Int
+    private let eventDescriptor: Int32?
+    private let work: @Sendable (Job) -> Outcome
+    private var queued: [Job] = []
+    private var running: [pthread_t] = []
+    private var reaped: [Outcome] = []
+
+    // Shared state, which the mutex protects.
+    private let mutex = UnsafeMutablePointer<pthread_mutex_t>.allocate(capacity: 1)
+    private let hasWork = UnsafeMutablePointer<pthread_cond_t>.allocate(capacity: 1)
+    private let hasEnded = UnsafeMutablePointer<pthread_cond_t>.allocate(capacity: 1)
+    private var waiting = Deque<Job>()
+    private var ended: [Outcome] = []
+    private var isEnding = false
+
+    /// Up to `limit` threads. The descriptor stays the caller's, who must call `end` before closing it.
+    package init(limit: Int, eventDescriptor: Int32?, work: @escaping @Sendable (Job) -> Outcome) {
+        (self.limit, self.eventDescriptor, self.work) = (limit, eventDescriptor, work)
+        pthread_mutex_init(mutex, nil)
+        pthread_cond_init(hasWork, nil)
+        pthread_cond_init(hasEnded, nil)
+    }
+
+    deinit {
+        precondition(running.isEmpty, "\(running.count) threads run when their work is given up")
+        pthread_mutex_destroy(mutex)
+        pthread_cond_destroy(hasWork)
+        pthread_cond_destroy(hasEnded)
+        mutex.deallocate()
+        hasWork.deallocate()
+        hasEnded.deallocate()
+    }
+
+    private func locked<Result>(_ body: () -> Result) -> Result {
+        pthread_mutex_lock(mutex)
+        defer { pthread_mutex_unlock(mutex) }
+        return body()
+    }
+
+    // MARK: - The owner
+
+    package func queue(_ job: Job) { queued.append(job) }
+
+    /// Hands over what is queued. Threads are created when there is work for them.
+    package func submit() {
+        guard !queued.isEmpty else { return }
+        let count = locked {
+            waiting.append(contentsOf: queued)
+            return waiting.count
+        }
+        queued.removeAll(keepingCapacity: true)
+        while running.count < min(count, limit), let thread = Routine({ [self] in run() }).start() {
+            running.append(thread)
+        }
+        guard running.isEmpty else { return _ = pthread_cond_signal(hasWork) }
+        // No thread could be created, so the owner does the work.
+        while let job = locked({ waiting.popFirst() }) { perform(job) }
+    }
+
+    /// Gives `body` the outcomes since the last call.
+    package func reap(_ body: (Outcome) -> Void) {
+        locked { swap(&ended, &reaped) }
+        for outcome in reaped { body(outcome) }
+        reaped.removeAll(keepingCapacity: true)
+    }
+
+    /// Waits until something can be reaped; something must be under way.
+    package func wait() {
+        locked { while ended.isEmpty { pthread_cond_wait(hasEnded, mutex) } }
+    }
+
+    /// Drops jobs that have not begun, and waits for the others.
+    package func end() {
+        locked {
+            isEnding = true
+            waiting.removeAll()
+        }
+        pthread_cond_broadcast(hasWork)
+        for thread in running { pthread_join(thread, nil) }
+        running = []
+    }
+
+    // MARK: - The threads
+
+    private func run() {
+        while let job = next() { perform(job) }
+    }
+
+    /// Each thread wakes the next one, so that the event loop wakes only the first.
+    private func next() -> Job? {
+        locked {
+            while waiting.isEmpty && !isEnding { pthread_cond_wait(hasWork, mutex) }
+            if waiting.count > 1 { pthread_cond_signal(hasWork) }
+            return waiting.popFirst()
+        }
+    }
+
+    private func perform(_ job: Job) {
+        let outcome = work(job)
+        let isFirst = locked {
+            ended.append(outcome)
+            pthread_cond_signal(hasEnded)
+            return ended.count == 1
+        }
+        guard isFirst, let eventDescriptor else { return }
+        var one: UInt64 = 1
+        _ = Glibc.write(eventDescriptor, &one, 8)
+    }
+}
+
+/// The code of a thread. A generic type cannot pass a function to C.
+private final class Routine {
+    private static let stackSize = 512 << 10
+    private let body: () -> Void
+
+    init(_ body: @escaping () -> Void) { self.body = body }
+
+    /// Nil when the system has no thread left.
+    func start() -> pthread_t? {
+        var attributes = pthread_attr_t()
+        pthread_attr_init(&attributes)
+        defer { pthread_attr_destroy(&attributes) }
+        pthread_attr_setstacksize(&attributes, Self.stackSize)
+        var thread = pthread_t()
+        let argument = Unmanaged.passRetained(self)
+        let result = pthread_create(
+            &thread, &attributes,
+            { raw in
+                if let raw { Unmanaged<Routine>.fromOpaque(raw).takeRetainedValue().body() }
+                return nil
+            }, argument.toOpaque())
+        guard result == 0 else {
+            argument.release()
+            return nil
+        }
+        return thread
+    }
+}
