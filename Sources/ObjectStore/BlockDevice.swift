@@ -104,10 +104,8 @@ public protocol BlockDevice: AnyObject {
     func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64, durable: Bool, tag: IOTag)
     func read(into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64, tag: IOTag)
     func flush(tag: IOTag)
-    /// Allocates space physically up to `size`. `self.size` grows to this, possibly in steps, until the completion.
-    /// With `prepared`, the first small writes there are as fast as later ones; this costs as much as writing all of
-    /// it.
-    func grow(to size: UInt64, prepared: Bool, tag: IOTag)
+    /// Allocates space physically up to `size`, which `self.size` is from the completion on. Its content is arbitrary.
+    func grow(to size: UInt64, tag: IOTag)
 
     /// Submits the queued operations.
     func submit() throws(DeviceError)
@@ -121,7 +119,7 @@ public protocol BlockDevice: AnyObject {
     /// Writes all of these, in any order.
     func writeNow(_ writes: [PlacedWrite]) throws(DeviceError)
     func flushNow() throws(DeviceError)
-    /// Allocates too. But while a `grow` is in progress, it only waits until that has gained something.
+    /// Allocates too. But while a `grow` is in progress, it only waits for that.
     func growNow(to size: UInt64) throws(DeviceError)
 
     /// Returns the space of a range within `size` to the file system. Until `fillNow`, nothing may write there, and

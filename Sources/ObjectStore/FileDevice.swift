@@ -34,33 +34,21 @@ public final class FileDevice: BlockDevice {
     /// Tags that are completed without the kernel: flushes that are left out.
     private var ready: [IOCompletion] = []
     private var growing: Growth?
-    /// Zeros for preparing space. A write to space that was only allocated makes the file system commit its own
-    /// journal, and every later durable write to the file waits for that. Compared with a large write, this costs
-    /// little.
-    private let zeros = BlockBuffer(count: FileDevice.zeroBytes)
 
-    /// A growth in progress. The space is allocated first, so that a failure shows early. If it is to be prepared, it
-    /// is then zeroed part by part, and `size` follows.
+    /// A growth in progress.
     private struct Growth {
         var tag: IOTag
         var size: UInt64
-        var isPrepared: Bool
         /// What the file system had left when the growth began.
         var leftBefore: UInt64
-        var isAllocated = false
-        /// The part being zeroed ends here.
-        var zeroingTo: UInt64 = 0
     }
     private var queueError: Int32 = 0
     private let reaped = UnsafeMutablePointer<nacre_completion>.allocate(capacity: FileDevice.reapLimit)
 
     private static let entries: UInt32 = 256
     private static let reapLimit = 256
-    /// Bytes zeroed by one write: few, so that other writes wait little for it.
-    private static let zeroBytes = 1 << 20
     /// Writes that `writeNow` has in flight at a time.
     private static let writesNowInFlight = 64
-    private static let growthTag = IOTag(TagKind.grow, 1)
 
     /// Opens `path`, which must exist; with `create` it must not. `withoutRing` does not try io_uring.
     public convenience init(
@@ -100,7 +88,6 @@ public final class FileDevice: BlockDevice {
         eventDescriptor = events
         size = UInt64(info.st_size)
         self.unsafeNoFlush = unsafeNoFlush
-        _ = zeros.bytes.initializeMemory(as: UInt8.self, repeating: 0)
     }
 
     deinit {
@@ -139,13 +126,9 @@ public final class FileDevice: BlockDevice {
         (remarks, keptFree) = (found.remarks, min(found.shared, journal))
     }
 
-    /// Bytes that the file system has left for all its users, and those that a growth in progress has taken already. A
-    /// system call, so it is not for every operation.
-    public var growable: UInt64 {
-        guard let growing else { return left }
-        // Until it is known whether the growth gets its space, the value from before it counts.
-        return growing.isAllocated ? left + (growing.size - size) : growing.leftBefore
-    }
+    /// Bytes that the file system has left for all its users. Until it is known whether a growth gets its space, the
+    /// value from before it counts. A system call, so it is not for every operation.
+    public var growable: UInt64 { growing?.leftBefore ?? left }
 
     private var left: UInt64 {
         var info = statvfs()
@@ -209,34 +192,14 @@ public final class FileDevice: BlockDevice {
         }
     }
 
-    /// Queues a fallocate. Space to be `prepared` is then zeroed part by part, and `size` grows with it. One growth at
-    /// a time.
-    public func grow(to size: UInt64, prepared: Bool, tag: IOTag) {
+    /// Queues a fallocate. One growth at a time.
+    public func grow(to size: UInt64, tag: IOTag) {
         precondition(growing == nil && size > self.size, "growing to \(size) from \(self.size)")
-        growing = Growth(tag: tag, size: size, isPrepared: prepared, leftBefore: left)
+        growing = Growth(tag: tag, size: size, leftBefore: left)
         switch engine {
-        case .ring(let ring):
-            queued(nacre_ring_allocate(ring, descriptor, self.size, size - self.size, Self.growthTag))
-        case .threads: queue(.allocate(offset: self.size, length: size - self.size), tag: Self.growthTag)
+        case .ring(let ring): queued(nacre_ring_allocate(ring, descriptor, self.size, size - self.size, tag))
+        case .threads: queue(.allocate(offset: self.size, length: size - self.size), tag: tag)
         }
-    }
-
-    /// A step of the growth is complete. After the last one, returns the completion of the whole growth.
-    private func advanceGrowth(_ result: Int64) -> IOCompletion? {
-        guard var growth = growing else { preconditionFailure("a growth goes on and none was begun") }
-        if result >= 0 {
-            if growth.isAllocated { size = growth.zeroingTo } else if !growth.isPrepared { size = growth.size }
-        }
-        growth.isAllocated = true
-        guard result >= 0, size < growth.size else {
-            growing = nil
-            return IOCompletion(tag: growth.tag, result: min(result, 0))
-        }
-        growth.zeroingTo = min(growth.size, size + UInt64(Self.zeroBytes))
-        growing = growth
-        let part = UnsafeRawBufferPointer(zeros.bytes)[..<Int(growth.zeroingTo - size)]
-        write([UnsafeRawBufferPointer(rebasing: part)], at: size, durable: false, tag: Self.growthTag)
-        return nil
     }
 
     /// One system call for everything queued; none when nothing is.
@@ -267,11 +230,11 @@ public final class FileDevice: BlockDevice {
     }
 
     private func complete(tag: IOTag, result: Int64, _ completions: inout [IOCompletion]) {
-        if tag != Self.growthTag {
-            completions.append(IOCompletion(tag: tag, result: result))
-        } else if let whole = advanceGrowth(result) {
-            completions.append(whole)
+        if let growth = growing, growth.tag == tag {
+            growing = nil
+            if result >= 0 { size = growth.size }
         }
+        completions.append(IOCompletion(tag: tag, result: result))
     }
 
     private func wake() {
@@ -344,8 +307,7 @@ public final class FileDevice: BlockDevice {
         guard unsafeNoFlush || fdatasync(descriptor) == 0 else { throw .system("cannot flush \(path)") }
     }
 
-    /// Allocates by a plain system call, without zeroing. If a growth is in progress, waits until that has gained
-    /// something.
+    /// Allocates by a plain system call. If a growth is in progress, waits for that instead.
     public func growNow(to size: UInt64) throws(DeviceError) {
         guard size > self.size else { return }
         guard growing == nil else { return try awaitGrowth() }
@@ -361,7 +323,7 @@ public final class FileDevice: BlockDevice {
         }
     }
 
-    /// Allocates by a plain system call, without zeroing.
+    /// Allocates by a plain system call.
     public func fillNow(at offset: UInt64, count: Int) throws(DeviceError) {
         try space.allocate(at: offset, count: count)
     }
@@ -376,10 +338,10 @@ public final class FileDevice: BlockDevice {
         guard result >= 0 else { throw DeviceError(code: -result, "io_uring: \(String(cString: strerror(-result)))") }
     }
 
-    /// Waits until the growth in progress has gained something or has ended. Keeps other completions for `poll`.
+    /// Waits until the growth in progress has ended. Keeps other completions for `poll`.
     private func awaitGrowth() throws(DeviceError) {
         let before = size
-        while growing != nil, size == before {
+        while growing != nil {
             try submit()
             try wait()
             var taken: [IOCompletion] = []

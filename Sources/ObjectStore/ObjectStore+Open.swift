@@ -38,10 +38,9 @@ extension ObjectStore {
                 }
             }
             try zero(0, StoreLimits.journalStart + superblock.prepared)
-            try device.growNow(to: superblock.dataStart)
             let growth = options.growth / unitSize * unitSize
             let data = superblock.capacity == 0 ? growth : min(growth, superblock.capacity)
-            try zero(superblock.dataStart, superblock.dataStart + data)
+            try device.growNow(to: superblock.dataStart + data)
             try device.flushNow()
             let block = BlockBuffer(count: StoreLimits.blockSize)
             superblock.encode(into: block.bytes)

@@ -64,8 +64,7 @@ extension ObjectStore {
     /// Grows the device before space runs out, so that no write waits for it.
     func growAhead() {
         guard space.isGrowthDue, !fillHoles() else { return }
-        guard let (size, prepared) = space.beginGrowth(besideBytes: counters.besideBytes) else { return }
-        device.grow(to: size, prepared: prepared, tag: IOTag(.grow, 0))
+        if let size = space.beginGrowth() { device.grow(to: size, tag: IOTag(.grow, 0)) }
     }
 
     func completeGrowth(_ result: Int64) {

@@ -14,8 +14,6 @@ struct Space {
     /// Bytes by which the region grows at a time.
     private let growth: UInt64
     private var isGrowing = false
-    /// Bytes that had been written next to the journal when the last growth began.
-    private var writtenAtGrowth: UInt64 = 0
 
     /// Bytes of the file system that data may still take.
     private var growable: UInt64 = 0
@@ -195,18 +193,11 @@ struct Space {
     @inline(__always)
     var isGrowthDue: Bool { !isGrowing && freeBytes < growth }
 
-    /// Begins a growth ahead of use. Returns the new size of the device, and whether the new space is to be filled with
-    /// zeros; nil when the region cannot grow.
-    ///
-    /// - Parameter besideBytes: the total of bytes written next to the journal.
-    mutating func beginGrowth(besideBytes: UInt64) -> (size: UInt64, prepared: Bool)? {
+    /// Begins a growth ahead of use. Returns the new size of the device; nil when the region cannot grow.
+    mutating func beginGrowth() -> UInt64? {
         guard let size = nextSize else { return nil }
         isGrowing = true
-        // While large writes fill the store, preparing space would write all of it twice, to a disk that is busy with
-        // these writes.
-        let isFilling = besideBytes - writtenAtGrowth >= growth / 2
-        writtenAtGrowth = besideBytes
-        return (size, !isFilling)
+        return size
     }
 
     /// The growth ahead of use has ended, with or without success.

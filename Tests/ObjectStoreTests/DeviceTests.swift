@@ -85,9 +85,9 @@ import Wire
         }
     }
 
-    @Test(arguments: [false, true], [false, true]) func readsWhatItWrote(withoutRing: Bool, prepared: Bool) throws {
+    @Test(arguments: [false, true]) func readsWhatItWrote(withoutRing: Bool) throws {
         try withFile(withoutRing) { device, path in
-            device.grow(to: 3 << 20, prepared: prepared, tag: 1)
+            device.grow(to: 3 << 20, tag: 1)
             #expect(try completions(device, 1) == [1: 0])
             #expect(device.size == 3 << 20)
             // More at a time than there are threads; some in several parts.
@@ -160,7 +160,7 @@ import Wire
     /// A growth that is waited for while it is under way.
     @Test(arguments: [false, true]) func waitsForAGrowth(withoutRing: Bool) throws {
         try withFile(withoutRing) { device, _ in
-            device.grow(to: 8 << 20, prepared: true, tag: 9)
+            device.grow(to: 8 << 20, tag: 9)
             try device.growNow(to: 8 << 20)
             #expect(device.size > 0)
             let done = try completions(device, 1)

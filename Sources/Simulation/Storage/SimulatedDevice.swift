@@ -150,14 +150,8 @@ public final class SimulatedDevice: BlockDevice {
     /// Queues a flush of the writes completed so far.
     public func flush(tag: IOTag) { queued.append((tag, .flush(covering: settled + unflushed.count))) }
 
-    /// Queues a growth. `prepared` is only counted: here, fresh space has arbitrary content, and costs nothing.
-    public func grow(to size: UInt64, prepared: Bool, tag: IOTag) {
-        if prepared { preparedGrowths += 1 }
-        queued.append((tag, .grow(size)))
-    }
-
-    /// Growths that requested space prepared for small writes.
-    public private(set) var preparedGrowths = 0
+    /// Queues a growth.
+    public func grow(to size: UInt64, tag: IOTag) { queued.append((tag, .grow(size))) }
 
     /// Passes queued operations to `step`.
     public func submit() {

@@ -27,7 +27,7 @@ enum FullJournal {
             device.read(into: buffer, at: offset, tag: tag)
         }
         func flush(tag: IOTag) {}
-        func grow(to size: UInt64, prepared: Bool, tag: IOTag) { device.grow(to: size, prepared: prepared, tag: tag) }
+        func grow(to size: UInt64, tag: IOTag) { device.grow(to: size, tag: tag) }
         func submit() throws(DeviceError) { try device.submit() }
         func poll(_ completions: inout [IOCompletion]) { device.poll(&completions) }
         func readNow(into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64) throws(DeviceError) {

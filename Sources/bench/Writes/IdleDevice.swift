@@ -35,7 +35,7 @@ final class IdleDevice: BlockDevice {
 
     func flush(tag: IOTag) { done.append(IOCompletion(tag: tag, result: 0)) }
 
-    func grow(to size: UInt64, prepared: Bool, tag: IOTag) {
+    func grow(to size: UInt64, tag: IOTag) {
         self.size = size
         done.append(IOCompletion(tag: tag, result: 0))
     }
