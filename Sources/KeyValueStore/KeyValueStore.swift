@@ -25,10 +25,8 @@ public struct KeyValueError: Error, Hashable, CustomStringConvertible {
     public init(_ description: String) { self.description = description }
 }
 
-/// An ordered map of bytes to bytes with atomic commits: RocksDB in production, memory under simulation.
-///
-/// Confined to one thread, except that an implementation may work on a flush elsewhere.
-public protocol KeyValueStore: AnyObject {
+/// Reads an ordered map of bytes to bytes. Each call may wait for the disk.
+public protocol KeyReader: AnyObject {
     /// The value of `key`, nil when there is none.
     func value(_ key: Bytes) throws(KeyValueError) -> Bytes?
 
@@ -38,6 +36,23 @@ public protocol KeyValueStore: AnyObject {
 
     /// The same for a range in which no key was ever removed as part of a range. This can cost half as much.
     func scanRemovedSingly(from lower: Bytes, to upper: Bytes, _ body: (Bytes, Bytes) -> Bool) throws(KeyValueError)
+}
+
+/// An ordered map of bytes to bytes with atomic commits: RocksDB in production, memory under simulation.
+///
+/// Confined to one thread, except that an implementation may work on a flush and on lookups elsewhere.
+public protocol KeyValueStore: KeyReader {
+    /// Returns the result of a lookup if that needs no disk. Otherwise queues the lookup, and returns nil.
+    func beginLookup(_ lookup: KeyLookup, tag: UInt64) throws(KeyValueError) -> KeyLookup.Found?
+
+    /// Starts the queued lookups.
+    func submitLookups()
+
+    /// Gives `body` the lookups that have ended, with their tags.
+    func pollLookups(_ body: (UInt64, Result<KeyLookup.Found, KeyValueError>) -> Void)
+
+    /// Sets how many bytes of its files the store keeps in memory.
+    func setCacheSize(_ bytes: Int)
 
     /// Applies the batches in order as one atomic commit.
     func write(_ batches: [KeyBatch], _ durability: Durability) throws(KeyValueError)
@@ -59,12 +74,29 @@ public protocol KeyValueStore: AnyObject {
     func holdReserve(_ bytes: Int) -> Int
 }
 
-extension KeyValueStore {
+extension KeyReader {
     /// For stores to which this makes no difference.
     public func scanRemovedSingly(
         from lower: Bytes, to upper: Bytes, _ body: (Bytes, Bytes) -> Bool
     ) throws(KeyValueError) { try scan(from: lower, to: upper, body) }
+}
 
-    /// For stores that cannot run out of space.
+/// For stores in memory.
+extension KeyValueStore {
+    /// Answers at once.
+    public func beginLookup(_ lookup: KeyLookup, tag: UInt64) throws(KeyValueError) -> KeyLookup.Found? {
+        try find(lookup)
+    }
+
+    /// Nothing is ever queued.
+    public func submitLookups() {}
+
+    /// Nothing is ever queued.
+    public func pollLookups(_ body: (UInt64, Result<KeyLookup.Found, KeyValueError>) -> Void) {}
+
+    /// There is no cache.
+    public func setCacheSize(_ bytes: Int) {}
+
+    /// They cannot run out of space.
     public func holdReserve(_ bytes: Int) -> Int { 0 }
 }

@@ -22,9 +22,12 @@ public final class RocksDBStore: KeyValueStore {
     }
 
     private let ballast: Ballast
-    let handle: OpaquePointer
+    private let handle: OpaquePointer
     private let settings: OpaquePointer
-    private let readOptions = rocksdb_readoptions_create()
+    private let reader: RocksDBReader
+    private let lookups: WorkerThreads<(KeyLookup, tag: UInt64), (tag: UInt64, Result<KeyLookup.Found, KeyValueError>)>
+    /// A copy of the owner's eventfd. Threads may outlive the owner's, and must not write to a file that got its number.
+    private let wakeDescriptor: Int32?
     private let loggedSync = rocksdb_writeoptions_create()
     private let unlogged = rocksdb_writeoptions_create()
     private let flushOptions = rocksdb_flushoptions_create()
@@ -37,7 +40,7 @@ public final class RocksDBStore: KeyValueStore {
     private var unflushed = 0
 
     /// Opens the store in `directory`; with `create` it is created. `wakeDescriptor` is an eventfd that is written to
-    /// when a flush of `beginFlush` ends.
+    /// when a lookup, or a flush of `beginFlush`, ends.
     public init(directory: String, create: Bool, options: Options = Options(), wakeDescriptor: Int32? = nil)
         throws(KeyValueError)
     {
@@ -66,6 +69,13 @@ public final class RocksDBStore: KeyValueStore {
         self.settings = settings
         handle = opened
         self.cache = cache
+        let wakeDescriptor = wakeDescriptor.map { fcntl($0, F_DUPFD_CLOEXEC, 0) }
+        self.wakeDescriptor = wakeDescriptor
+        let reader = RocksDBReader(opened)
+        self.reader = reader
+        lookups = WorkerThreads(limit: Self.lookupThreads, eventDescriptor: wakeDescriptor) { lookup, tag in
+            (tag, Result { () throws(KeyValueError) in try reader.find(lookup) })
+        }
         rocksdb_writeoptions_set_sync(loggedSync, options.unsafeNoFlush ? 0 : 1)
         rocksdb_writeoptions_disable_WAL(unlogged, 1)
         rocksdb_flushoptions_set_wait(flushOptions, 1)
@@ -135,8 +145,9 @@ public final class RocksDBStore: KeyValueStore {
 
     deinit {
         flusher.join()
+        lookups.end()
+        if let wakeDescriptor { close(wakeDescriptor) }
         BackgroundThreads.removeStore()
-        rocksdb_readoptions_destroy(readOptions)
         rocksdb_writeoptions_destroy(loggedSync)
         rocksdb_writeoptions_destroy(unlogged)
         rocksdb_close(handle)
@@ -172,28 +183,42 @@ public final class RocksDBStore: KeyValueStore {
         if let message { throw error("cannot read the metadata store \(directory)", message) }
         guard let opened else { throw KeyValueError("cannot read the metadata store \(directory)") }
         defer { rocksdb_close(opened) }
-        let options = rocksdb_readoptions_create()
-        defer { rocksdb_readoptions_destroy(options) }
-        return try value(key, of: opened, options)
+        return try RocksDBReader(opened).value(key)
     }
 
     /// Looks the key up; may read from the disk.
-    public func value(_ key: Bytes) throws(KeyValueError) -> Bytes? { try Self.value(key, of: handle, readOptions) }
+    public func value(_ key: Bytes) throws(KeyValueError) -> Bytes? { try reader.value(key) }
 
-    private static func value(_ key: Bytes, of handle: OpaquePointer, _ options: OpaquePointer?) throws(KeyValueError)
-        -> Bytes?
-    {
-        var message: UnsafeMutablePointer<CChar>?
-        let slice = key.withUnsafeBytes { raw in
-            rocksdb_get_pinned(handle, options, raw.chars, raw.count, &message)
-        }
-        if let message { throw error("metadata store: read failed", message) }
-        guard let slice else { return nil }
-        defer { rocksdb_pinnableslice_destroy(slice) }
-        var count = 0
-        let found = rocksdb_pinnableslice_value(slice, &count)
-        return Bytes(copying: UnsafeRawBufferPointer(start: found, count: count))
+    /// Walks an iterator over the range.
+    public func scan(from lower: Bytes, to upper: Bytes, _ body: (Bytes, Bytes) -> Bool) throws(KeyValueError) {
+        try reader.scan(from: lower, to: upper, body)
     }
+
+    /// The same with an iterator that ignores removals of ranges.
+    public func scanRemovedSingly(
+        from lower: Bytes, to upper: Bytes, _ body: (Bytes, Bytes) -> Bool
+    ) throws(KeyValueError) { try reader.scanRemovedSingly(from: lower, to: upper, body) }
+
+    /// Lookups that wait for the disk at a time.
+    private static let lookupThreads = 8
+
+    /// Answers from the block cache, or leaves the lookup to another thread.
+    public func beginLookup(_ lookup: KeyLookup, tag: UInt64) -> KeyLookup.Found? {
+        if let found = reader.findInMemory(lookup) { return found }
+        lookups.queue((lookup, tag))
+        return nil
+    }
+
+    /// Wakes these threads.
+    public func submitLookups() { lookups.submit() }
+
+    /// Takes their results.
+    public func pollLookups(_ body: (UInt64, Result<KeyLookup.Found, KeyValueError>) -> Void) {
+        lookups.reap { body($0.tag, $0.1) }
+    }
+
+    /// Resizes the block cache.
+    public func setCacheSize(_ bytes: Int) { rocksdb_cache_set_capacity(cache, bytes) }
 
     /// Writes one write batch of RocksDB. `.atFlush` does not use its log. If such a batch is large and its keys are in
     /// order, after removals of ranges, it is added as a table. Once a write or flush has failed, all others fail with
@@ -321,11 +346,8 @@ private final class Flusher: @unchecked Sendable {
         self.handle = handle
         self.writeOptions = writeOptions
         self.flushOptions = flushOptions
-        // A flush may outlive the owner's descriptor, and must not write to another file that has got its number.
-        self.wakeDescriptor = wakeDescriptor.map { fcntl($0, F_DUPFD_CLOEXEC, 0) }
+        self.wakeDescriptor = wakeDescriptor
     }
-
-    deinit { if let wakeDescriptor { close(wakeDescriptor) } }
 
     /// The most space that a table with this many bytes of changes takes. They may be compressed or not; an index and a
     /// filter are added.

@@ -159,7 +159,7 @@ final class LoneOSD: OSDEnvironment {
     func turn() -> Bool {
         core.endOfTurn()
         core.turnSent()
-        guard disk.device.pendingOperations > 0 || disk.keys.isFlushing else { return false }
+        guard disk.device.pendingOperations > 0 || disk.keys.isBusy else { return false }
         disk.device.step(using: &disk.random)
         disk.keys.step()
         store.collect()

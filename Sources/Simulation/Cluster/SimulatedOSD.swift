@@ -80,7 +80,7 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
     }
 
     private func startDisk() {
-        guard !isDiskBusy, disk.device.pendingOperations > 0 || disk.keys.isFlushing else { return }
+        guard !isDiskBusy, disk.device.pendingOperations > 0 || disk.keys.isBusy else { return }
         isDiskBusy = true
         let time = UInt64.random(in: 50...300, using: &cluster.random) * (cluster.areDisksFast ? 1 : slowness)
         cluster.events.after(time) { [weak self] in self?.diskTurn() }
@@ -90,7 +90,7 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
         isDiskBusy = false
         guard isAlive else { return }
         disk.device.step(using: &cluster.random)
-        if disk.keys.isFlushing { disk.keys.step() }
+        if disk.keys.isBusy { disk.keys.step() }
         store.collect()
         core.storeCompleted()
         messenger.core.requestTurnEnd()

@@ -135,7 +135,7 @@ public final class CrowdedOSD: OSDEnvironment {
             let messages = said
             said.removeAll()
             for (message, osd) in messages { answer(message, as: osd) }
-            let isDiskIdle = device.pendingOperations == 0 && !keys.isFlushing
+            let isDiskIdle = device.pendingOperations == 0 && !keys.isBusy
             if !isDiskIdle {
                 device.step(using: &random)
                 keys.step()

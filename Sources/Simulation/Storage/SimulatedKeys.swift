@@ -81,13 +81,20 @@ public final class SimulatedKeys: KeyValueStore {
     public var writesUntilCrash: Int?
     private var failed: KeyValueError?
 
+    /// Two of three lookups need the disk. They read the state at their beginning, and end with a later `step`.
+    public var isCold = false
+    private var lookupCount = 0
+    private var queuedLookups: [(tag: UInt64, found: KeyLookup.Found)] = []
+    private var pendingLookups: [(tag: UInt64, found: KeyLookup.Found)] = []
+    private var endedLookups: [(tag: UInt64, found: KeyLookup.Found)] = []
+
     /// An empty store.
     public init() {}
 
     /// Another store with the newest state of this one.
     func copy() -> SimulatedKeys {
         let other = SimulatedKeys()
-        (other.current, other.stable) = (current, current)
+        (other.current, other.stable, other.isCold) = (current, current, isCold)
         return other
     }
 
@@ -107,6 +114,28 @@ public final class SimulatedKeys: KeyValueStore {
     public func scan(from lower: Bytes, to upper: Bytes, _ body: (Bytes, Bytes) -> Bool) throws(KeyValueError) {
         try countRead()
         current.scan(from: lower, to: upper, body)
+    }
+
+    /// Answers at once, unless the store `isCold`.
+    public func beginLookup(_ lookup: KeyLookup, tag: UInt64) throws(KeyValueError) -> KeyLookup.Found? {
+        let found = try find(lookup)
+        lookupCount += 1
+        guard isCold, lookupCount % 3 != 0 else { return found }
+        queuedLookups.append((tag, found))
+        return nil
+    }
+
+    /// Passes queued lookups to `step`.
+    public func submitLookups() {
+        pendingLookups += queuedLookups
+        queuedLookups = []
+    }
+
+    /// Returns the lookups that `step` has completed.
+    public func pollLookups(_ body: (UInt64, Result<KeyLookup.Found, KeyValueError>) -> Void) {
+        let ended = endedLookups
+        endedLookups = []
+        for (tag, found) in ended { body(tag, .success(found)) }
     }
 
     /// Changes the newest state; the change certainly survives when it is `.durable` or flushed.
@@ -154,13 +183,16 @@ public final class SimulatedKeys: KeyValueStore {
     /// Flushes immediately.
     public func flush() { settle(unflushed.count) }
 
-    /// True while `step` would complete a flush.
-    public var isFlushing: Bool { flushing != nil }
+    /// True while `step` would complete something.
+    public var isBusy: Bool { flushing != nil || !pendingLookups.isEmpty }
 
-    /// Completes the flush in progress. False when there is none.
+    /// Completes the flush in progress, and the newest lookup, so that the older ones are outdated. False when there is
+    /// neither.
     @discardableResult
     public func step() -> Bool {
-        guard let count = flushing else { return false }
+        let lookup = pendingLookups.popLast()
+        if let lookup { endedLookups.append(lookup) }
+        guard let count = flushing else { return lookup != nil }
         flushing = nil
         settle(count)
         isFlushed = true
@@ -186,5 +218,6 @@ public final class SimulatedKeys: KeyValueStore {
         flushesUntilFailure = nil
         writesUntilCrash = nil
         isFlushed = false
+        (queuedLookups, pendingLookups, endedLookups) = ([], [], [])
     }
 }

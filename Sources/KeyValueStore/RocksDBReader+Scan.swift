@@ -1,13 +1,13 @@
 import CRocksDB
 import Wire
 
-extension RocksDBStore {
+extension RocksDBReader {
     /// Keys after which a scan counts as a long one.
     private static let shortScan = 128
 
     /// Walks an iterator over the range. A long scan does not keep blocks in the cache: a start reads everything once,
     /// and would fill the cache with that.
-    public func scan(from lower: Bytes, to upper: Bytes, _ body: (Bytes, Bytes) -> Bool) throws(KeyValueError) {
+    func scan(from lower: Bytes, to upper: Bytes, _ body: (Bytes, Bytes) -> Bool) throws(KeyValueError) {
         guard lower < upper else { return }
         let short = try scan(from: lower, to: upper, atMost: Self.shortScan, ScanOptions(), body)
         var end = short.end
@@ -18,7 +18,7 @@ extension RocksDBStore {
     }
 
     /// One iterator is enough: it ignores removals of ranges, and so keeps its errors (see `checkReadable`).
-    public func scanRemovedSingly(
+    func scanRemovedSingly(
         from lower: Bytes, to upper: Bytes, _ body: (Bytes, Bytes) -> Bool
     ) throws(KeyValueError) {
         guard lower < upper else { return }
@@ -85,7 +85,7 @@ extension RocksDBStore {
         }
         // The iterator has read the bound in them.
         withExtendedLifetime(options) {}
-        if let message { throw Self.error("metadata store: scan failed", message) }
+        if let message { throw RocksDBStore.error("metadata store: scan failed", message) }
     }
 }
 
