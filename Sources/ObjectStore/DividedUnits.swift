@@ -1,7 +1,7 @@
 import Wire
 
-/// The units that small objects share: which of their blocks are in use, and how many references each part has. Rebuilt
-/// from the units' records at open, like `UnitMap`, which counts each of these units as in use.
+/// The units that small objects share: which of their blocks are in use, and how many references each part has.
+/// `UnitMap` counts each of these units as in use.
 ///
 /// A part goes where it fits most tightly, so that free space stays in one piece. No unit is divided while another has
 /// space.
@@ -10,6 +10,10 @@ package struct DividedUnits {
         /// Blocks in use, and those of them at which a part begins.
         var used: UInt16 = 0
         var starts: UInt16 = 0
+        /// Blocks of parts that are in use, but have no references any more.
+        var dropped: UInt16 = 0
+        /// Blocks at which a shared part begins.
+        var shared: UInt16 = 0
         /// Its index among the units with as much free space.
         var index = 0
 
@@ -21,6 +25,12 @@ package struct DividedUnits {
                 count += 1
             }
             return count
+        }
+
+        /// Whether exactly this part is in use.
+        func has(_ place: UnitPlace) -> Bool {
+            starts & (1 << UInt16(place.first)) != 0
+                && DividedUnits.part(of: place.unit, at: Int(place.first), used: used, starts: starts) == place
         }
 
         /// The first of `count` adjacent free blocks.
@@ -52,12 +62,7 @@ package struct DividedUnits {
     }
 
     /// Whether exactly this part is in use.
-    package func isUsed(_ place: UnitPlace) -> Bool {
-        guard let division = divisions[UInt64(place.unit)] else { return false }
-        let blocks = place.blocks, end = Int(place.first) + Int(place.count)
-        let isEnd = end == StoreLimits.blocksPerUnit || (division.starts | ~division.used) & (1 << UInt16(end)) != 0
-        return division.used & blocks == blocks && division.starts & blocks == 1 << UInt16(place.first) && isEnd
-    }
+    package func isUsed(_ place: UnitPlace) -> Bool { divisions[UInt64(place.unit)]?.has(place) ?? false }
 
     // MARK: - Taking and giving back
 
@@ -95,6 +100,7 @@ package struct DividedUnits {
         remove(division, of: place.unit)
         division.used &= ~place.blocks
         division.starts &= ~place.blocks
+        division.dropped &= ~place.blocks
         guard division.used != 0 else { return true }
         put(division, for: place.unit)
         return false
@@ -121,18 +127,49 @@ package struct DividedUnits {
 
     private static func key(_ place: UnitPlace) -> UInt64 { UInt64(place.unit) << 8 | UInt64(place.part) }
 
-    /// The number of references to a part that is in use.
-    package func references(_ place: UnitPlace) -> UInt32 { more.isEmpty ? 1 : (more[Self.key(place)] ?? 0) + 1 }
-
-    /// Adds a reference to the part.
-    package mutating func share(_ place: UnitPlace) {
-        precondition(isUsed(place), "part \(place) is shared and not in use")
-        more[Self.key(place), default: 0] += 1
+    /// The number of references to a part; 0 if it is not in use.
+    package func references(_ place: UnitPlace) -> UInt32 {
+        guard let division = divisions[UInt64(place.unit)], division.has(place), division.dropped & place.blocks == 0
+        else { return 0 }
+        return division.shared & place.blocks == 0 ? 1 : (more[Self.key(place)] ?? 0) + 1
     }
 
-    /// Removes a reference to the part, which must be shared.
-    package mutating func unshare(_ place: UnitPlace) {
-        guard let others = more[Self.key(place)] else { preconditionFailure("part \(place) is not shared") }
+    /// Adds references to a part that has one.
+    package mutating func share(_ place: UnitPlace, times: UInt32 = 1) {
+        precondition(references(place) > 0, "part \(place) is shared and has no reference")
+        more[Self.key(place), default: 0] += times
+        divisions[UInt64(place.unit)]?.shared |= 1 << UInt16(place.first)
+    }
+
+    /// Drops a reference that the part has.
+    package mutating func dropReference(to place: UnitPlace) {
+        guard let others = more[Self.key(place)] else {
+            divisions[UInt64(place.unit)]?.dropped |= place.blocks
+            return
+        }
         more[Self.key(place)] = others > 1 ? others - 1 : nil
+        if others == 1 { divisions[UInt64(place.unit)]?.shared &= ~place.blocks }
+    }
+
+    // MARK: - Encoding
+
+    /// The part that begins at a block, according to the masks of a unit.
+    static func part(of unit: UInt32, at first: Int, used: UInt16, starts: UInt16) -> UnitPlace {
+        let ends = (UInt32(starts | ~used) | 1 << UInt32(StoreLimits.blocksPerUnit)) >> UInt32(first + 1)
+        return UnitPlace(unit: unit, first: first, count: ends.trailingZeroBitCount + 1)
+    }
+
+    /// Writes the parts with references of a divided unit, as `MapPage` describes it.
+    func encode(_ unit: UInt32, into writer: inout ByteWriter) {
+        let division = divisions[UInt64(unit)] ?? Division()
+        writer.writeU16(division.used & ~division.dropped)
+        writer.writeU16(division.starts & ~division.dropped)
+        writer.writeU16(division.shared)
+        var shared = division.shared
+        while shared != 0 {
+            let place = Self.part(of: unit, at: shared.trailingZeroBitCount, used: division.used, starts: division.starts)
+            writer.writeU32(references(place))
+            shared &= shared - 1
+        }
     }
 }

@@ -9,8 +9,8 @@ import Wire
 /// committed.
 ///
 /// Changes are kept as they were logged, which costs a write almost nothing. Only a reader that looks up a key pays for
-/// sorting the keys of its kind. This is rare: what a busy store reads is in its cached objects, and most of the others
-/// have not changed.
+/// sorting the keys of its kind. The records of objects and units are looked up much more often, and only singly, so they
+/// are found by their hashes instead.
 struct KeyGeneration {
     /// All changes.
     private(set) var logged = LoggedKeys()
@@ -21,6 +21,9 @@ struct KeyGeneration {
     }
     /// By the first byte of the keys.
     private var kinds: [UInt8: Ordered] = [:]
+    /// The newest change of each record of an object or unit, from the first `hashedBatches`.
+    private var records = NewestChanges()
+    private var hashedBatches = 0
     /// A bit for each object whose record or units have changed, selected by its hash.
     private var changedObjects = [UInt64](repeating: 0, count: KeyGeneration.objectBits / 64)
     private static let objectBits = 1 << 18
@@ -41,6 +44,20 @@ struct KeyGeneration {
         ordered.batches = logged.batches.count
         kinds[kind] = ordered
         return ordered.newest
+    }
+
+    /// The newest change of an object's or a unit's record. It ignores removals of ranges, which concern only the units of
+    /// objects that no longer exist.
+    mutating func change(ofRecord key: Bytes) -> KeyChange? {
+        for batch in logged.batches[hashedBatches...] {
+            batch.forEach { key, value in
+                if key.first == StoreKeys.objectTag || key.first == StoreKeys.unitTag { records.put(key, value) }
+            } removingRange: { _, _ in
+            }
+        }
+        hashedBatches = logged.batches.count
+        guard let change = key.withUnsafeBytes({ records.change(of: $0) }) else { return nil }
+        return KeyChange(key: key, value: change.value.map { Bytes(copying: $0) })
     }
 
     /// Notes that keys of the object are among the changes.

@@ -50,6 +50,15 @@ struct KeyGenerations {
         return nil
     }
 
+    /// The same for the record of an object or unit, which is much faster.
+    mutating func change(ofRecord key: Bytes) -> KeyChange? {
+        if let change = young.change(ofRecord: key) { return change }
+        for index in ended.indices.reversed() {
+            if let change = ended[index].change(ofRecord: key) { return change }
+        }
+        return nil
+    }
+
     /// The changes of a kind of keys, the newest last.
     mutating func tables(of kind: UInt8) -> [KeyTable] {
         ended.indices.map { ended[$0].table(of: kind) } + [young.table(of: kind)]

@@ -1,52 +1,10 @@
-import Glibc
 import KeyValueStore
 import Wire
 
 /// Changes of keys of a run of records, as they were logged. They are sorted for the metadata store, which then takes
 /// millions of them many times faster. If a key has changed several times, the last change counts.
 package struct LoggedKeys: Sendable {
-    private struct Change {
-        var key: UnsafeRawBufferPointer
-        /// Nil removes the key.
-        var value: UnsafeRawBufferPointer?
-        /// The number of this change, counted from the first; below 0 for one that no longer counts.
-        var sequence: Int
-        /// The key's hash.
-        var hash: UInt32
-    }
-
-    /// The newest change of each key, found by the key.
-    private struct Newest {
-        private(set) var changes: [Change] = []
-        /// Indices in `changes` plus one, by hash; 0 for none. At least twice as many as there are changes.
-        private var table = [UInt32](repeating: 0, count: 1 << 12)
-
-        mutating func put(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer?, sequence: Int) {
-            let hash = Checksum.crc32c(key)
-            var slot = Int(hash) & (table.count - 1)
-            while table[slot] != 0 {
-                let index = Int(table[slot]) - 1
-                if changes[index].hash == hash, LoggedKeys.compare(changes[index].key, key) == 0 {
-                    changes[index].value = value
-                    changes[index].sequence = sequence
-                    return
-                }
-                slot = (slot + 1) & (table.count - 1)
-            }
-            changes.append(Change(key: key, value: value, sequence: sequence, hash: hash))
-            table[slot] = UInt32(changes.count)
-            if changes.count * 2 > table.count { grow() }
-        }
-
-        private mutating func grow() {
-            table = [UInt32](repeating: 0, count: table.count * 4)
-            for (index, change) in changes.enumerated() {
-                var slot = Int(change.hash) & (table.count - 1)
-                while table[slot] != 0 { slot = (slot + 1) & (table.count - 1) }
-                table[slot] = UInt32(index + 1)
-            }
-        }
-    }
+    private typealias Change = NewestChanges.Change
 
     /// The position of a change in the order of keys.
     private struct Place {
@@ -80,7 +38,7 @@ package struct LoggedKeys: Sendable {
     /// The combined result: first the removed ranges, then the changes of keys in order. No change is older than a
     /// removed range that contains it.
     package func inOrder() -> KeyBatch {
-        var newest = Newest()
+        var newest = NewestChanges()
         var removals: [Removal] = []
         var sequence = 0
         for batch in batches {
@@ -135,14 +93,7 @@ package struct LoggedKeys: Sendable {
         if left.order.3 != right.order.3 { return left.order.3 < right.order.3 }
         // If one key ends within these bytes, the other can only continue with zeros.
         if min(left.count, right.count) <= UInt32(ordered) { return left.count < right.count }
-        return compare(changes[Int(left.index)].key, changes[Int(right.index)].key) < 0
-    }
-
-    /// Below 0 when the left key comes first, 0 when they are the same.
-    fileprivate static func compare(_ left: UnsafeRawBufferPointer, _ right: UnsafeRawBufferPointer) -> Int {
-        guard let first = left.baseAddress, let second = right.baseAddress else { return left.count - right.count }
-        let compared = memcmp(first, second, min(left.count, right.count))
-        return compared == 0 ? left.count - right.count : Int(compared)
+        return NewestChanges.compare(changes[Int(left.index)].key, changes[Int(right.index)].key) < 0
     }
 
     /// Marks the changes in a removed range that are older than the removal.
@@ -152,13 +103,13 @@ package struct LoggedKeys: Sendable {
                 var low = 0, high = places.count
                 while low < high {
                     let middle = (low + high) / 2
-                    if compare(changes[Int(places[middle].index)].key, lower) < 0 {
+                    if NewestChanges.compare(changes[Int(places[middle].index)].key, lower) < 0 {
                         low = middle + 1
                     } else {
                         high = middle
                     }
                 }
-                while low < places.count, compare(changes[Int(places[low].index)].key, upper) < 0 {
+                while low < places.count, NewestChanges.compare(changes[Int(places[low].index)].key, upper) < 0 {
                     let index = Int(places[low].index)
                     if changes[index].sequence < removal.sequence { changes[index].sequence = -1 }
                     low += 1

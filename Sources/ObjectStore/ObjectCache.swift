@@ -1,62 +1,70 @@
+import DequeModule
 import Storage
 
-/// The objects in memory: those that were used last.
+/// The objects in memory.
 ///
-/// They are in two generations. When the younger one is full, it becomes the older one, and the previous older one is
-/// dropped. An object that is found in the older one moves to the younger.
+/// While there are too many, the oldest is dropped, unless it was used since it was last considered. Objects are dropped
+/// between turns, so what a request has loaded stays until it is applied.
 struct ObjectCache {
-    private let mostObjects: Int
-    private let mostUnits: Int
-    private var young: [ObjectID: CachedObject] = [:]
-    private var old: [ObjectID: CachedObject] = [:]
-    /// Units of the objects in the younger generation.
+    private var mostObjects: Int
+    private var mostUnits: Int
+    private var byID: [ObjectID: CachedObject] = [:]
+    /// The same in the order in which they are considered.
+    private var clock = Deque<CachedObject>()
     private var units = 0
     /// The object that was looked up last: the operations of a transaction are mostly on one object.
     private var latest: CachedObject?
     /// The objects that the transaction being applied has changed. They stay in memory until it has ended.
     private(set) var changed: [CachedObject] = []
 
-    init(objects: Int, units: Int) { (mostObjects, mostUnits) = (objects / 2, units / 2) }
+    /// How many objects a turn may load beyond the limits, and how many are considered at its end.
+    private static let objectsPerTurn = 1024
+
+    init(objects: Int, units: Int) { (mostObjects, mostUnits) = (objects, units) }
+
+    mutating func setLimits(objects: Int, units: Int) { (mostObjects, mostUnits) = (objects, units) }
 
     /// The object, if it is in memory.
     mutating func find(_ id: ObjectID) -> CachedObject? {
         if let latest, latest.id == id { return latest }
-        if let found = young[id] {
-            latest = found
-            return found
-        }
-        guard let found = old.removeValue(forKey: id) else { return nil }
-        insert(found)
+        guard let found = byID[id] else { return nil }
+        found.wasUsed = true
+        latest = found
         return found
     }
 
-    /// Keeps an object that was not in memory.
-    mutating func insert(_ object: CachedObject) {
-        if young.count >= mostObjects || units >= mostUnits { beginGeneration() }
-        put(object)
+    /// The object, which is added if it is not in memory. Then it is not loaded yet.
+    mutating func entry(_ id: ObjectID) -> CachedObject {
+        if let found = find(id) { return found }
+        // A scan of many objects need not end its turn.
+        if clock.count >= mostObjects + Self.objectsPerTurn { trim() }
+        let object = CachedObject(id: id)
+        byID[id] = object
+        clock.append(object)
         latest = object
+        return object
     }
 
-    private mutating func put(_ object: CachedObject) {
-        young[object.id] = object
-        object.countedUnits = 0
-        countUnits(of: object)
-    }
-
-    private mutating func beginGeneration() {
-        old = young
-        young = [:]
-        units = 0
-        for object in changed {
-            old[object.id] = nil
-            put(object)
+    /// Drops objects while there are too many.
+    mutating func trim() {
+        var left = min(2 * clock.count, Self.objectsPerTurn)
+        while clock.count > mostObjects || units > mostUnits, left > 0, let object = clock.popFirst() {
+            left -= 1
+            if object.wasUsed || object.touched || object.pins > 0 {
+                object.wasUsed = false
+                clock.append(object)
+            } else {
+                byID[object.id] = nil
+                units -= object.countedUnits
+                if latest === object { latest = nil }
+            }
         }
     }
 
-    /// Counts the units that the object in the younger generation has gained.
+    /// Counts the units that the object has gained or lost.
     mutating func countUnits(of object: CachedObject) {
-        units += object.units.count - object.countedUnits
-        object.countedUnits = object.units.count
+        units += object.unitCount - object.countedUnits
+        object.countedUnits = object.unitCount
     }
 
     /// The transaction being applied changes the object.
@@ -69,7 +77,7 @@ struct ObjectCache {
     /// The transaction is applied, and its changes are logged.
     mutating func endChanges() {
         for object in changed {
-            if object.units.count != object.countedUnits { countUnits(of: object) }
+            if object.unitCount != object.countedUnits { countUnits(of: object) }
             object.changedUnits.removeAll(keepingCapacity: true)
             object.recordChanged = false
             object.touched = false

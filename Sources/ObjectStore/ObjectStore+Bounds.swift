@@ -68,10 +68,12 @@ extension ObjectStore {
     private func loggedBytes(ofCloneOf id: ObjectID, limit: Int) throws(StoreError) -> Int {
         let object = try cached(id)
         guard let record = object.record else { return 0 }
-        try loadUnits(object)
+        try loadUnits(of: object)
         var bytes = record.attributes.reduce(0) { $0 + $1.name.utf8.count + $1.value.count }
-        // The unit's record, and its count of references.
-        bytes += object.units.count * StoreLimits.unitRecord
+        // The unit's record, and the references to each of its places.
+        for index in 0..<object.unitCount {
+            bytes += StoreLimits.unitRecord * (1 + (object.unit(index)?.layers.count ?? 0))
+        }
         return bytes + (try omapSize(id, limit: limit - bytes))
     }
 }

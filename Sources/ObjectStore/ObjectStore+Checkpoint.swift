@@ -101,9 +101,9 @@ extension ObjectStore {
         counters.quietCheckpoints += 1
     }
 
-    /// Writes the commit point alone, if it was requested and no record has included it.
+    /// Writes a superblock alone: for its version, or for a requested commit point that no record has included.
     private func writeMark() {
-        guard journal.isMarkDue else { return }
+        guard journal.isMarkDue || conversion.isMarkDue else { return }
         checkpoint = .writingMark(nil, writeSuperblock(position: superblock.position))
     }
 
@@ -127,7 +127,8 @@ extension ObjectStore {
 
     /// Begins to write the next superblock, with what is known by now.
     private func writeSuperblock(position: JournalPosition) -> Superblock {
-        let next = journal.superblock(after: superblock, position: position)
+        var next = journal.superblock(after: superblock, position: position)
+        if conversion.isMarkDue { next.version = Superblock.newestVersion }
         let buffer = BlockBuffer(count: StoreLimits.blockSize, from: buffers)
         next.encode(into: buffer.bytes)
         superblockBuffer = buffer
@@ -138,6 +139,8 @@ extension ObjectStore {
 
     func completeSuperblock() {
         superblockBuffer = nil
+        // The other copy was written before this one, and a version never falls.
+        if superblock.version == Superblock.newestVersion { conversion.noteMarked() }
         switch checkpoint {
         case .writingMark(let target, let next):
             superblock = next

@@ -4,10 +4,9 @@ import Wire
 
 /// Clones: several objects share a unit until one of them changes it.
 ///
-/// A shared unit is never written to. To change a part of it, an object gets a new unit with a copy of what it keeps,
-/// and gives up its reference to the old one. The new unit is written next to the record, like any large write.
-/// References are counted in memory. The count of a shared unit also has a key, so that a restart can distinguish
-/// sharing from two objects that were wrongly given the same unit. Content in the journal is found by its final
+/// The blocks that objects use in a shared place are never written to. To change a part of such a unit, an object gets a
+/// new place, and keeps the old one as a layer. In format 5, and for a part of a unit, it gets a copy of what it keeps
+/// instead. The copy is written next to the record, like any large write. Content in the journal is found by its final
 /// location, and so by all objects that share it.
 ///
 /// The checksums of a unit are seeded with its object and position. A clone's checksums are those of the original, with
@@ -18,7 +17,7 @@ extension ObjectStore {
         guard id != target else { return }
         let source = try cached(id)
         guard let record = source.record else { return try remove(target, batch, &writer) }
-        try loadUnits(source)
+        try loadUnits(of: source)
         try remove(target, batch, &writer)
         let copy = try existing(target)
         let number = number(of: copy)
@@ -34,9 +33,9 @@ extension ObjectStore {
                 writer.put(StoreKeys.omap(number, entry.key), entry.value)
             }
         }
-        for (index, unit) in source.units.enumerated() {
-            guard let unit else { continue }
-            copy.setUnit(index, share(unit, of: record.number, index, with: number, index))
+        for index in (0..<source.unitCount).reversed() {
+            guard let unit = source.unit(index) else { continue }
+            copy.setUnit(index, try share(unit, of: record.number, index, with: number, index))
         }
     }
 
@@ -46,21 +45,21 @@ extension ObjectStore {
     ) throws(StoreError) {
         let source = try cached(id)
         guard let record = source.record else { return }
-        try loadUnits(source)
+        try loadUnits(of: source)
         let copy = try existing(target)
-        try loadUnits(copy)
+        try loadUnits(of: copy)
         let end = min(record.size, offset + length)
         guard offset < end else { return }
-        let from = Source(number: record.number, size: record.size, units: source.units)
+        let from = Source(number: record.number, size: record.size, units: (0..<source.unitCount).map(source.unit))
         let unitSize = UInt64(StoreLimits.unitSize)
         // When an object is cloned onto itself, a unit may be freed before it is copied.
         var held: [UnitPlace] = []
         if source === copy {
             for index in Int(offset / unitSize)...Int((end - 1) / unitSize) {
-                if let unit = from.unit(index) { held.append(unit.place) }
+                from.unit(index)?.forEachPlace { held.append($0) }
             }
         }
-        for place in held { space.share(place) }
+        for place in held { try share(place) }
         let last = at + (end - offset)
         precondition(last <= StorageLimits.objectSize, "\(id) \(offset)..<\(end) to \(target) at \(at)")
         var next = at
@@ -70,7 +69,7 @@ extension ObjectStore {
             try cloneUnit(from, at: offset + (next - at), count: Int(stop - next), to: copy, index, at: next, batch)
             next = stop
         }
-        for place in held { release(place, batch) }
+        for place in held { try release(place, batch) }
         if last > copy.record?.size ?? 0 { copy.record?.size = last }
     }
 
@@ -93,10 +92,10 @@ extension ObjectStore {
         let isAll = at % unitSize == 0 && (count == Int(unitSize) || at + UInt64(count) >= copy.record?.size ?? 0)
         if isAll, from % unitSize == 0, count == Int(unitSize) || from + UInt64(count) == source.size {
             let before = copy.unit(index)
-            let unit = source.unit(Int(from / unitSize)).map {
-                share($0, of: source.number, Int(from / unitSize), with: owner, index)
+            let unit = try source.unit(Int(from / unitSize)).map { unit throws(StoreError) in
+                try share(unit, of: source.number, Int(from / unitSize), with: owner, index)
             }
-            if let before { release(before.place, batch) }
+            if let before { try release(before, batch) }
             if before != nil || unit != nil { copy.setUnit(index, unit) }
             return
         }
@@ -107,13 +106,13 @@ extension ObjectStore {
         if let before = copy.unit(index) {
             // What lies outside the range stays.
             content.present = before.present & ~Self.blocks(wholeIn: start, stop)
-            content.unsound = try load(before, content.present, of: owner, index, into: buffer)
+            content.unsound = try self.copy(content.present, of: before, owner: owner, index, into: buffer)
             (buffer.base + start).initializeMemory(as: UInt8.self, repeating: 0, count: count)
         }
         try copyRange(source, from: from, count: count, to: start, of: buffer, &content)
         if content.present == 0 {
             if let before = copy.unit(index) {
-                release(before.place, batch)
+                try release(before, batch)
                 copy.setUnit(index, nil)
             }
         } else {
@@ -135,7 +134,7 @@ extension ObjectStore {
             let target = start + Int(at - from)
             if let unit = source.unit(index) {
                 let wanted = unit.present & Self.blocks(touching: within, within + Int(stop - at))
-                let unsound = try load(unit, wanted, of: source.number, index, into: piece)
+                let unsound = try copy(wanted, of: unit, owner: source.number, index, into: piece)
                 for block in 0..<StoreLimits.blocksPerUnit where wanted & (1 << UInt16(block)) != 0 {
                     let first = max(within, block * blockSize)
                     let end = min(within + Int(stop - at), (block + 1) * blockSize)
@@ -176,10 +175,9 @@ extension ObjectStore {
 
     /// The record of a unit for another object that will share it.
     private func share(_ unit: UnitRecord, of owner: UInt64, _ index: Int, with other: UInt64, _ place: Int)
-        -> UnitRecord
+        throws(StoreError) -> UnitRecord
     {
-        space.share(unit.place)
-        changedShares.append(unit.place)
+        try unit.forEachPlace { place throws(StoreError) in try share(place) }
         counters.sharedUnits += 1
         var shared = unit
         for block in 0..<StoreLimits.blocksPerUnit where unit.has(block) {
@@ -190,42 +188,20 @@ extension ObjectStore {
         return shared
     }
 
-    /// Gives up a reference to a place. The last one frees it.
-    func release(_ place: UnitPlace, _ batch: Batch) {
-        if space.unshare(place) {
-            changedShares.append(place)
-        } else {
-            batch.freed.append(place)
-        }
-    }
-
-    /// Writes the reference counts that the transaction has changed.
-    func putShares(into batch: Batch, _ writer: inout KeyBatchWriter) {
-        for place in Set(changedShares).sorted(by: { ($0.unit, $0.first) < ($1.unit, $1.first) }) {
-            let count = space.units.references(place)
-            if count > 1 {
-                writer.put(key: { $0.writeRaw(StoreKeys.references(place)) }, value: { $0.writeU32(count) })
-            } else {
-                writer.remove(StoreKeys.references(place))
-            }
-        }
-        changedShares.removeAll(keepingCapacity: true)
-    }
-
     /// Gives the object a unit that is not shared and has space for blocks `0 ..< needed`. It gets the blocks `keeping`
     /// of the unit that it replaces, which is shared, or is a part that is too small.
     func ownUnit(
-        _ object: CachedObject, _ index: Int, insteadOf before: UnitRecord, keeping: UInt16, roomFor needed: Int = 1,
+        _ object: CachedObject, _ index: Int, insteadOf before: UnitRecord, keeping: UInt16, roomFor needed: Int,
         _ batch: Batch
     ) throws(StoreError) -> UnitRecord {
         let kept = before.present & keeping
         if kept == 0 {
             let place = try allocatePlace(for: object, index, blocks: needed, insteadOf: before.place)
-            release(before.place, batch)
+            try release(before, batch)
             object.setUnit(index, UnitRecord(place: place))
         } else {
             let buffer = BlockBuffer(count: StoreLimits.unitSize, from: buffers)
-            let unsound = try load(before, kept, of: number(of: object), index, into: buffer)
+            let unsound = try copy(kept, of: before, owner: number(of: object), index, into: buffer)
             try putUnit(object, index, buffer, UnitContent(present: kept, unsound: unsound), roomFor: needed, batch)
         }
         guard let unit = object.unit(index) else { preconditionFailure("unit \(index) of \(object.id) is not there") }
@@ -262,7 +238,7 @@ extension ObjectStore {
             batch.besideUnits.append(place.unit)
             uncommittedUnits[place.unit] = UncommittedUnit(buffer: buffer, index: 0, blocks: content.present)
         }
-        if let before = object.unit(index) { release(before.place, batch) }
+        if let before = object.unit(index) { try release(before, batch) }
         object.setUnit(index, unit)
         let first = content.present.trailingZeroBitCount
         // There may be empty blocks between those with data. Their bytes do not matter, but must be initialised.
@@ -281,46 +257,14 @@ extension ObjectStore {
             tag: IOTag(.beside, batch.lsn))
     }
 
-    /// Fills the places of `blocks` in `buffer` with the newest content of a unit's blocks, and returns those that do
-    /// not verify. Other blocks that are read with them become zeros. Waits for the device when a block is not in
-    /// memory.
-    private func load(
-        _ unit: UnitRecord, _ blocks: UInt16, of owner: UInt64, _ index: Int, into buffer: BlockBuffer
+    /// Fills the places of `blocks` in `buffer` with the content of a unit's blocks, and returns those that do not verify.
+    private func copy(
+        _ blocks: UInt16, of unit: UnitRecord, owner: UInt64, _ index: Int, into buffer: BlockBuffer
     ) throws(StoreError) -> UInt16 {
-        let home = firstBlock(of: unit.place)
-        var missing: UInt16 = 0, scattered: UInt16 = 0
-        for block in 0..<StoreLimits.blocksPerUnit where blocks & (1 << UInt16(block)) != 0 {
-            guard newest(home + UInt64(block)) == nil else { continue }
-            if kept.place(of: home + UInt64(block)) == nil {
-                missing |= 1 << UInt16(block)
-            } else {
-                scattered |= 1 << UInt16(block)
-            }
-        }
-        if missing != 0 {
-            counters.mergeReads += 1
-            let first = missing.trailingZeroBitCount
-            let count = StoreLimits.blocksPerUnit - missing.leadingZeroBitCount - first
-            let run = UnsafeMutableRawBufferPointer(
-                start: buffer.block(first).baseAddress, count: count * StoreLimits.blockSize)
-            let start = (home + UInt64(first)) * UInt64(StoreLimits.blockSize)
-            // One bad block must not make the others unreadable.
-            if device.failure(ofReading: start, into: run) != nil { scattered |= missing }
-            for block in first..<first + count where blocks & (1 << UInt16(block)) == 0 {
-                _ = buffer.block(block).initializeMemory(as: UInt8.self, repeating: 0)
-            }
-        }
-        for block in 0..<StoreLimits.blocksPerUnit where scattered & (1 << UInt16(block)) != 0 {
-            try readForMerge(home + UInt64(block), into: buffer.block(block))
-        }
         var unsound: UInt16 = 0
         for block in 0..<StoreLimits.blocksPerUnit where blocks & (1 << UInt16(block)) != 0 {
-            if let content = newest(home + UInt64(block)) {
-                buffer.block(block).copyMemory(from: UnsafeRawBufferPointer(content.bytes))
-            }
-            let checksum = Checksum.crc32c(UnsafeRawBufferPointer(buffer.block(block)))
             let seed = UnitRecord.seed(object: owner, block: blockNumber(index, block))
-            if checksum ^ seed != unit.checksums[block] { unsound |= 1 << UInt16(block) }
+            if try !fill(buffer.block(block), with: block, of: unit, seed: seed) { unsound |= 1 << UInt16(block) }
         }
         return unsound
     }

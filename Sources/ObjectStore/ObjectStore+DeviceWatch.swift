@@ -23,6 +23,7 @@ extension ObjectStore {
         if let (number, read) = reads.min(by: { $0.key < $1.key }) {
             works.append(DeviceWork(kind: .read, number: number, left: read.outstanding))
         }
+        if let read = loads.oldestRead { works.append(read) }
         if let coming = writeBack {
             let left = coming.reads + coming.writes + coming.blocks.count - coming.next
             works.append(DeviceWork(kind: .home, number: coming.first, left: left))

@@ -14,10 +14,10 @@ extension ObjectStore {
     private func place(of hole: UInt32) -> UInt64 { offset(of: hole * UInt32(StoreLimits.unitsPerHole)) }
 
     /// Changes keys in a transaction of the store's own.
-    func log(_ body: (Batch, inout KeyBatchWriter) -> Void) {
+    func log<Failure: Error>(_ body: (Batch, inout KeyBatchWriter) throws(Failure) -> Void) throws(Failure) {
         let batch = journal.openBatch(nextObject: nextObject)
         var writer = KeyBatchWriter(capacity: 256)
-        body(batch, &writer)
+        try body(batch, &writer)
         add(writer.finish(), to: batch)
         batch.nextObject = nextObject
     }
@@ -82,7 +82,7 @@ extension ObjectStore {
     func findHoles() throws(StoreError) {
         var found: [UInt32] = []
         try forEach(StoreKeys.holeTag) { key, _ throws(WireError) in
-            let hole = try StoreKeys.stretchOfHole(key)
+            let hole = try StoreKeys.shortNumber(key)
             guard space.claim(hole: hole) else {
                 throw WireError("a unit is in use at \(hole) MiB, where the file has a hole")
             }

@@ -76,7 +76,9 @@ extension ObjectStore {
     func writeHome() {
         guard let coming = writeBack, coming.reads == 0 else { return }
         var next = coming.next, writes = coming.writes
-        while writes < StoreLimits.homeWritesInFlight, next < coming.blocks.count {
+        // On a hard disk, a read waits for each write before it. So only blocks that are in the journal's way hurry.
+        let mayHurry = secondsSinceRead > 1 || coming.first < firstKept(at: journal.head.offset)
+        while writes < (mayHurry ? StoreLimits.homeWritesInFlight : 1), next < coming.blocks.count {
             let first = coming.blocks[next]
             next += 1
             // The block was written again in the meantime, or its unit was freed.

@@ -20,7 +20,7 @@ extension ObjectStore {
                 .noSpace, "a store of \(capacity.rawValue) bytes holds nothing: give it at least \(unitSize)")
         }
         let superblock = Superblock(
-            identity: identity, journalLength: journal, keptLength: options.keptLength,
+            version: options.hasNewestFormat ? Superblock.newestVersion : Superblock.formerVersion, identity: identity, journalLength: journal, keptLength: options.keptLength,
             prepared: journal * options.lengthsPrepared,
             capacity: (options.capacity?.rawValue ?? 0) / unitSize * unitSize, salt: options.salt)
         do throws(DeviceError) {
@@ -91,6 +91,7 @@ extension ObjectStore {
         let store = ObjectStore(device: device, keys: keys, options: options, superblock: superblock)
         store.counters = replay.counters
         store.kept = replay.kept
+        store.conversion = replay.conversion
         try store.findUnits()
         try store.nameUnvouched()
         return store
@@ -125,9 +126,9 @@ extension ObjectStore {
         let buffer = BlockBuffer(count: StoreLimits.blockSize)
         try forEach(StoreKeys.unitTag) { key, value throws(WireError) in
             let unit = try UnitRecord(value)
-            let home = firstBlock(of: unit.place)
-            for within in 0..<StoreLimits.blocksPerUnit
-            where unit.has(within) && (home + UInt64(within) >= end || blocks.contains(home + UInt64(within))) {
+            for within in 0..<StoreLimits.blocksPerUnit where unit.has(within) {
+                let home = home(of: within, in: unit)
+                guard home >= end || blocks.contains(home) else { continue }
                 let number = try StoreKeys.objectNumber(key)
                 let block = blockNumber(try StoreKeys.unitIndex(key), within)
                 if !isVouchedFor(unit, within, of: number, block, buffer) { found[number, default: []].append(block) }
@@ -144,9 +145,8 @@ extension ObjectStore {
         _ unit: UnitRecord, _ within: Int, of number: UInt64, _ block: UInt64, _ buffer: BlockBuffer
     ) -> Bool {
         do throws(DeviceError) {
-            try device.readNow(
-                into: buffer.bytes,
-                at: location(of: firstBlock(of: unit.place) + UInt64(within)) * UInt64(StoreLimits.blockSize))
+            let location = location(of: home(of: within, in: unit))
+            try device.readNow(into: buffer.bytes, at: location * UInt64(StoreLimits.blockSize))
         } catch {
             return false
         }
@@ -154,10 +154,12 @@ extension ObjectStore {
         return checksum ^ UnitRecord.seed(object: number, block: block) == unit.checksums[within]
     }
 
-    func forEach(_ tag: UInt8, _ body: (Bytes, Bytes) throws(WireError) -> Void) throws(StoreError) {
+    func forEach(_ tag: UInt8, removedSingly: Bool = false, _ body: (Bytes, Bytes) throws(WireError) -> Void)
+        throws(StoreError)
+    {
         var failure: WireError?
         let first = Bytes([tag])
-        try scan(from: first, to: StoreKeys.end(ofPrefix: first)) { key, value in
+        try scan(from: first, to: StoreKeys.end(ofPrefix: first), removedSingly: removedSingly) { key, value in
             do throws(WireError) {
                 try body(key, value)
             } catch {
@@ -171,72 +173,32 @@ extension ObjectStore {
     /// Finds the units that are in use, and holes.
     private func findUnits() throws(StoreError) {
         takeGrowth()
-        let first = Bytes([StoreKeys.unitTag])
-        var failure: StoreError?
-        var highest = 0
-        var places: [UnitPlace] = []
-        try scan(from: first, to: StoreKeys.end(ofPrefix: first)) { key, value in
-            do throws(WireError) {
-                let place = try UnitRecord(value).place
-                places.append(place)
-                highest = max(highest, Int(place.unit) + 1)
-            } catch {
-                failure = StoreError(.failed, "metadata store: unit record: \(error)")
-            }
-            return failure == nil
-        }
-        if let failure { throw failure }
         // The file also contained its holes, and they may be beyond all units in use.
-        try forEach(StoreKeys.holeTag) { key, _ throws(WireError) in
-            highest = max(highest, (Int(try StoreKeys.stretchOfHole(key)) + 1) * StoreLimits.unitsPerHole)
+        var highest = 0
+        try forEach(StoreKeys.holeTag, removedSingly: true) { key, _ throws(WireError) in
+            highest = max(highest, (Int(try StoreKeys.shortNumber(key)) + 1) * StoreLimits.unitsPerHole)
         }
-        if highest > space.units.count {
-            try keys.noteCut(at: device.size)
-            do throws(DeviceError) {
-                try device.growNow(to: superblock.dataStart + UInt64(highest * StoreLimits.unitSize))
-            } catch {
-                throw StoreError(.noSpace, "\(error)")
-            }
-            takeGrowth()
-        }
-        for place in places { try space.claim(place) }
+        try restoreLength(units: highest)
+        try findPlaces()
         dropUnneeded()
-        try checkReferences()
         try findHoles()
+    }
+
+    /// Makes a truncated file long enough again for so many units.
+    func restoreLength(units: Int) throws(StoreError) {
+        guard units > space.units.count else { return }
+        try keys.noteCut(at: device.size)
+        do throws(DeviceError) {
+            try device.growNow(to: superblock.dataStart + UInt64(units * StoreLimits.unitSize))
+        } catch {
+            throw StoreError(.noSpace, "\(error)")
+        }
+        takeGrowth()
     }
 
     /// Drops blocks in the journal whose places replay has freed.
     private func dropUnneeded() {
         for (home, _) in kept.all where !isInUse(block: home) { kept.remove(home) }
-    }
-
-    /// Checks that the units with several references are those that the metadata store lists as shared.
-    private func checkReferences() throws(StoreError) {
-        let first = Bytes([StoreKeys.referencesTag])
-        var counted = 0
-        var failure: String?
-        try scan(from: first, to: StoreKeys.end(ofPrefix: first)) { key, value in
-            do throws(WireError) {
-                var reader = ByteReader(value)
-                let place = try StoreKeys.referencedPlace(key), count = try reader.readU32()
-                let isInUse = Int(place.unit) < space.units.count && space.units.isInUse(place)
-                let found = isInUse ? space.units.references(place) : 0
-                if count < 2 || found != count {
-                    failure = "unit \(place) has \(found) references, counted are \(count)"
-                }
-            } catch {
-                failure = "count of references: \(error)"
-            }
-            counted += 1
-            return failure == nil
-        }
-        let shared = space.units.shared
-        if failure == nil, counted != shared {
-            failure = "\(shared) units belong to several objects, \(counted) are shared"
-        }
-        if let failure {
-            throw StoreError(.failed, "metadata store: \(failure); recreate this OSD from its peers")
-        }
     }
 }
 

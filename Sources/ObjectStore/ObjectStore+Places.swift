@@ -20,9 +20,40 @@ extension ObjectStore {
         if let before, needed > before.count { count = max(count, 2 * Int(before.count)) }
         guard count < StoreLimits.blocksPerUnit else { return UnitPlace(unit: try allocate(1).first) }
         counters.smallPlaces += 1
-        if let found = space.allocatePart(count) { return found }
+        if let found = space.allocatePart(count) {
+            noteAllocated(found)
+            return found
+        }
         let unit = try allocate(1).first
         return space.divide(unit, for: count)
+    }
+
+    /// Whether a write to blocks `0 ..< needed` of the unit has to copy the others to a new place. With `isCloned`, the
+    /// unit will be shared by then.
+    func mustCopy(_ unit: UnitRecord, roomFor needed: Int, isCloned: Bool = false) -> Bool {
+        guard unit.place.isPart || !conversion.isMarked else { return false }
+        return needed > unit.place.count || isCloned || space.units.isShared(unit.place)
+    }
+
+    /// Gives a unit a place that is not shared and has space for blocks `0 ..< needed`. The blocks outside `keeping`
+    /// are about to be replaced.
+    func makeWritable(
+        _ unit: inout UnitRecord, of object: CachedObject, _ index: Int, keeping: UInt16, roomFor needed: Int,
+        _ batch: Batch
+    ) throws(StoreError) {
+        if mustCopy(unit, roomFor: needed) {
+            unit = try ownUnit(object, index, insteadOf: unit, keeping: keeping, roomFor: needed, batch)
+        } else if space.units.isShared(unit.place) {
+            unit.addLayer(writingTo: try allocate(1).first)
+            counters.layers += 1
+        }
+    }
+
+    /// Makes this the object's unit, and gives up the places in which it has no blocks any more.
+    func store(_ unit: inout UnitRecord, in object: CachedObject, _ index: Int, _ batch: Batch) throws(StoreError) {
+        while let empty = unit.removeEmptyPlace() { try release(empty, batch) }
+        if unit.present == 0 { try release(unit.place, batch) }
+        object.setUnit(index, unit.present == 0 ? nil : unit)
     }
 
     /// Whether the block, by its number in the file, belongs to an object.

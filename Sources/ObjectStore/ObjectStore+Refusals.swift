@@ -37,7 +37,7 @@ extension ObjectStore {
         for block in Int(read.offset / blockSize)...Int((read.end - 1) / blockSize) {
             let within = block % StoreLimits.blocksPerUnit
             guard let unit = object.unit(block / StoreLimits.blocksPerUnit), unit.has(within) else { continue }
-            let place = firstBlock(of: unit.place) + UInt64(within)
+            let place = home(of: within, in: unit)
             if !read.isCached || cache?.find(place) == nil { places.insert(place) }
         }
         return places
@@ -47,5 +47,6 @@ extension ObjectStore {
     func forgetRead(at place: UInt64) {
         cache?.forget(place)
         refusals.forget(place)
+        loads.forget(place)
     }
 }

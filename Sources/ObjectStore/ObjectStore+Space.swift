@@ -10,6 +10,12 @@ extension ObjectStore {
 
     /// Up to `wanted` adjacent units, at least one. All of them are physically allocated.
     func allocate(_ wanted: Int) throws(StoreError) -> (first: UInt32, count: Int) {
+        let (first, count) = try takeUnits(wanted)
+        for unit in first..<first + UInt32(count) { noteAllocated(UnitPlace(unit: unit)) }
+        return (first, count)
+    }
+
+    private func takeUnits(_ wanted: Int) throws(StoreError) -> (first: UInt32, count: Int) {
         if let found = space.allocate(wanted) { return found }
         // Growth ahead of use did not keep up. What it has gained so far may be enough; otherwise this waits for it.
         space.extend(toDeviceSize: device.size)
@@ -40,6 +46,7 @@ extension ObjectStore {
     /// is prepared.
     public func secondPassed() {
         let isQuiet = journal.secondPassed(besideBytes: counters.besideBytes, superblock)
+        secondsSinceRead += 1
         logEpoch()
         if isQuiet {
             requestMark()
@@ -77,11 +84,7 @@ extension ObjectStore {
     func releaseFreed() {
         while let place = space.nextFreed(markedUpTo: journal.durableMark) {
             guard !isComingHome(place) else { return }
-            do throws(StoreError) {
-                try space.releaseNextFreed()
-            } catch {
-                return stop(error)
-            }
+            space.releaseNextFreed()
         }
         // While there is work, the next record brings the commit point. Without work, nothing would bring it. If space
         // is short, clients that were refused wait for these units, so a checkpoint brings it.
@@ -137,15 +140,13 @@ extension ObjectStore {
             case .clone(let id, let target):
                 cloned += [id, target]
             case .write(let id, let offset, let data):
-                let object = try? cached(id)
-                if let object { try? loadUnits(object) }
-                let own = cloned.contains(id) ? nil : object
+                let own = cloned.contains(id) ? nil : try? cached(id, offset: offset, length: UInt64(data.count))
                 units += unitsNeeded(own, from: Int(offset), to: Int(offset) + data.count)
             case .zero(let id, let offset, let length):
                 let edges = [Int(offset), Int(offset + length)]
-                units += cloned.contains(id) ? edges.count : edgesShared(try? cached(id), edges)
+                units += cloned.contains(id) ? edges.count : edgesShared(id, edges)
             case .truncate(let id, let size):
-                units += cloned.contains(id) ? 1 : edgesShared(try? cached(id), [Int(size)])
+                units += cloned.contains(id) ? 1 : edgesShared(id, [Int(size)])
             case .cloneRange(_, _, _, let length, _):
                 units += Int(length) / unitSize + 2
             default: break
@@ -167,11 +168,12 @@ extension ObjectStore {
         return count
     }
 
-    private func edgesShared(_ object: CachedObject?, _ edges: [Int]) -> Int {
-        if let object { try? loadUnits(object) }
-        return edges.count { edge in
-            edge % StoreLimits.blockSize != 0
-                && object?.unit(edge / StoreLimits.unitSize).map { space.units.isShared($0.place) } ?? false
+    private func edgesShared(_ id: ObjectID, _ edges: [Int]) -> Int {
+        edges.count { edge in
+            guard edge % StoreLimits.blockSize != 0, let object = try? cached(id, offset: UInt64(edge), length: 1) else {
+                return false
+            }
+            return object.unit(edge / StoreLimits.unitSize).map { space.units.isShared($0.place) } ?? false
         }
     }
 

@@ -11,7 +11,7 @@ import Wire
 /// it calls `poll` (or `collect`, if an `endOfTurn` follows soon). After each of these calls it takes the results with
 /// `drainCompletions`.
 ///
-/// How a write travels: `submit` applies the transaction to the objects in memory, and collects the changed keys and
+/// How a write travels: `load` brings what it needs into memory. `submit` applies the transaction to the objects in memory, and collects the changed keys and
 /// the blocks in a `Batch`. `endOfTurn` writes the batch durably as one journal record (group commit). A batch is
 /// committed, and the owner is notified, when its record, its data and all earlier batches are complete. The blocks
 /// stay in the journal (`kept`) until the ring is about to overwrite them; then they are written to their final
@@ -84,8 +84,14 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
     var space: Space
 
     var objects: ObjectCache
-    /// Places whose reference count the current transaction has changed.
+    /// What `setCacheSize` was given last.
+    var cacheSize: Int?
+    var loads = Loads()
+    /// The pages of the map that the current transaction has changed, and the shared places that are in no page yet.
+    var changedPages: [UInt32] = []
     var changedShares: [UnitPlace] = []
+    var conversion = Conversion()
+    var coalescing = Coalescing()
     /// Whether the current transaction overwrites whole units in place.
     var isOverwritingUnits = false
 
@@ -103,6 +109,8 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
     var nextRead: UInt64 = 0
     /// Reads that are queued but not submitted to the device.
     var readsQueued = 0
+    /// Calls of `secondPassed` since the last read began.
+    var secondsSinceRead = 2
     var deviceWatch = DeviceWatch()
     var refusals = ReadRefusals()
 
@@ -143,7 +151,8 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
             try makeRoomInRecord(for: transaction)
             let batch = journal.openBatch(nextObject: nextObject)
             var writer = KeyBatchWriter(capacity: 512)
-            for operation in transaction.operations { try apply(operation, to: batch, &writer) }
+            let isLogged = transaction.logEntry != nil
+            for operation in transaction.operations { try apply(operation, isLogged: isLogged, to: batch, &writer) }
             if let (group, entry) = transaction.logEntry { set(entry, of: group, &writer) }
             putTouched(into: batch, &writer)
             add(writer.finish(), to: batch)
@@ -153,7 +162,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
             precondition(
                 batch.recordBytes <= limit + StoreLimits.batchTarget(journal: superblock.journalLength),
                 "a transaction logs \(batch.recordBytes) bytes, the limit is \(limit)")
-            if batch.recordBytes >= StoreLimits.batchTarget(journal: superblock.journalLength) { closeBatch() }
+            closeBatchIfFull()
             if batch.recordBytes + batch.besideBytes >= StoreLimits.eagerBatch { beginEarly(batch) }
         } catch {
             stop(error)
@@ -182,6 +191,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
         // Takes all completions: the descriptor becomes readable again only with the next one.
         device.poll(&deviceCompletions)
         for completion in deviceCompletions where stopReason == nil { complete(completion) }
+        collectLookups()
     }
 
     /// Gives `body` every completion since the last call, in order. `body` may call the store.
@@ -191,10 +201,11 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
             for completion in drained { body(completion) }
             drained.removeAll(keepingCapacity: true)
         }
+        loads.releaseFinished()
     }
 
     /// True when everything submitted is committed and no read is in flight.
-    public var isIdle: Bool { journal.isIdle && reads.isEmpty }
+    public var isIdle: Bool { journal.isIdle && reads.isEmpty && loads.isIdle }
 
     /// Requests a checkpoint of everything submitted so far, so that a restart has none of it to replay.
     /// `isCheckpointing` tells when it is done.
@@ -227,6 +238,12 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
         if changes.youngRecordBytes >= superblock.journalLength / 2 { closeGeneration() }
     }
 
+    @inline(__always)
+    func closeBatchIfFull() {
+        guard let batch = journal.gathering else { return }
+        if batch.recordBytes >= StoreLimits.batchTarget(journal: superblock.journalLength) { closeBatch() }
+    }
+
     /// Begins to write the current batch before the turn ends, if the device is not busy. The rest of the turn is
     /// computed in the meantime. It also avoids that all waiting callers get their answers at once, and then send their
     /// next requests at once.
@@ -248,6 +265,10 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
 
     /// Does whatever has become possible and submits it to the device once.
     func pump() {
+        convert()
+        advanceCoalescing()
+        // A transaction that has failed half-way must not be written.
+        guard stopReason == nil else { return }
         if journal.isBatchDue { closeBatch() }
         while stopReason == nil, let batch = journal.nextToWrite {
             guard seal(batch) else { break }
@@ -261,7 +282,9 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
         punchHoles()
         growAhead()
         prepareJournal()
+        objects.trim()
         guard stopReason == nil else { return }
+        if loads.hasLookups { keys.submitLookups() }
         submitToDevice()
     }
 
@@ -271,7 +294,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
             switch tag.kind {
             // An unprepared part of the journal is only slower. If it cannot be written, the write of a record there
             // will fail.
-            case .read, .grow, .recall, .prepare: true
+            case .read, .load, .grow, .recall, .prepare: true
             default: false
             }
         if completion.result < 0, !mayFail {
@@ -283,6 +306,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
         case .journal, .beside: completeBatchWrite(tag.number)
         case .home: completeHomeWrite()
         case .read: completeRead(tag.number, result: completion.result)
+        case .load: completeBlockRead(tag.number)
         case .flush: completeFlush()
         case .superblock: completeSuperblock()
         case .grow: completeGrowth(completion.result)
@@ -297,8 +321,9 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
         guard stopReason == nil else { return }
         stopReason = reason
         completions.append(.failed(reason))
-        for read in reads.values.sorted(by: { $0.token < $1.token }) {
-            completions.append(.read(read.token, .failure(reason)))
+        let loading = loads.waiting.compactMap { if case .read(let read) = $0.purpose { read.token } else { nil } }
+        for token in (reads.values.map(\.token) + Set(loading)).sorted() {
+            completions.append(.read(token, .failure(reason)))
         }
         abandonedReads = Array(reads.values)
         reads = [:]
@@ -314,54 +339,4 @@ public struct UnvouchedObject: Hashable, Sendable {
     public var object: ObjectID
     /// Numbers of the blocks of 4 KiB in it, in order.
     public var blocks: [UInt64]
-}
-
-/// What the store has done since it was opened.
-public struct StoreCounters: Hashable, Sendable {
-    /// Journal records written, and their bytes.
-    public var records: UInt64 = 0
-    /// Bytes of those records.
-    public var journalBytes: UInt64 = 0
-    /// Writes of blocks to their final locations.
-    public var homeWrites: UInt64 = 0
-    /// Bytes of those writes.
-    public var homeBytes: UInt64 = 0
-    /// Bytes written directly to new units.
-    public var besideBytes: UInt64 = 0
-    /// Checkpoints completed.
-    public var checkpoints: UInt64 = 0
-    /// Checkpoints that were begun because there were few writes.
-    public var quietCheckpoints: UInt64 = 0
-    /// Times a batch had to wait for space in the journal, or for that space to be prepared.
-    public var journalFull: UInt64 = 0
-    /// Blocks read to merge a smaller write with them.
-    public var mergeReads: UInt64 = 0
-    /// Blocks that did not verify.
-    public var corruptBlocks: UInt64 = 0
-    /// Records replayed at open.
-    public var replayedRecords: UInt64 = 0
-    /// Pieces of the journal's space that were prepared ahead of its records.
-    public var preparations: UInt64 = 0
-    /// Times a record wrapped around the end of the ring.
-    public var wraps: UInt64 = 0
-
-    /// References to units that were given to clones.
-    public var sharedUnits: UInt64 = 0
-    /// Units that were copied because they were shared, cloned in part, or too small.
-    public var copiedUnits: UInt64 = 0
-    /// Parts of units given to small objects.
-    public var smallPlaces: UInt64 = 0
-    /// Whole units that were overwritten in place because the store was full.
-    public var overwrittenUnits: UInt64 = 0
-
-    /// Blocks that a read found in the cache.
-    public var cachedBlocks: UInt64 = 0
-
-    /// Pieces of 1 MiB that were returned to the file system.
-    public var holes: UInt64 = 0
-    /// Pieces that the file system did not take back.
-    public var holesRefused: UInt64 = 0
-
-    /// All zero.
-    public init() {}
 }

@@ -32,6 +32,8 @@ package struct Replay<Device: BlockDevice, Keys: KeyValueStore> {
     private var unvouched: Set<UInt64> = []
     /// Blocks that are in the journal, as the metadata store lists them at the end.
     package private(set) var kept = KeptBlocks()
+    /// How far the store is converted at the end.
+    package private(set) var conversion = Conversion()
 
     private struct Record {
         var header: RecordHeader
@@ -89,7 +91,10 @@ package struct Replay<Device: BlockDevice, Keys: KeyValueStore> {
         try writeHome(leaving)
         try attempt { () throws(DeviceError) in try device.flushNow() }
         for (home, _) in leaving { kept.remove(home) }
+        let isNew = superblock.incarnation == 1 && superblock.version == Superblock.newestVersion
         try write { writer in
+            // An empty map is complete.
+            if isNew { writer.put(StoreKeys.conversion, conversion.noteStored(before: 0, of: 0, lsn: 0)) }
             kept.writeChanges(into: &writer)
             // No later start reads these records again.
             for block in unvouched.sorted() { writer.put(StoreKeys.lost(block), .empty) }
@@ -103,7 +108,17 @@ package struct Replay<Device: BlockDevice, Keys: KeyValueStore> {
         superblock.position = end
         superblock.incarnation += 1
         try writeSuperblock()
+        // Now both superblocks have this version.
+        if superblock.version == Superblock.newestVersion { try readConversion() }
         return superblock
+    }
+
+    private mutating func readConversion() throws(StoreError) {
+        do {
+            conversion = try Conversion(stored: try keys.value(StoreKeys.conversion))
+        } catch {
+            throw StoreError(.failed, "metadata store: state of the conversion: \(error)")
+        }
     }
 
     /// Notes where the newest content of each journalled block is.
@@ -156,7 +171,7 @@ package struct Replay<Device: BlockDevice, Keys: KeyValueStore> {
             batch.forEach { key, value in
                 guard key.first == StoreKeys.holeTag else { return }
                 do throws(WireError) {
-                    let hole = try StoreKeys.stretchOfHole(Bytes(copying: key))
+                    let hole = try StoreKeys.shortNumber(Bytes(copying: key))
                     if value == nil { holes.remove(hole) } else { holes.insert(hole) }
                 } catch {
                     failure = error
@@ -182,7 +197,7 @@ package struct Replay<Device: BlockDevice, Keys: KeyValueStore> {
                 found.append(key)
                 return true
             }
-            for key in found { result.insert(try StoreKeys.stretchOfHole(key)) }
+            for key in found { result.insert(try StoreKeys.shortNumber(key)) }
         } catch {
             throw StoreError(.failed, "metadata store: \(error)")
         }

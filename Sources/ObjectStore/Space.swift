@@ -1,3 +1,5 @@
+import Wire
+
 /// The space of the data region: which units are in use, how the region grows and shrinks, and how full it may get.
 ///
 /// What each write reads here is inlined, because a call would copy all of this.
@@ -123,26 +125,34 @@ struct Space {
     /// Lets small objects share a unit that was just allocated, and takes a part of it.
     mutating func divide(_ unit: UInt32, for count: Int) -> UnitPlace { units.divide(unit, for: count) }
 
-    /// Claims a place that a unit's record names, at open. Throws when the record cannot be right.
-    mutating func claim(_ place: UnitPlace) throws(StoreError) {
-        guard Int(place.unit) < units.count else {
-            throw StoreError(.failed, "metadata store: unit \(place) lies behind the end of the device")
-        }
-        guard units.claim(place) else {
-            throw StoreError(
-                .failed, "metadata store: another object has a part of unit \(place); recreate this OSD from its peers")
+    /// Adds references to a place, at open. Throws when they cannot be right.
+    mutating func claim(_ place: UnitPlace, references: UInt32) throws(WireError) {
+        guard units.claim(place, references: references) else {
+            throw WireError("another object has a part of unit \(place); recreate this OSD from its peers")
         }
     }
 
-    /// Adds a reference to a place that is in use.
-    mutating func share(_ place: UnitPlace) { units.addReference(to: place) }
+    /// Adds a reference to a place that a unit's record names.
+    mutating func addReference(to place: UnitPlace) throws(StoreError) {
+        _ = try references(place)
+        units.addReference(to: place)
+    }
 
-    /// Removes a reference to a shared place. False when the place is not shared: then the caller has to free it.
-    @inline(__always)
-    mutating func unshare(_ place: UnitPlace) -> Bool {
-        guard units.isShared(place) else { return false }
-        units.removeReference(to: place)
-        return true
+    /// Drops the reference of a unit's record to a place. Returns how many are left; with none, the caller has to free
+    /// the place.
+    mutating func dropReference(to place: UnitPlace) throws(StoreError) -> UInt32 {
+        let count = try references(place)
+        units.dropReference(to: place)
+        return count - 1
+    }
+
+    /// If a disk has lost what it reported as flushed, a record may name a place that is free.
+    private func references(_ place: UnitPlace) throws(StoreError) -> UInt32 {
+        let count = units.references(place)
+        guard count > 0 else {
+            throw StoreError(.failed, "metadata store: unit \(place) is freed twice; recreate this OSD from its peers")
+        }
+        return count
     }
 
     // MARK: Freed places
@@ -161,15 +171,9 @@ struct Space {
         return place
     }
 
-    /// Lets the oldest freed place be used again. Throws when it is free already.
-    mutating func releaseNextFreed() throws(StoreError) {
-        guard let (_, place) = pendingFree.popFirst() else { return }
-        // If a disk has lost what it reported as flushed, two objects may have the same number, and both free the same
-        // units.
-        guard units.isInUse(place) else {
-            throw StoreError(.failed, "metadata store: unit \(place) is freed twice; recreate this OSD from its peers")
-        }
-        units.release(place)
+    /// Lets the oldest freed place be used again.
+    mutating func releaseNextFreed() {
+        if let (_, place) = pendingFree.popFirst() { units.release(place) }
     }
 
     /// Whether space is short while a place waits that was freed by a record up to `lsn`.

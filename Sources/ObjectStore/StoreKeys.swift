@@ -8,7 +8,10 @@ import Wire
 /// | `O` pool, reversed hash, escaped name, snapshot | `ObjectRecord` |
 /// | `U` object number, index of the unit (u32) | `UnitRecord` |
 /// | `M` object number, key | omap value |
-/// | `R` unit number (u32), for a part of it a byte as in `UnitRecord` | its number of references (u32), if more than one |
+/// | `A` number of a page (u32) | format 6: `MapPage` |
+/// | `R` unit number (u32), for a part of it a byte as in `UnitRecord` | format 5: its number of references (u32), if more than one |
+/// | `V` | format 6: how much of the map is stored; see `Conversion` |
+/// | `N` as `O`, for a version that was removed | format 6: nothing; see `Coalescing` |
 /// | `H` number of a stretch of units (u32) | nothing: it is a hole |
 /// | `L` number of a stretch of the journal (u64) | its blocks that are not at their final location: `KeptBlocks` |
 /// | `D` number of a block in the file (u64) | nothing: its newest content is lost |
@@ -26,6 +29,10 @@ package enum StoreKeys {
     package static let referencesTag = UInt8(ascii: "R")
     package static let groupTag = UInt8(ascii: "G")
     package static let holeTag = UInt8(ascii: "H")
+    package static let pageTag = UInt8(ascii: "A")
+    static let coalescingTag = UInt8(ascii: "N")
+    static let conversionTag = UInt8(ascii: "V")
+    static let conversion = Bytes([conversionTag])
     static let stretchTag = UInt8(ascii: "L")
     static let lostTag = UInt8(ascii: "D")
     static let cutTag = UInt8(ascii: "C")
@@ -36,7 +43,7 @@ package enum StoreKeys {
     /// All kinds of keys that there are.
     package static let tags = [
         bindingTag, epochTag, holeTag, stretchTag, lostTag, cutTag, objectTag, unitTag, omapTag, referencesTag,
-        groupTag,
+        groupTag, pageTag, coalescingTag, conversionTag,
     ]
 
     private static func tagged(_ tag: UInt8, _ capacity: Int, _ body: (inout ByteWriter) -> Void) -> Bytes {
@@ -159,6 +166,18 @@ package enum StoreKeys {
         return place
     }
 
+    static func page(_ number: UInt32) -> Bytes { .encoding(capacity: 5) { writePage(number, into: &$0) } }
+
+    static func writePage(_ number: UInt32, into writer: inout ByteWriter) {
+        writer.writeU8(pageTag)
+        writer.writeU32(number.byteSwapped)
+    }
+
+    /// From the key of the removed version. `objectID` reads both.
+    static func coalescing(_ object: Bytes) -> Bytes {
+        tagged(coalescingTag, object.count) { $0.writeRaw(object[1..<object.count]) }
+    }
+
     static func hole(_ stretch: UInt32) -> Bytes {
         tagged(holeTag, 5) { $0.writeU32(stretch.byteSwapped) }
     }
@@ -182,8 +201,8 @@ package enum StoreKeys {
         return try reader.readU64().byteSwapped
     }
 
-    /// The number in a key that `hole` made.
-    package static func stretchOfHole(_ key: Bytes) throws(WireError) -> UInt32 {
+    /// The number in a key that `hole` or `page` made.
+    package static func shortNumber(_ key: Bytes) throws(WireError) -> UInt32 {
         var reader = ByteReader(key)
         _ = try reader.readU8()
         return try reader.readU32().byteSwapped

@@ -77,7 +77,25 @@ public enum StoreLimits {
     static let preparedAtOnce: UInt64 = 1 << 20
     static let preparationsPerQuietSecond = 128
 
-    /// If an object has at most this many units, they are looked up by their keys, otherwise by a scan.
+    /// The least memory for the caches of records, and for the metadata store's own cache.
+    static let smallestCaches = 64 << 10
+    static let smallestKeyCache = 8 << 20
+    /// About the bytes that an object takes in memory, without its units.
+    static let cachedObject = 576
+
+    /// The longest write that is widened to whole blocks.
+    static let widenedWrite = 16 << 10
+
+    /// Steps of coalescing in a turn, and removed versions whose keys are read at a time.
+    static let coalescingSteps = 8
+    static let coalescingJobs = 64
+    /// A step takes no further unit once it changes this many records, or moves this many blocks.
+    static let coalescedRecords = 256
+    static func coalescedBlocks(journal: UInt64) -> Int {
+        min(32, largestTransaction(journal: journal) / blockSize - (blocksPerUnit - 1))
+    }
+
+    /// Up to this many units of an object are looked up by their keys, more by a scan.
     static let unitsLookedUp = 2
     /// Up to this many keys of a range are removed one by one; more are removed as a range.
     static let keysRemovedSingly = 64

@@ -31,6 +31,10 @@ public struct StoreOptions: Sendable {
     public var capacity: ByteCount?
     /// How many stores share the file system, including this one. Each journal has its part of the space; used at format.
     public var neighbours: UInt64 = 1
+    /// Whether a new store gets format 6, which programs before release 0.4 refuse; used at format.
+    public var hasNewestFormat = false
+    /// Pages of the map of units that one step of a conversion stores.
+    public var convertedPages = 512
     /// A random number that no client knows; written at format. It prevents data from looking like journal records.
     public var salt: UInt64 = 0
     /// Bytes by which the data region is physically allocated ahead of use.
@@ -78,6 +82,8 @@ public enum Completion: Sendable {
     case committed(UInt64)
     /// The read's data: short at the object's size, zeros for holes.
     case read(UInt64, Result<Bytes, StoreError>)
+    /// What `load` did not find in memory is there.
+    case loaded(UInt64)
     /// The store has stopped permanently; nothing that was not committed before may be trusted. Reported once.
     case failed(StoreError)
 }

@@ -16,7 +16,7 @@ struct JournalPosition: Hashable {
 /// | offset | bytes | what |
 /// |---|---|---|
 /// | 0 | 8 | `NACREOSD` |
-/// | 8 | 4 | format version: 5 since small objects share units; 4, and 2 without kept length, are read |
+/// | 8 | 4 | format version: 6 or 5; 4, and 2 without kept length, are read |
 /// | 12 | 4 | OSD number |
 /// | 16 | 16 | cluster |
 /// | 32 | 16 | store |
@@ -34,12 +34,15 @@ struct JournalPosition: Hashable {
 /// | 132 | 8 | how much of the space of both has been prepared |
 /// | 4092 | 4 | CRC32C of the bytes before |
 package struct Superblock: Equatable {
-    /// The version that is written, and the others that are read. 1 had neither clones nor the metadata store's
-    /// binding; 3, which was in no release, had blocks in free units; 4 had no parts of units.
-    static let version: UInt32 = 5
-    static let olderVersions: [UInt32] = [2, 4]
+    /// The versions that are written, and the others that are read. 1 had neither clones nor the metadata store's
+    /// binding; 3, which was in no release, had blocks in free units; 4 had no parts of units; 5 has neither layers nor
+    /// a stored map of units.
+    static let newestVersion: UInt32 = 6
+    static let formerVersion: UInt32 = 5
+    private static let readVersions = [2, 4, formerVersion, newestVersion]
     private static let magic: UInt64 = 0x44534f_455243414e
 
+    var version: UInt32
     var identity: StoreIdentity
     package var generation: UInt64
     var incarnation: UInt64
@@ -75,7 +78,7 @@ package struct Superblock: Equatable {
     func encode(into buffer: UnsafeMutableRawBufferPointer) {
         let bytes = Bytes.encoding { writer in
             writer.writeU64(Self.magic)
-            writer.writeU32(Self.version)
+            writer.writeU32(version)
             writer.writeI32(identity.osd.rawValue)
             identity.cluster.encode(into: &writer)
             identity.store.encode(into: &writer)
@@ -103,16 +106,17 @@ package struct Superblock: Equatable {
         do {
             guard try reader.readU64() == Self.magic else { return nil }
             let version = try reader.readU32()
-            guard version == Self.version || Self.olderVersions.contains(version) else {
-                throw version > Self.version
+            guard Self.readVersions.contains(version) else {
+                throw version > Self.newestVersion
                     ? StoreError(
                         .newerFormat,
-                        "store format \(version) is newer than \(Self.version), which this build reads: upgrade it")
+                        "store format \(version) is newer than \(Self.newestVersion), which this build reads: upgrade it")
                     : StoreError(
                         .olderFormat,
-                        "store format \(version) is older than \(Self.version) and not one that this build reads: "
+                        "store format \(version) is older than \(Self.newestVersion) and not one that this build reads: "
                             + "recreate this OSD from its peers")
             }
+            self.version = max(version, Self.formerVersion)
             let osd = OSDID(try reader.readI32())
             let cluster = try UniqueID(from: &reader)
             identity = StoreIdentity(cluster: cluster, osd: osd, store: try UniqueID(from: &reader))
@@ -139,9 +143,10 @@ package struct Superblock: Equatable {
     }
 
     init(
-        identity: StoreIdentity, journalLength: UInt64, keptLength: UInt64, prepared: UInt64, capacity: UInt64,
-        salt: UInt64
+        version: UInt32, identity: StoreIdentity, journalLength: UInt64, keptLength: UInt64, prepared: UInt64,
+        capacity: UInt64, salt: UInt64
     ) {
+        self.version = version
         self.identity = identity
         generation = 1
         incarnation = 1

@@ -2,25 +2,36 @@ import Wire
 
 /// 64 KiB of an object: where they are and the checksums of their blocks.
 ///
+/// Blocks are written to the unit's own place. After a snapshot, the others stay where they were, in layers: units that
+/// the object shares with its older versions. Each block is in exactly one of these places, at its own position.
+///
 /// | bytes | what |
 /// |---|---|
 /// | 4 | unit number in the data region |
 /// | 2 | which of the 16 blocks are present; others read as zeros |
 /// | 4 each | per present block its CRC32C, xored with the seed of object number and block number |
-/// | 0 or 1 | if the object has only a part of the unit: its first block in the upper half, their number in the lower |
+/// | 0 or 1 | if the object has only a part of the unit: its first block in the upper half, their number in the lower; 0 if layers follow |
+/// | 6 each | since format 6, per layer: its unit number (u32), and which blocks are there (u16) |
 package struct UnitRecord: Equatable {
-    /// Has space for all blocks that are present.
-    package var place: UnitPlace
+    /// A unit that holds some of the blocks.
+    package struct Layer: Equatable {
+        package var unit: UInt32
+        package var blocks: UInt16
+    }
+
+    /// Has space for all blocks that are present. If there are layers, it is a whole unit.
+    package private(set) var place: UnitPlace
     /// Bit n: block n holds data.
-    package var present: UInt16 = 0
+    package private(set) var present: UInt16 = 0
     /// Checksums of its blocks; those of absent blocks mean nothing. Many thousands of these records are kept in
     /// memory.
     package var checksums = InlineArray<16, UInt32>(repeating: 0)
+    package private(set) var layers: [Layer] = []
 
     init(place: UnitPlace) { self.place = place }
 
     package static func == (left: UnitRecord, right: UnitRecord) -> Bool {
-        guard left.place == right.place, left.present == right.present else { return false }
+        guard left.place == right.place, left.present == right.present, left.layers == right.layers else { return false }
         for block in 0..<StoreLimits.blocksPerUnit
         where left.has(block) && left.checksums[block] != right.checksums[block] {
             return false
@@ -28,14 +39,75 @@ package struct UnitRecord: Equatable {
         return true
     }
 
+    // MARK: Blocks
+
     package func has(_ block: Int) -> Bool { present & (1 << UInt16(block)) != 0 }
 
+    /// The block is written to the unit's own place.
     mutating func set(_ block: Int, checksum: UInt32) {
+        if !layers.isEmpty { clear(block) }
         present |= 1 << UInt16(block)
         checksums[block] = checksum
     }
 
-    mutating func clear(_ block: Int) { present &= ~(1 << UInt16(block)) }
+    mutating func clear(_ block: Int) {
+        present &= ~(1 << UInt16(block))
+        for index in layers.indices { layers[index].blocks &= present }
+    }
+
+    // MARK: Places
+
+    /// The place that holds a block, or would get it.
+    @inline(__always)
+    package func place(of block: Int) -> UnitPlace {
+        for layer in layers where layer.blocks & (1 << UInt16(block)) != 0 { return UnitPlace(unit: layer.unit) }
+        return place
+    }
+
+    private var ownBlocks: UInt16 { layers.reduce(present) { $0 & ~$1.blocks } }
+
+    /// The blocks that are in a whole unit.
+    func blocks(in unit: UInt32) -> UInt16 {
+        unit == place.unit ? ownBlocks : layers.first { $0.unit == unit }?.blocks ?? 0
+    }
+
+    /// Passes each place to `body`. The record holds one reference to each.
+    package func forEachPlace<Failure: Error>(_ body: (UnitPlace) throws(Failure) -> Void) throws(Failure) {
+        try body(place)
+        for layer in layers { try body(UnitPlace(unit: layer.unit)) }
+    }
+
+    /// New blocks go to this unit from now on. The former place becomes a layer.
+    mutating func addLayer(writingTo unit: UInt32) {
+        precondition(!place.isPart, "part \(place) becomes a layer")
+        layers.append(Layer(unit: place.unit, blocks: ownBlocks))
+        place = UnitPlace(unit: unit)
+    }
+
+    /// Removes a place without blocks, and returns it. Nil if there is none, or it is the only place.
+    mutating func removeEmptyPlace() -> UnitPlace? {
+        guard let last = layers.last else { return nil }
+        if let index = layers.firstIndex(where: { $0.blocks == 0 }) {
+            return UnitPlace(unit: layers.remove(at: index).unit)
+        }
+        guard ownBlocks == 0 else { return nil }
+        defer { place = UnitPlace(unit: last.unit) }
+        layers.removeLast()
+        return place
+    }
+
+    /// The blocks in one whole unit are in another one from now on, which may hold some already.
+    mutating func move(from source: UInt32, to target: UInt32) {
+        let moved = blocks(in: source) | blocks(in: target)
+        layers.removeAll { $0.unit == source || $0.unit == target }
+        if place.unit == source || place.unit == target {
+            place = UnitPlace(unit: target)
+        } else {
+            layers.append(Layer(unit: target, blocks: moved))
+        }
+    }
+
+    // MARK: Encoding
 
     func encode(into writer: inout ByteWriter) {
         writer.writeU32(place.unit)
@@ -49,6 +121,12 @@ package struct UnitRecord: Equatable {
             return end
         }
         if place.isPart { writer.writeU8(place.part) }
+        guard !layers.isEmpty else { return }
+        writer.writeU8(0)
+        for layer in layers {
+            writer.writeU32(layer.unit)
+            writer.writeU16(layer.blocks)
+        }
     }
 
     package init(_ bytes: Bytes) throws(WireError) {
@@ -57,9 +135,24 @@ package struct UnitRecord: Equatable {
         present = try reader.readU16()
         for block in 0..<StoreLimits.blocksPerUnit where has(block) { checksums[block] = try reader.readU32() }
         guard reader.remaining > 0 else { return }
-        place = try UnitPlace(unit: place.unit, part: try reader.readU8())
+        let part = try reader.readU8()
+        guard part != 0 else {
+            try readLayers(from: &reader)
+            return
+        }
+        place = try UnitPlace(unit: place.unit, part: part)
         guard present >> UInt16(place.count) == 0 else { throw WireError("blocks behind the end of part \(place)") }
         try reader.expectEnd()
+    }
+
+    private mutating func readLayers(from reader: inout ByteReader) throws(WireError) {
+        repeat {
+            let layer = Layer(unit: try reader.readU32(), blocks: try reader.readU16())
+            guard layer.blocks != 0, layer.blocks & ~ownBlocks == 0, layer.blocks != ownBlocks,
+                blocks(in: layer.unit) == 0
+            else { throw WireError("unit \(layer.unit) cannot be a layer of unit \(place)") }
+            layers.append(layer)
+        } while reader.remaining > 0
     }
 
     /// The value that a block's checksum is xored with, so that a block written to or read from the wrong place does

@@ -1,23 +1,41 @@
+import Wire
+
 /// The units of the data region: which are free, which of them small objects share, and how many references each place
 /// has.
+///
+/// A place whose last reference is dropped is still in use, until it is released.
 struct Units {
     private var map = UnitMap()
     private var divided = DividedUnits()
+    /// For each unit, its number of references, or one of the marks below.
+    private var counts: [UInt8] = []
+    /// The number of references is in `largeCounts`.
+    static let manyMark: UInt8 = 254
+    /// Small objects share the unit.
+    static let dividedMark: UInt8 = 255
+    private var largeCounts = NumberTable<UInt32>()
+    /// Whole units with more than one reference.
+    private var sharedUnits = 0
 
     var count: Int { map.count }
     var free: Int { map.free }
     /// Units in use.
     var used: Int { map.used }
-    /// Places with more than one reference.
-    var shared: Int { map.shared + divided.shared }
 
     /// Adds free units up to `total`.
-    mutating func grow(to total: Int) { map.grow(to: total) }
+    mutating func grow(to total: Int) {
+        map.grow(to: total)
+        counts += repeatElement(0, count: total - counts.count)
+    }
 
     // MARK: Places
 
-    /// Takes up to `wanted` adjacent units; nil when none is free.
-    mutating func allocate(_ wanted: Int) -> (first: UInt32, count: Int)? { map.allocate(wanted) }
+    /// Takes up to `wanted` adjacent units, with one reference each; nil when none is free.
+    mutating func allocate(_ wanted: Int) -> (first: UInt32, count: Int)? {
+        guard let (first, count) = map.allocate(wanted) else { return nil }
+        for unit in Int(first)..<Int(first) + count { counts[unit] = 1 }
+        return (first, count)
+    }
 
     /// Takes a part of `count` blocks in a unit that small objects share; nil when none of these has space.
     mutating func allocatePart(_ count: Int) -> UnitPlace? { divided.allocate(count) }
@@ -25,36 +43,38 @@ struct Units {
     /// Lets small objects share a unit that was just allocated, and takes a part of it.
     mutating func divide(_ unit: UInt32, for count: Int) -> UnitPlace {
         divided.divide(unit)
+        counts[Int(unit)] = Self.dividedMark
         guard let found = divided.allocate(count) else { preconditionFailure("a whole unit has no \(count) blocks") }
         return found
     }
 
-    /// Claims a place that a unit's record names, at open. If it is taken already, it gets one more reference. False
-    /// when another object has a part of it, which is corruption.
-    mutating func claim(_ place: UnitPlace) -> Bool {
+    /// Adds references to a place, at open, and takes the place if it is free. False when another object has a part of
+    /// it, which is corruption.
+    mutating func claim(_ place: UnitPlace, references: UInt32) -> Bool {
+        let wasFree = map.claim(place.unit)
         guard place.isPart else {
-            if map.claim(place.unit) { return true }
-            guard !divided.isDivided(place.unit) else { return false }
-            map.share(place.unit)
+            guard counts[Int(place.unit)] != Self.dividedMark else { return false }
+            setCount(of: place.unit, to: self.references(place) &+ references)
             return true
         }
-        if map.claim(place.unit) { divided.divide(place.unit) }
-        if divided.claim(place) { return true }
-        guard divided.isUsed(place) else { return false }
-        divided.share(place)
+        if wasFree {
+            divided.divide(place.unit)
+            counts[Int(place.unit)] = Self.dividedMark
+        }
+        let isNew = divided.claim(place)
+        guard isNew || divided.isUsed(place) else { return false }
+        if references > (isNew ? 1 : 0) { divided.share(place, times: references - (isNew ? 1 : 0)) }
         return true
     }
 
-    /// Frees a place that was in use.
+    /// Frees a place that is in use and has no references.
     mutating func release(_ place: UnitPlace) {
-        if !place.isPart || divided.release(place) { map.release(place.unit) }
+        guard !place.isPart || divided.release(place) else { return }
+        map.release(place.unit)
+        counts[Int(place.unit)] = 0
     }
 
-    func isInUse(_ place: UnitPlace) -> Bool {
-        place.isPart ? divided.isUsed(place) : !map.isFree(place.unit) && !divided.isDivided(place.unit)
-    }
-
-    /// Whether a block of a unit belongs to an object.
+    /// Whether a block of a unit is in use.
     func isInUse(block: Int, of unit: UInt32) -> Bool {
         divided.isDivided(unit) ? divided.isUsed(block, of: unit) : !map.isFree(unit)
     }
@@ -63,20 +83,55 @@ struct Units {
 
     /// Inlined, because a call would copy all of this for each write.
     @inline(__always)
-    func isShared(_ place: UnitPlace) -> Bool { shared > 0 && references(place) > 1 }
+    func isShared(_ place: UnitPlace) -> Bool { sharedUnits + divided.shared > 0 && references(place) > 1 }
 
+    /// 0 for a place that no object has, or that does not exist.
     func references(_ place: UnitPlace) -> UInt32 {
-        place.isPart ? divided.references(place) : map.references(place.unit)
+        guard Int(place.unit) < counts.count else { return 0 }
+        return switch counts[Int(place.unit)] {
+        case Self.dividedMark: place.isPart ? divided.references(place) : 0
+        case _ where place.isPart: 0
+        case Self.manyMark: largeCounts[UInt64(place.unit)] ?? 0
+        case let count: UInt32(count)
+        }
     }
 
-    /// Adds a reference to the place.
+    /// Adds a reference to a place that has one.
     mutating func addReference(to place: UnitPlace) {
-        if place.isPart { divided.share(place) } else { map.share(place.unit) }
+        if place.isPart { divided.share(place) } else { setCount(of: place.unit, to: references(place) + 1) }
     }
 
-    /// Removes a reference to the place, which must be shared.
-    mutating func removeReference(to place: UnitPlace) {
-        if place.isPart { divided.unshare(place) } else { map.unshare(place.unit) }
+    /// Drops a reference that the place has.
+    mutating func dropReference(to place: UnitPlace) {
+        if place.isPart { divided.dropReference(to: place) } else { setCount(of: place.unit, to: references(place) - 1) }
+    }
+
+    private mutating func setCount(of unit: UInt32, to count: UInt32) {
+        let before = counts[Int(unit)]
+        sharedUnits += (count > 1 ? 1 : 0) - (before > 1 ? 1 : 0)
+        counts[Int(unit)] = UInt8(min(count, UInt32(Self.manyMark)))
+        if count >= Self.manyMark || before == Self.manyMark {
+            largeCounts[UInt64(unit)] = count >= Self.manyMark ? count : nil
+        }
+    }
+
+    // MARK: Pages
+
+    private func units(ofPage page: UInt32) -> Range<Int> {
+        (Int(page) * MapPage.units..<Int(page + 1) * MapPage.units).clamped(to: 0..<count)
+    }
+
+    /// Whether a unit of the page has references, or is divided.
+    func hasReferences(inPage page: UInt32) -> Bool { counts[units(ofPage: page)].contains { $0 != 0 } }
+
+    /// Writes the page as `MapPage` describes it.
+    func encode(page: UInt32, into writer: inout ByteWriter) {
+        for unit in units(ofPage: page) {
+            let count = counts[unit]
+            writer.writeU8(count)
+            if count == Self.manyMark { writer.writeU32(largeCounts[UInt64(unit)] ?? 0) }
+            if count == Self.dividedMark { divided.encode(UInt32(unit), into: &writer) }
+        }
     }
 
     // MARK: Stretches, which can be holes in the file

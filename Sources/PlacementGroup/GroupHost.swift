@@ -23,7 +23,7 @@ public protocol GroupHost: GroupStore, GroupPeers, GroupClients, GroupBudget {
 
 /// The store.
 ///
-/// Metadata reads answer at once and see everything committed through `commit`, on disk or not; data reads and commits
+/// Metadata reads wait for the disk unless their need was loaded. They see everything committed through `commit`, on disk or not; data reads and commits
 /// complete later, through the group's own methods.
 public protocol GroupStore: AnyObject {
     /// True once the OSD has to stop because the store could not be read: data that seems to be absent may exist.
@@ -43,7 +43,11 @@ public protocol GroupStore: AnyObject {
     /// Hands a transaction to the store. When it is durable, the group's `committed()` is called: once for each call of
     /// this method, in order.
     func commit(_ transaction: Transaction, for group: GroupSlot)
-    /// Reads data; the result goes to the group's `readCompleted`. Only for objects without writes in progress.
+    /// True if the store has the need in memory. Otherwise it loads this, and the group's `loadCompleted` follows.
+    func load(_ need: StoreNeed, number: UInt32, for group: GroupSlot) -> Bool
+    /// A short write with the stored bytes around it, up to the ends of its blocks; nil if these are not in memory.
+    func widened(_ object: ObjectID, offset: UInt64, data: Bytes) -> (offset: UInt64, data: Bytes)?
+    /// Reads data; the result goes to the group's `readCompleted`. Only for ranges without writes in progress.
     func read(_ object: ObjectID, offset: UInt64, length: Int, number: UInt32, for group: GroupSlot)
 
     func size(of object: ObjectID) -> UInt64?

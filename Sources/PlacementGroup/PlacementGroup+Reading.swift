@@ -2,7 +2,7 @@ import Protocol
 import Storage
 import Wire
 
-/// A data read in progress.
+/// A data read or a load in progress.
 struct PendingRead {
     enum Purpose {
         case push(PushKey, serial: UInt32)
@@ -12,11 +12,15 @@ struct PendingRead {
         case request(OperationRequest, SessionID, outputs: [Bytes], step: Int)
         /// Data that a step of any kind needs to continue.
         indirect case execution(Execution, offset: UInt64, length: UInt64)
+        /// A load after which a client's request begins again.
+        case load(OperationRequest, SessionID)
+        /// A load for the first message of the backlog.
+        case backlog
 
-        /// The client's request that it is for.
+        /// The client's request that gets the data.
         var request: (request: OperationRequest, client: SessionID)? {
             switch self {
-            case .push, .scrub: nil
+            case .push, .scrub, .load, .backlog: nil
             case .request(let request, let client, _, _): (request, client)
             case .execution(let execution, _, _): (execution.request, execution.client)
             }
@@ -81,9 +85,13 @@ enum StepOutcome {
 /// Requests that change nothing.
 extension PlacementGroup {
     func newRead(_ read: PendingRead) -> UInt32 {
-        nextRead &+= 1
-        while reads[nextRead] != nil { nextRead &+= 1 }
-        reads[nextRead] = read
+        let number = freeReadNumber()
+        reads[number] = read
+        return number
+    }
+
+    func freeReadNumber() -> UInt32 {
+        repeat { nextRead &+= 1 } while !reads.isEmpty && reads[nextRead] != nil
         return nextRead
     }
 
@@ -97,6 +105,8 @@ extension PlacementGroup {
             pushRead(key, serial: serial, outcome)
         case .scrub(let number):
             scrubRead(number, outcome)
+        case .load, .backlog:
+            preconditionFailure("group \(id): load \(number) ends as a read")
         case .request(let request, let client, var outputs, let step):
             switch outcome {
             case .data(let data):

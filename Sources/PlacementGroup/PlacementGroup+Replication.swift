@@ -28,7 +28,7 @@ struct PendingWrite {
 extension PlacementGroup {
     /// Orders a write: logs and applies it here, has the other members do the same, and replies when all have
     /// committed. A write that fails, or has nothing to change, is logged too, because a resend must get the same
-    /// result.
+    /// result. If the store has to load something first, the request begins again instead.
     ///
     /// - Parameters:
     ///   - object: the object of the log entry; by default, the request's.
@@ -39,6 +39,9 @@ extension PlacementGroup {
         after earlier: [LogEntry] = []
     ) {
         precondition(!isPausedForMerge, "group \(id) writes although it is about to be merged")
+        guard isLoaded(.operations(operations), for: request, client) else { return }
+        var operations = operations
+        widenWrite(of: request, in: &operations)
         let version = nextVersion(after: earlier.count)
         let entry = LogEntry(
             kind: kind, object: object ?? request.object, version: version, prior: prior, request: request.id,
@@ -370,21 +373,6 @@ extension GroupMessage.Body {
         case .replicateTogether(let entries, _, let trimTo):
             .replicateTogether(entries: entries, operations: Transaction(), trimTo: trimTo)
         default: preconditionFailure("\(self) is no write")
-        }
-    }
-}
-
-extension Transaction.Operation {
-    /// The object that it changes; nil for a group's own keys.
-    var object: ObjectID? {
-        switch self {
-        case .touch(let object), .write(let object, _, _), .zero(let object, _, _), .truncate(let object, _),
-            .remove(let object), .setAttribute(let object, _, _), .removeAttribute(let object, _),
-            .setOmap(let object, _), .removeOmap(let object, _), .clearOmap(let object),
-            .removeOmapRange(let object, _, _),
-            .clone(_, let object), .cloneRange(_, let object, _, _, _):
-            object
-        case .setGroupKeys, .removeGroupKeys, .removeGroup: nil
         }
     }
 }

@@ -112,6 +112,9 @@ extension PlacementGroup {
         let before = draft.flags.contains(.hasSnapshots) ? snapSet(of: head) : SnapSet()
         var set = before
         let size = draft.isStored ? host.size(of: head) ?? 0 : 0
+        // The clone that this write may create.
+        let clone = head.at(request.context.sequence)
+        guard request.context.sequence <= set.sequence || isLoaded(.record(clone), for: request, client) else { return }
         var versions = VersionChanges()
         if let errno = keep(head, size, exists: draft.isStored, for: request, in: &set, &versions) {
             return refuse(request, client, errno: errno, prior: prior)

@@ -32,6 +32,8 @@ public final class PlacementGroup<Host: GroupHost> {
     /// Peering queries that wait until all transactions handed to the store are durable: a member reports only what is
     /// on its disk.
     var deferred: [(from: OSDID, message: GroupMessage)] = []
+    /// Messages that wait behind a write for which the store loads something. That write is the first.
+    var backlog: Deque<(from: OSDID, message: GroupMessage)> = []
 
     // The primary's side.
     var peering = Peering()
@@ -253,6 +255,7 @@ public final class PlacementGroup<Host: GroupHost> {
         if acting.contains(me) || up.contains(me) { endRemoval() }
         peering = Peering()
         deferred.removeAll()
+        backlog.removeAll()
         writes.removeAll()
         members.removeAll()
         others.removeAll()
@@ -321,6 +324,11 @@ public final class PlacementGroup<Host: GroupHost> {
     public func received(_ message: GroupMessage, from: OSDID) {
         precondition(message.group == id, "message for group \(message.group) given to \(id)")
         guard message.interval == interval else { return }
+        guard backlog.isEmpty, isLoaded(for: message) else { return backlog.append((from, message)) }
+        handle(message, from: from)
+    }
+
+    func handle(_ message: GroupMessage, from: OSDID) {
         switch message.body {
         case .replicate(let entry, let operations, let trimTo):
             replicate(CollectionOfOne(entry), operations, trimTo: trimTo, from: from)

@@ -40,6 +40,8 @@ public enum RareBranch: String, CaseIterable, Sendable {
     case recoveryTooFull
     /// A read or the service waited for a lease.
     case waitedForLease
+    /// A request or a replicated write waited for the store to load something.
+    case waitedForLoad
     /// A primary read bad data, and used another copy's.
     case readRepaired
     /// A group was split into several.

@@ -65,7 +65,7 @@ public struct StoreContents: Hashable, Sendable, Codable {
 }
 
 /// Checks a store that no process has open: every key decodes and belongs to something, no unit belongs to two objects
-/// or is outside the device, and every block of data matches its checksum.
+/// or is outside the device, the map of units agrees with their records, and every block of data matches its checksum.
 ///
 /// The journal is replayed first, as at every start: until then, the keys do not show what the store contains. Nothing
 /// else is written. Needs memory for every object, and eight bytes for every unit.
@@ -92,6 +92,10 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
     /// Reference counts of shared units, as the store has counted them and as seen here.
     private var counted: [UnitPlace: UInt32] = [:]
     private var seen: [UnitPlace: UInt32] = [:]
+    /// Which places the map of units covers, and those that it lists and no unit's record has named yet.
+    private var conversion = Conversion()
+    private var unseenUnits: [Bool] = []
+    private var unseenParts: Set<UnitPlace> = []
     /// Stretches of units that are holes in the file.
     private var holes: Set<UInt32> = []
     /// Blocks that are in the journal.
@@ -113,7 +117,7 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
         var replay = Replay(device: device, keys: keys, superblock: superblock)
         superblock = try replay.run()
         contents.replayedRecords = replay.counters.replayedRecords
-        kept = replay.kept
+        (kept, conversion) = (replay.kept, replay.conversion)
         contents.allUnits = Int((device.size - superblock.dataStart) / UInt64(StoreLimits.unitSize))
         holders = [UInt64](repeating: 0, count: contents.allUnits)
         try checkKinds()
@@ -121,9 +125,11 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
         try checkObjects()
         try checkOmaps()
         try readReferences()
+        try readMap()
         try readHoles()
         try checkUnits(readingData: readingData, progress)
         checkReferences()
+        checkMap()
     }
 
     private mutating func found(
@@ -258,14 +264,36 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
         try forEach(StoreKeys.referencesTag) { check, key, value throws(WireError) in
             var reader = ByteReader(value)
             let place = try StoreKeys.referencedPlace(key), count = try reader.readU32()
+            guard !check.conversion.isMapped(place) else { return }
             if count < 2 { check.found(.space, nil, "unit at \(place) is shared by \(count)") }
             check.counted[place] = count
         }
     }
 
+    private mutating func readMap() throws(StoreError) {
+        unseenUnits = [Bool](repeating: false, count: contents.allUnits)
+        try forEach(StoreKeys.pageTag) { check, key, value throws(WireError) in
+            try MapPage.forEachPlace(key: key, value: value) { place, count throws(WireError) in
+                guard check.conversion.isMapped(place), Int(place.unit) < check.contents.allUnits else {
+                    throw WireError("the map of units cannot have \(place)")
+                }
+                if count > 1 { check.counted[place] = count }
+                if place.isPart { check.unseenParts.insert(place) } else { check.unseenUnits[Int(place.unit)] = true }
+            }
+        }
+    }
+
+    /// Reports places that the map lists, but no object has.
+    private mutating func checkMap() {
+        let units = unseenUnits.indices.filter { unseenUnits[$0] }.map { UnitPlace(unit: UInt32($0)) }
+        for place in units + unseenParts.sorted(by: { ($0.unit, $0.first) < ($1.unit, $1.first) }) {
+            found(.orphan, nil, "the map of units lists \(place), which no object has")
+        }
+    }
+
     private mutating func readHoles() throws(StoreError) {
         try forEach(StoreKeys.holeTag) { check, key, _ throws(WireError) in
-            let hole = try StoreKeys.stretchOfHole(key)
+            let hole = try StoreKeys.shortNumber(key)
             check.holes.insert(hole)
             guard (Int(hole) + 1) * StoreLimits.unitsPerHole <= check.contents.allUnits else {
                 return check.found(.space, nil, "a hole at \(hole) MiB lies behind the end of the device")
@@ -288,9 +316,6 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
             let number = try reader.readU64().byteSwapped
             let index = try StoreKeys.unitIndex(key)
             let unit = try UnitRecord(value)
-            // A unit that small objects share is counted once.
-            let isKnown = unit.place.isPart && check.holder(of: unit.place.unit) == Self.several
-            check.contents.units += isKnown ? 0 : 1
             check.contents.blocks += unit.present.nonzeroBitCount
             guard check.isPlaced(unit, number, index) else { return }
             if readingData { check.verify(unit, number, index) }
@@ -303,20 +328,9 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
     private mutating func isPlaced(_ unit: UnitRecord, _ number: UInt64, _ index: Int) -> Bool {
         let owner = owners[number]
         if owner == nil { found(.orphan, nil, "unit \(index) of object number \(number), which does not exist") }
-        guard Int(unit.place.unit) < contents.allUnits else {
-            found(.space, owner?.id, "unit \(index) is at \(unit.place), the store has \(contents.allUnits)")
-            return false
-        }
-        if holes.contains(unit.place.unit / UInt32(StoreLimits.unitsPerHole)) {
-            found(.space, owner?.id, "unit \(index) is at \(unit.place), where the file has a hole")
-            return false
-        }
-        let isShared = counted[unit.place] != nil
-        if isShared { seen[unit.place, default: 0] += 1 }
-        if let holder = hold(unit.place, number), !isShared {
-            let other = owners[holder]?.id.description ?? (holder == Self.several ? "others" : "number \(holder)")
-            found(.space, owner?.id, "unit \(index) is at \(unit.place), which belongs to object \(other) too")
-        }
+        var isReadable = true
+        unit.forEachPlace { isReadable = isUsable($0, number, index) && isReadable }
+        guard isReadable else { return false }
         guard let owner else { return true }
         guard unit.present != 0 else {
             found(.space, owner.id, "unit \(index) holds nothing")
@@ -325,6 +339,36 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
         let last = UInt64(15 - unit.present.leadingZeroBitCount) + UInt64(index * StoreLimits.blocksPerUnit)
         if last * UInt64(StoreLimits.blockSize) >= owner.size {
             found(.space, owner.id, "block \(last) lies behind its end at \(owner.size) bytes")
+        }
+        return true
+    }
+
+    /// Checks one place of a unit. False if it cannot be read.
+    private mutating func isUsable(_ place: UnitPlace, _ number: UInt64, _ index: Int) -> Bool {
+        let owner = owners[number]?.id
+        // A unit that several objects share is counted once.
+        if holder(of: place.unit) == 0 { contents.units += 1 }
+        guard Int(place.unit) < contents.allUnits else {
+            found(.space, owner, "unit \(index) is at \(place), the store has \(contents.allUnits)")
+            return false
+        }
+        if holes.contains(place.unit / UInt32(StoreLimits.unitsPerHole)) {
+            found(.space, owner, "unit \(index) is at \(place), where the file has a hole")
+            return false
+        }
+        let isShared = counted[place] != nil
+        if isShared { seen[place, default: 0] += 1 }
+        let isListed = place.isPart ? unseenParts.remove(place) != nil : unseenUnits[Int(place.unit)]
+        if !place.isPart { unseenUnits[Int(place.unit)] = false }
+        guard let holder = hold(place, number) else {
+            if conversion.isMapped(place), !isListed {
+                found(.space, owner, "unit \(index) is at \(place), which the map of units has as free")
+            }
+            return true
+        }
+        if !isShared {
+            let other = owners[holder]?.id.description ?? (holder == Self.several ? "others" : "number \(holder)")
+            found(.space, owner, "unit \(index) is at \(place), which belongs to object \(other) too")
         }
         return true
     }
@@ -348,19 +392,20 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
         return other
     }
 
+    private func offset(of place: UnitPlace) -> UInt64 {
+        superblock.dataStart + UInt64(Int(place.unit) * StoreLimits.unitSize + Int(place.first) * StoreLimits.blockSize)
+    }
+
     private mutating func verify(_ unit: UnitRecord, _ number: UInt64, _ index: Int) {
         let blockSize = StoreLimits.blockSize
-        let start =
-            superblock.dataStart + UInt64(unit.place.unit) * UInt64(StoreLimits.unitSize)
-            + UInt64(unit.place.first) * UInt64(blockSize)
         let target = UnsafeMutableRawBufferPointer(rebasing: buffer.bytes[..<(Int(unit.place.count) * blockSize)])
         var isRead = true
-        do throws(DeviceError) { try device.readNow(into: target, at: start) } catch { isRead = false }
+        do throws(DeviceError) { try device.readNow(into: target, at: offset(of: unit.place)) } catch { isRead = false }
         for block in 0..<StoreLimits.blocksPerUnit where unit.has(block) {
             let bytes = buffer.block(block)
-            let home = start / UInt64(StoreLimits.blockSize) + UInt64(block)
+            let home = offset(of: unit.place(of: block)) / UInt64(blockSize) + UInt64(block)
             let place = kept.place(of: home).map(superblock.block(ofJournal:))
-            if !isRead || place != nil {
+            if !isRead || place != nil || unit.place(of: block) != unit.place {
                 // One bad block must not make the others unreadable.
                 do throws(DeviceError) {
                     try device.readNow(into: bytes, at: (place ?? home) * UInt64(StoreLimits.blockSize))

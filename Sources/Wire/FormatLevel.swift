@@ -18,8 +18,10 @@ public struct FormatLevel: RawRepresentable, Hashable, Comparable, Sendable, Cus
     /// keys of type `aes256k`; settings of Ceph's clients, and their numbers in tickets; faults and repairs of
     /// disks; schedules that keep months or years, and the pools that have schedules.
     public static let third = FormatLevel(rawValue: 3)
+    /// Format 6 of the OSDs' stores, and journals on another device.
+    public static let fourth = FormatLevel(rawValue: 4)
     /// The newest level that this program reads.
-    public static let newest = third
+    public static let newest = fourth
 
     /// The first release that reads it, for messages.
     public var release: String { "nacre 0.\(rawValue)" }

@@ -6,7 +6,7 @@ import Wire
 
 /// The event loop that a store needs for these tests.
 final class Owner {
-    private let store: DiskStore
+    let store: DiskStore
     private var result: Result<Bytes, StoreError>?
 
     /// Transactions in flight at a time.
@@ -21,6 +21,7 @@ final class Owner {
             case .committed(let token): committed(token)
             case .read(_, let found): result = found
             case .failed(let error): failure = error
+            case .loaded: break
             }
         }
         if let failure { throw failure }

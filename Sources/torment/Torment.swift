@@ -18,6 +18,8 @@ struct Torment {
     var seed: UInt64 = 1
     var acknowledged: UInt64 = 0
     var options = StoreOptions()
+    /// A store begins in format 5, and is converted after so many transactions.
+    private static let convertsAfter: UInt64 = 500
 
     static func main() {
         var arguments = Array(CommandLine.arguments.dropFirst())[...]
@@ -26,6 +28,7 @@ struct Torment {
         }
         var torment = Torment()
         torment.directory = directory
+        torment.options.convertedPages = 1
         func number(_ option: String) -> UInt64 {
             guard let value = arguments.popFirst().flatMap({ UInt64($0) }) else { fail("\(option) takes a number") }
             return value
@@ -86,7 +89,9 @@ struct Torment {
         let (owner, last) = try open(place)
         var workload = Workload(seed: seed)
         try owner.write(from: last + 1) {
-            workload.transaction($0)
+            // A step of the conversion takes one commit, so it needs pauses in order to be interrupted.
+            owner.store.allowConversion($0 > Self.convertsAfter && $0 % 64 < 8)
+            return workload.transaction($0)
         } acknowledged: { number in
             let line = Array("\(number)\n".utf8)
             // The parent has gone, and nobody reads the output.

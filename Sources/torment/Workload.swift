@@ -24,9 +24,11 @@ struct Mixer: RandomNumberGenerator {
 struct Workload {
     static let group = PGID(pool: PoolID(1), seed: 0)
     static let numberKey = Bytes("number")
-    static let objects = (0..<6).map { n in
+    private static let heads = (0..<4).map { n in
         ObjectID(pool: PoolID(1), hash: UInt32(n) &* 0x9e37_79b9, name: ObjectName("object\(n)"))
     }
+    private static let clones = heads.prefix(2).flatMap { [$0.at(SnapID(1)), $0.at(SnapID(2))] }
+    static let objects = heads + clones
     private static let largest = 320 << 10
 
     private let seed: UInt64
@@ -54,10 +56,11 @@ struct Workload {
     }
 
     private mutating func operation() -> Transaction.Operation {
-        let object = Self.objects[random.number(below: Self.objects.count)]
+        let object = Self.heads[random.number(below: Self.heads.count)]
+        let clone = Self.clones[random.number(below: Self.clones.count)]
         let key = Bytes("key\(random.number(below: 20))")
         let offset = random.number(below: Self.largest)
-        switch random.number(below: 20) {
+        switch random.number(below: 22) {
         case 0...7: return .write(object, offset: UInt64(offset / 4096 * 4096), data: bytes(4096))
         case 8, 9: return .write(object, offset: UInt64(offset), data: bytes(1 + random.number(below: 20_000)))
         case 10, 11:
@@ -70,6 +73,8 @@ struct Workload {
         case 15, 16: return .setOmap(object, entries: [KeyValue(key, bytes(random.number(below: 100)))])
         case 17: return .removeOmap(object, keys: [key])
         case 18: return .setGroupKeys(Self.group, entries: [KeyValue(key, bytes(150))])
+        case 19: return .clone(clone.head, to: clone)
+        case 20: return .remove(clone)
         default:
             return random.number(below: 6) == 0 ? .remove(object) : .clearOmap(object)
         }
@@ -124,6 +129,7 @@ struct Model {
                 object.data.append(contentsOf: repeatElement(0, count: Int(size) - object.data.count))
             }
             objects[index(id)] = object
+        case .clone(let id, let target): objects[index(target)] = objects[index(id)]
         case .remove(let id): objects[index(id)] = nil
         case .setAttribute(let id, let name, let value): objects[index(id), default: Object()].attributes[name] = value
         case .setOmap(let id, let entries):

@@ -116,7 +116,7 @@ import Wire
             Issue.record("\(String(describing: world.sent.last)) is no refusal")
             return
         }
-        #expect(reason == "this cluster needs nacre 0.3 or newer: install it" && world.sent.last?.session == old)
+        #expect(reason == "this cluster needs nacre 0.4 or newer: install it" && world.sent.last?.session == old)
         _ = world.open(.client, level: .first)
         guard case .noQuorum(reason)? = world.sent.last?.message else {
             Issue.record("a client is not refused")
@@ -138,6 +138,7 @@ import Wire
         world.advance(30_000)
         #expect(world.map.level == .second)
         #expect(try world.store.value(key)?[1] == 3)
+        _ = world.open(.client, level: .third)
         world.core.sessionClosed(former)
         world.advance(30_000)
         #expect(world.map.level == .third)

@@ -157,7 +157,7 @@ import Wire
         ("osd", "osd max backfills", "4", "osd_max_backfills", "4"),
         ("osd.*", "osd-max-backfills", "4", "osd_max_backfills", "4"),
         ("mon", "mon_clock_drift_allowed", "0.5", "mon_clock_drift_allowed", "1"),
-        ("osd", "osd_memory_target", "4294967296", "osd_memory_target", "4294967296"),
+        ("osd", "bluestore_cache_size", "4294967296", "bluestore_cache_size", "4294967296"),
         ("mgr", "mgr/balancer/active", "false", "mgr/balancer/active", "false"),
     ])
     func optionsAreTakenAsCephTakesThem(
@@ -171,7 +171,7 @@ import Wire
         let read = try world.command(client, 1, "config get", ["who": target, "key": known])
         #expect(String(read.output) == "\"\(kept)\"")
         for case (osds[0].session, .settings(let told)) in world.sent {
-            #expect(told.values["osd_memory_target"] == nil)
+            #expect(told.values["bluestore_cache_size"] == nil)
         }
         #expect(try ask(world, "config set", ["who": who, "name": "nosuch", "value": "1"]).reply.errno == EINVAL)
         #expect(try ask(world, "config rm", ["who": who, "name": "nosuch"]).reply.errno == 0)

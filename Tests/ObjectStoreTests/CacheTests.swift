@@ -130,7 +130,7 @@ import Wire
             harness.store.drainCompletions { completion in
                 switch completion {
                 case .committed(let token), .read(let token, .success): done.append(token)
-                case .read, .failed: break
+                case .read, .loaded, .failed: break
                 }
             }
         }

@@ -11,8 +11,8 @@ import Wire
 @Suite struct CloneTests {
     private let unit = UInt64(64 << 10)
 
-    private func harness(_ n: Int = 0, capacity: UInt64 = 32 << 20) throws -> Harness {
-        try Harness(seed: baseSeed &+ UInt64(n), journal: 1 << 20, capacity: capacity, objects: 4)
+    private func harness(_ n: Int = 0, capacity: UInt64 = 32 << 20, isNewest: Bool? = nil) throws -> Harness {
+        try Harness(seed: baseSeed &+ UInt64(n), journal: 1 << 20, capacity: capacity, objects: 4, isNewest: isNewest)
     }
 
     /// Submits, and waits until all that it frees has been given back.
@@ -111,7 +111,8 @@ import Wire
     /// written: the store stops, and what is beside that part is there when the device works again.
     @Test(arguments: [true, false])
     func aPartWrittenWithoutReadsLosesNothingBesideIt(isShared: Bool) throws {
-        var harness = try harness()
+        // Only format 5 reads the rest of a shared unit.
+        var harness = try harness(isNewest: !isShared)
         let ids = harness.workload.objects
         try run(&harness, [.write(ids[0], offset: 0, data: harness.workload.bytes(Int(unit)))])
         if isShared { try run(&harness, [.clone(ids[0], to: ids[1])]) }
@@ -122,10 +123,10 @@ import Wire
         try harness.crash()
     }
 
-    /// What says which units are shared is checked against those who share them.
+    /// In format 5, what says which units are shared is checked against those who share them.
     @Test(arguments: 0..<3)
     func wrongCountsOfReferencesAreNoticed(n: Int) throws {
-        var harness = try harness(n)
+        var harness = try harness(n, isNewest: false)
         let ids = harness.workload.objects
         try run(&harness, [.write(ids[0], offset: 0, data: harness.workload.bytes(Int(unit)))])
         try run(&harness, [.clone(ids[0], to: ids[1])])

@@ -15,6 +15,9 @@ struct Coverage {
     /// Whole comparisons of the running store, and single reads that were in flight beside writes.
     var comparisons = 0
     var concurrentReads = 0
+    /// Transactions that waited for a load, and crashes of a store that was converted in part.
+    var loads = 0
+    var crashesInConversion = 0
     var counters = StoreCounters()
 
     mutating func add(_ more: StoreCounters) {
@@ -30,6 +33,8 @@ struct Coverage {
         counters.mergeReads += more.mergeReads
         counters.sharedUnits += more.sharedUnits
         counters.copiedUnits += more.copiedUnits
+        counters.layers += more.layers
+        counters.coalescedUnits += more.coalescedUnits
         counters.smallPlaces += more.smallPlaces
         counters.holes += more.holes
         counters.corruptBlocks += more.corruptBlocks
@@ -44,6 +49,8 @@ struct Coverage {
         crashesKeepingOpenWork += other.crashesKeepingOpenWork
         comparisons += other.comparisons
         concurrentReads += other.concurrentReads
+        loads += other.loads
+        crashesInConversion += other.crashesInConversion
         add(other.counters)
     }
 
@@ -59,6 +66,8 @@ struct Coverage {
             ("home writes", Int(counters.homeWrites)), ("preparations", Int(counters.preparations)),
             ("merge reads", Int(counters.mergeReads)),
             ("shared units", Int(counters.sharedUnits)), ("copied units", Int(counters.copiedUnits)),
+            ("layers", Int(counters.layers)), ("coalesced units", Int(counters.coalescedUnits)),
+            ("loads", loads), ("crashes in a conversion", crashesInConversion),
             ("small places", Int(counters.smallPlaces)),
             ("holes", Int(counters.holes)), ("large writes", Int(counters.besideBytes) / StoreLimits.unitSize),
         ]

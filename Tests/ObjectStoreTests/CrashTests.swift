@@ -17,6 +17,9 @@ import Testing
         var harness = try Harness(seed: seed, capacity: seed % 2 == 0 ? 32 << 20 : 5 << 20)
         // From the first start on.
         harness.options.cachedData = [0, 16 << 10, 1 << 20][Int(seed % 3)]
+        (harness.keys.isCold, harness.loadsFirst) = (seed % 5 < 3, seed % 5 > 0)
+        harness.converts = seed % 7 > 1
+        harness.workload.hasVersions = seed % 11 < 5
         prepare(&harness)
         for _ in 0..<10 {
             for _ in 0..<harness.chooser.number(1..<500) { try harness.event() }
@@ -30,6 +33,7 @@ import Testing
         try harness.settle()
         try harness.compareRunning()
         harness.coverage.add(harness.store.counters)
+        if let finding = try harness.findings().first { throw Failure("the check finds: \(finding.detail)") }
         return harness.coverage
     }
 

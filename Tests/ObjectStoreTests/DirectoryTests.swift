@@ -37,7 +37,7 @@ import Wire
                 switch completion {
                 case .committed(let found): done = done || found == token
                 case .failed(let error): failure = error
-                case .read: break
+                case .read, .loaded: break
                 }
             }
             if let failure { throw failure }

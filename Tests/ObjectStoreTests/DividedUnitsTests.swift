@@ -65,7 +65,7 @@ import Testing
         #expect(divided.references(parts[0]) == 1)
         divided.share(parts[0])
         #expect(divided.references(parts[0]) == 2 && divided.references(parts[1]) == 1 && divided.shared == 1)
-        divided.unshare(parts[0])
+        divided.dropReference(to: parts[0])
         #expect(divided.references(parts[0]) == 1 && divided.shared == 0)
     }
 }

@@ -4,6 +4,7 @@ import ObjectStore
 import Protocol
 import Simulation
 import Storage
+import StoreCheck
 import Wire
 
 typealias SimulatedStore = ObjectStore<SimulatedDevice, SimulatedKeys>
@@ -33,6 +34,12 @@ struct Harness {
     /// Reads in flight beside writes.
     private var reads: [UInt64: PendingRead] = [:]
     private var nextRead: UInt64 = 1000
+    /// Transactions that wait for a load, and whether random ones are loaded first.
+    private var loading: [UInt64: Transaction] = [:]
+    private var loaded: [UInt64] = []
+    var loadsFirst = false
+    /// Whether the store may convert, from random moments on.
+    var converts = false
 
     private struct PendingRead {
         var object: ObjectID
@@ -42,9 +49,11 @@ struct Harness {
         var from: Int
     }
 
-    init(seed: UInt64, journal: UInt64? = nil, kept: UInt64? = nil, capacity: UInt64 = 32 << 20, objects: Int? = nil)
-        throws
-    {
+    /// Without `isNewest`, the seed chooses the format.
+    init(
+        seed: UInt64, journal: UInt64? = nil, kept: UInt64? = nil, capacity: UInt64 = 32 << 20, objects: Int? = nil,
+        isNewest: Bool? = nil
+    ) throws {
         chooser = SeededGenerator(seed: seed ^ 0xdead_beef)
         workload = Workload(seed: seed, objects: objects)
         device = SimulatedDevice(capacity: capacity)
@@ -53,6 +62,8 @@ struct Harness {
         if let journal { options.journalSize = journal }
         options.growth = 1 << 20
         options.salt = seed | 1
+        options.hasNewestFormat = isNewest ?? (seed / 2 % 2 == 0)
+        options.convertedPages = 1
         options.blocksInMemory = [0, 8, 64, 1000].randomElement(using: &chooser) ?? 8
         options.batchesInFlight = Int.random(in: 1...3, using: &chooser)
         options.lengthsPrepared = 1
@@ -73,6 +84,15 @@ struct Harness {
         try take(all)
     }
 
+    /// Submits a random transaction, or another one if the disk is too full for it.
+    private mutating func submitIfPossible(_ transaction: Transaction) throws {
+        // On a small disk units are used again as soon as they may be.
+        guard store.canAccept(transaction, as: .essential) else {
+            return try submit(Transaction([.remove(workload.objects[chooser.number(0..<workload.objects.count)])]))
+        }
+        try submit(transaction)
+    }
+
     private mutating func take(_ completions: [Completion]) throws {
         for (n, completion) in completions.enumerated() {
             switch completion {
@@ -85,6 +105,9 @@ struct Harness {
                 }
                 throw error
             case .read(let token, let result): try check(token, result)
+            case .loaded(let token):
+                coverage.loads += 1
+                loaded.append(token)
             }
         }
     }
@@ -129,20 +152,11 @@ struct Harness {
         case 0, 1, 2:
             guard submitted - committed < 12 else { fallthrough }
             let transaction = workload.transaction()
-            let pieces = transaction.operations.compactMap { operation -> Int? in
-                switch operation {
-                case .write(_, _, let data): data.count
-                // A part of a shared unit becomes one of its own.
-                case .zero, .truncate: 0
-                case .cloneRange(_, _, _, let length, _): Int(length)
-                default: nil
-                }
-            }
-            // On a small disk units are used again as soon as they may be.
-            if store.canAccept(pieces.reduce(0, +), writes: pieces.count, as: .essential) {
-                try submit(transaction)
+            nextRead += 1
+            if loadsFirst, loading.count < 4, !store.load(.operations(transaction.operations), token: nextRead) {
+                loading[nextRead] = transaction
             } else {
-                try submit(Transaction([.remove(workload.objects[chooser.number(0..<workload.objects.count)])]))
+                try submitIfPossible(transaction)
             }
             if Bool.random(using: &chooser) { store.endOfTurn() }
         case 3:
@@ -153,6 +167,7 @@ struct Harness {
             case 1: try compareRunning()
             case 2..<12: beginRead()
             case 12: store.secondPassed()
+            case 13 where converts: store.allowConversion(chooser.number(0..<4) > 0)
             default: break
             }
             keys.step()
@@ -162,6 +177,9 @@ struct Harness {
             if Bool.random(using: &chooser) { store.poll() }
         }
         try drain()
+        while let token = loaded.popLast() {
+            if let transaction = loading.removeValue(forKey: token) { try submitIfPossible(transaction) }
+        }
     }
 
     /// Runs until everything submitted is committed.
@@ -169,7 +187,9 @@ struct Harness {
         var rounds = 0
         while true {
             store.endOfTurn()
-            guard committed < submitted || store.isCheckpointing || device.pendingOperations > 0 else { return }
+            guard committed < submitted || store.isCheckpointing || device.pendingOperations > 0 || keys.isBusy else {
+                return
+            }
             device.step(using: &chooser)
             keys.step()
             store.poll()
@@ -196,7 +216,8 @@ struct Harness {
         coverage.crashes += 1
         coverage.crashesAtStep[store.checkpointStep, default: 0] += 1
         coverage.add(store.counters)
-        reads = [:]
+        if case .underway = store.conversionState { coverage.crashesInConversion += 1 }
+        (reads, loading, loaded) = ([:], [:], [])
         let journalEnd = store.journalEnd
         end()
         while Int.random(in: 0..<3, using: &chooser) == 0 {
@@ -216,6 +237,18 @@ struct Harness {
         store = try SimulatedStore.open(device, keys, options: options)
         try expectJournal(until: journalEnd)
         try compare()
+    }
+
+    /// What the check of a store that is not running finds. The store is opened again afterwards.
+    mutating func findings() throws -> [StoreFinding] {
+        store.requestCheckpoint()
+        try settle()
+        var found: [StoreFinding] = []
+        var check = try StoreCheck(device: device, keys: keys) { found.append($0) }
+        try check.run(readingData: true) { _ in }
+        (reads, loading, loaded) = ([:], [:], [])
+        store = try SimulatedStore.open(device, keys, options: options)
+        return found
     }
 
     /// The store has every record that it has said to be on disk.

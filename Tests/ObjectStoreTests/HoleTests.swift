@@ -73,7 +73,7 @@ import Wire
                 switch completion {
                 case .committed(let found): isDone = isDone || found == token
                 case .failed(let error): failure = error
-                case .read: break
+                case .read, .loaded: break
                 }
             }
             if let failure { throw failure }

@@ -47,6 +47,7 @@ struct MeasureTests {
                 switch completion {
                 case .committed(let token): done.append(token)
                 case .read(let token, .success): done.append(token)
+                case .loaded: break
                 case .read(_, .failure(let error)), .failed(let error): failure = error
                 }
             }

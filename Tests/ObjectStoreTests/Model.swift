@@ -110,11 +110,18 @@ extension SeededGenerator {
 /// Random transactions over few objects and groups, so that they meet.
 struct Workload {
     var generator: SeededGenerator
-    let objects: [ObjectID]
+    private(set) var objects: [ObjectID]
     let groups: [PGID]
     var largestObject = 400 << 10
     /// Only writes of whole units, which go to fresh space: on a small disk each takes what another has just left.
     var wholeUnits = false
+    /// Many operations write to one head, keep versions of it, and remove these, as snapshots do.
+    var hasVersions = false {
+        didSet { if hasVersions { objects += Self.versions } }
+    }
+    private static let versions = ((1...5).map { SnapID($0) } + [.head]).map {
+        ObjectID(pool: PoolID(1), hash: 77, name: ObjectName("versioned"), snap: $0)
+    }
 
     init(seed: UInt64, objects: Int? = nil) {
         generator = SeededGenerator(seed: seed)
@@ -185,12 +192,26 @@ struct Workload {
     /// The last two look the same.
     private static let attributes: [Name] = ["a0", "a1", "caf\u{e9}", "cafe\u{301}"]
 
+    private mutating func operationOnVersions() -> Transaction.Operation {
+        let head = Self.versions[5], clone = Self.versions[number(0..<5)]
+        let offset = UInt64(number(0..<256) * 512)
+        switch number(0..<32) {
+        case 0..<4: return .clone(head, to: clone)
+        case 4..<9: return .remove(clone)
+        case 9: return .clone(clone, to: head)
+        case 10, 11: return .zero(head, offset: offset, length: UInt64(number(1..<20_000)))
+        case 12..<18: return .write(head, offset: offset, data: bytes(512 * number(1..<12)))
+        default: return .write(head, offset: offset / 4096 * 4096, data: bytes(4096))
+        }
+    }
+
     private mutating func operation() -> Transaction.Operation {
         let object = objects[number(0..<objects.count)]
         let group = groups[number(0..<groups.count)]
         if wholeUnits {
             return .write(object, offset: UInt64(number(0..<4) * 65536), data: bytes(65536 * number(1..<3)))
         }
+        if hasVersions, number(0..<3) > 0 { return operationOnVersions() }
         switch number(0..<32) {
         case 24...26: return .clone(object, to: objects[number(0..<objects.count)])
         case 27, 28: return cloneRange(object)

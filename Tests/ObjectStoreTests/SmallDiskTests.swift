@@ -63,7 +63,7 @@ struct SmallDiskTests {
                 switch completion {
                 case .committed: outstanding -= 1
                 case .failed(let error): failure = error
-                case .read: break
+                case .read, .loaded: break
                 }
             }
             if let failure { throw failure }

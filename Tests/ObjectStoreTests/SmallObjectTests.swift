@@ -108,7 +108,7 @@ import Wire
 
     /// Format 4 had no parts of units, and nothing else that is not as it was.
     @Test func aStoreOfTheFormatBeforeOpens() throws {
-        var harness = try harness()
+        var harness = try Harness(seed: baseSeed, isNewest: false)
         try harness.submit(
             Transaction([
                 .write(object(0), offset: 0, data: harness.workload.bytes(70_000)), .touch(object(1)),

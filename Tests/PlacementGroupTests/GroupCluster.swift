@@ -121,6 +121,19 @@ final class TestHost: GroupHost {
     func read(_ object: ObjectID, offset: UInt64, length: Int, number: UInt32, for group: GroupSlot) {
         reads.append((object, offset, length, number, group))
     }
+    func load(_ need: StoreNeed, number: UInt32, for group: GroupSlot) -> Bool {
+        guard mustLoad(need) else { return true }
+        loads.append((number, group))
+        return false
+    }
+    /// Which needs are not in memory, and the loads that have not ended.
+    var mustLoad: (StoreNeed) -> Bool = { _ in false }
+    var loads: [(number: UInt32, group: GroupSlot)] = []
+    func completeLoad() {
+        let (number, group) = loads.removeFirst()
+        groups[Int(group.index)].loadCompleted(number)
+    }
+    func widened(_ object: ObjectID, offset: UInt64, data: Bytes) -> (offset: UInt64, data: Bytes)? { nil }
     func size(of object: ObjectID) -> UInt64? { store.current.objects[object].map { UInt64($0.data.count) } }
     func extents(of object: ObjectID, offset: UInt64, length: UInt64) -> [Range<UInt64>] {
         let data = store.current.objects[object]?.data ?? []

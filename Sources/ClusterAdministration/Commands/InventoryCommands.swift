@@ -90,7 +90,21 @@ extension ClusterView {
         let monitors =
             deciding.isEmpty ? [Release.name: 1] : Dictionary(deciding.map { ($0, 1) }, uniquingKeysWith: +)
         let overall = osds.merging(monitors, uniquingKeysWith: +)
-        return VersionCounts(mon: monitors, osd: osds, overall: overall, runBy: overall.count > 1 ? runBy : nil)
+        return VersionCounts(
+            mon: monitors, osd: osds, overall: overall, runBy: overall.count > 1 ? runBy : nil, converting: converting)
+    }
+
+    private var converting: [String: String]? {
+        guard map.level >= .fourth else { return nil }
+        var states: [String: String] = [:]
+        for (id, record) in map.osdsInOrder where record.isUp {
+            switch watch.reports[id]?.statistics.conversion {
+            case .notBegun?: states["\(id)"] = "waiting"
+            case .underway(let percent)?: states["\(id)"] = "\(percent) %"
+            case .done?, nil: break
+            }
+        }
+        return states.isEmpty ? nil : states
     }
 
     private var runBy: [String: [String]] {

@@ -47,6 +47,8 @@ package struct VersionCounts: ReadableReport {
     var overall: [String: Int]
     /// While versions differ: the monitors, and the hosts with OSDs, that run each.
     var runBy: [String: [String]]?
+    /// While stores are converted to the newest format: how far each OSD has come that is up and not done.
+    var converting: [String: String]?
 
     /// Always JSON, as administrators know it from Ceph.
     package var text: String { String(json(pretty: true)) }

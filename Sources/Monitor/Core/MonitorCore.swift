@@ -35,6 +35,7 @@ public final class MonitorCore<Environment: MonitorEnvironment> {
     var merges = MergeWatch()
     var health = HealthWatch()
     var level = LevelWatch()
+    var conversion = ConversionWatch()
     var gateways: GatewayWatch
     /// The newest report of each pool's schedules.
     var schedules: [PoolID: ScheduleReport] = [:]
@@ -222,7 +223,7 @@ public final class MonitorCore<Environment: MonitorEnvironment> {
             }
             record(statistics, from: id)
         case .command(let request): execute(request, from: id)
-        case .maps, .commandReply, .bootRefused, .tickets, .keyring, .quorum, .noQuorum, .settings:
+        case .maps, .commandReply, .bootRefused, .tickets, .keyring, .quorum, .noQuorum, .settings, .convertStore:
             refuse(session, "what only monitors say")
         }
     }
@@ -253,6 +254,7 @@ public final class MonitorCore<Environment: MonitorEnvironment> {
         if view.areMonitorsToChange { enqueue(.volunteers) }
         watchHealth()
         watchLevel()
+        watchConversion()
         watchGateways()
         watchTurn()
         watchMonitorKeys()

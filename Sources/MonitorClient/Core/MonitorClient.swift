@@ -240,6 +240,7 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
         case .maps(let update): follow(update)
         case .commandReply(let reply): end(reply.number, .success(reply))
         case .bootRefused(let reason): owner.bootRefused(reason)
+        case .convertStore: owner.convertStore()
         case .tickets(let grant): adopt(grant)
         case .keyring(let text): keep(text)
         case .settings(let settings): owner.settingsChanged(settings)

@@ -25,6 +25,8 @@ public protocol MonitorClientEnvironment: AnyObject, SendableMetatype {
     func settingsChanged(_ settings: DaemonSettings)
     /// The monitor refuses the boot that was announced, for this reason; only OSDs boot.
     func bootRefused(_ reason: String)
+    /// The monitor lets an OSD convert its store for a few seconds.
+    func convertStore()
     /// The map here differs from the monitor's map of the same epoch. True when the owner stops for that reason;
     /// otherwise the whole map is fetched.
     func mapHasParted(_ reason: String) -> Bool
@@ -53,6 +55,8 @@ extension MonitorClientEnvironment {
     public func settingsChanged(_ settings: DaemonSettings) {}
     /// Clients do not boot.
     public func bootRefused(_ reason: String) {}
+    /// Clients have no store.
+    public func convertStore() {}
     /// A client continues with the whole map.
     public func mapHasParted(_ reason: String) -> Bool { false }
 }

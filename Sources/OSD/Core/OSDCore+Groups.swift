@@ -94,6 +94,16 @@ extension OSDCore: GroupHost {
         environment.store.read(object, offset: offset, length: length, token: token)
     }
 
+    public func load(_ need: StoreNeed, number: UInt32, for group: GroupSlot) -> Bool {
+        let isLoaded = environment.store.load(need, token: UInt64(group.index) << 32 | UInt64(number))
+        if let reason = environment.store.stopReason { stop(after: reason) }
+        return isLoaded
+    }
+
+    public func widened(_ object: ObjectID, offset: UInt64, data: Bytes) -> (offset: UInt64, data: Bytes)? {
+        environment.store.widened(object, offset: offset, data: data)
+    }
+
     public func size(of object: ObjectID) -> UInt64? {
         ask { () throws(StoreError) in try environment.store.stat(object) }
     }

@@ -96,6 +96,9 @@ public final class OSDCore<Environment: OSDEnvironment> {
     var isDiskHanging = false
     /// Damaged copies that were found on the disk in this run.
     var repairs: UInt64 = 0
+    /// When the store's permission to convert ends.
+    var conversionEnd: UInt64 = 0
+    var osdsOfMachine = 1
 
     public init(
         id: OSDID, uuid: UniqueID, incarnation: UInt64, endpoint: Endpoint, clusterEndpoint: Endpoint? = nil,
@@ -167,6 +170,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
         wanted.remove(id)
         for osd in wanted.sorted() { _ = session(to: osd) }
         setHeartbeatPeers(wanted)
+        countNeighbours(in: map)
     }
 
     func session(to osd: OSDID) -> SessionID? {
@@ -294,6 +298,8 @@ public final class OSDCore<Environment: OSDEnvironment> {
                     environment.note("\(id): \(error)")
                     group?.readCompleted(UInt32(truncatingIfNeeded: token), .failed(error.description))
                 }
+            case .loaded(let token):
+                hosted[GroupSlot(index: UInt32(token >> 32))]?.loadCompleted(UInt32(truncatingIfNeeded: token))
             case .failed(let error):
                 stop(after: error)
             }
@@ -355,6 +361,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
         if isServing, now - lastSecond >= 1000 {
             lastSecond = now
             environment.store.secondPassed()
+            tendStore()
             pace.secondPassed(now: now)
             watchDisk()
         }
@@ -434,6 +441,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
         result.release = Release.name
         result.journalEnd = toldJournalEnd
         result.images = environment.imageUse
+        result.conversion = environment.store.conversionState
         (result.wallSeconds, result.repairs) = (environment.wallNanoseconds / 1_000_000_000, repairs)
         addPerformance(to: &result)
         return result

@@ -23,6 +23,9 @@ public protocol OSDEnvironment: AnyObject {
     /// The time of day, in nanoseconds since 1970.
     var wallNanoseconds: UInt64 { get }
 
+    /// Bytes of memory of the machine; nil leaves the store's caches as they are.
+    var hostMemory: UInt64? { get }
+
     /// What Ceph's clients do with images here, see `OSDStatistics.images`.
     var imageUse: Bytes { get }
 
@@ -54,6 +57,8 @@ public protocol OSDEnvironment: AnyObject {
 extension OSDEnvironment {
     /// For environments whose clock has no smaller unit.
     public var nowMicroseconds: UInt64 { nowMilliseconds * 1000 }
+    /// For simulations.
+    public var hostMemory: UInt64? { nil }
     /// For environments that Ceph's clients do not reach.
     public var imageUse: Bytes { .empty }
 }
@@ -112,6 +117,13 @@ public enum OSDLimits {
     public static let groupTick: UInt64 = 1000
     /// Seconds that a new OSD looks for a monitor before it gives up; a busy machine may take long to start one.
     public static let registrationSeconds: Int64 = 60
+    /// Milliseconds for which a monitor's permission to convert the store lasts.
+    static let conversionMilliseconds: UInt64 = 2500
+    /// Bytes that a loaded OSD needs besides the caches of records, and with those of a small store.
+    static let memoryWithoutCaches: UInt64 = 96 << 20
+    static let usualMemory: UInt64 = 160 << 20
+    /// The caches hold all records of a store if they have one byte for so many bytes of data.
+    static let dataPerByteOfMemory: UInt64 = 512
     /// Bytes of client data that must still fit besides data in flight; otherwise the OSD counts as full.
     public static let headroom = 4 << 20
 }

@@ -17,6 +17,8 @@ struct OSDSettings {
     /// Seconds after which groups are scrubbed again, and deep-scrubbed again; nil without a setting.
     let scrubInterval: UInt64?
     let deepScrubInterval: UInt64?
+    /// Bytes of memory; nil for the default.
+    let memoryTarget: UInt64?
 
     init(_ settings: DaemonSettings = DaemonSettings()) {
         fills = Int(settings.number(.fills))
@@ -26,6 +28,7 @@ struct OSDSettings {
         slowWrite = settings.number(.complaintTime) * 1000
         scrubInterval = settings.given(.scrubInterval).flatMap { UInt64($0) }
         deepScrubInterval = settings.given(.deepScrubInterval).flatMap { UInt64($0) }
+        memoryTarget = settings.size(.memoryTarget).flatMap { $0 == 0 ? nil : $0 }
     }
 }
 

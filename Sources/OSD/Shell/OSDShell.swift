@@ -39,6 +39,7 @@ final class OSDShell {
     /// Called when the OSD cannot continue.
     var whenStopped: ((String) -> Void)?
     private var isStopped = false
+    let hostMemory: UInt64? = HostMemory.read()
 
     /// Throws when the OSD's key cannot be read.
     init(loop: any EventLoop, store: DiskStore, directory: StoreDirectory, logger: Logger) throws(OSDError) {
@@ -289,6 +290,8 @@ extension OSDShell: MonitorClientEnvironment {
             ceph = nil
         }
     }
+
+    func convertStore() { core.allowConversion() }
 
     func bootRefused(_ reason: String) { stop(because: reason) }
 

@@ -78,7 +78,7 @@ struct TransferOwner {
                 switch completion {
                 case .committed: committed += 1
                 case .failed(let error): failure = error
-                case .read: break
+                case .read, .loaded: break
                 }
                 body(completion)
             }

@@ -156,6 +156,14 @@ extension DaemonOption {
     public static let complaintTime = DaemonOption(
         .osds, "osd_op_complaint_time", .seconds(1...86400), standard: "30",
         "A write that takes longer is reported as a slow request.")
+    /// How much memory an OSD takes.
+    package static let memoryTarget = {
+        var option = DaemonOption(
+            .osds, "osd_memory_target", .text, standard: "0",
+            "The memory of a loaded OSD; all but 96M of it is for caches. With 0, it follows the data and the host's memory.")
+        option.syntax = .size
+        return option
+    }()
     /// How much an OSD writes to its log.
     public static let logLevel = DaemonOption(
         .osds, "log_level", .word(["error", "warning", "notice", "info", "debug"]), standard: "notice",
@@ -236,7 +244,7 @@ extension DaemonOption {
     public static let all =
         ([
             fills, recoveries, recoveriesBesideClients, recoveryPause, scrubs, scrubInterval, deepScrubInterval,
-            complaintTime, logLevel, downOutInterval, clockDrift, levelDelay, groupsPerOSD,
+            complaintTime, memoryTarget, logLevel, downOutInterval, clockDrift, levelDelay, groupsPerOSD,
             allowsPoolDeletion, allowsSingleCopies, poolSize, poolGroups, diskWarning,
             gatewayGrace, metrics, cephClients,
         ] + rates).sorted { $0.name < $1.name }

@@ -22,6 +22,14 @@ public struct DaemonSettings: Hashable, Sendable {
         return number
     }
 
+    /// The bytes that are set, of an option that is a size; nil for none.
+    package func size(_ option: DaemonOption) -> UInt64? {
+        guard let text = given(option) else { return nil }
+        let digits = text.prefix(while: \.isNumber)
+        guard let number = UInt64(digits), let factor = ByteCount.factor(of: text.dropFirst(digits.count)) else { return nil }
+        return number > .max / factor ? .max : number * factor
+    }
+
     init(from reader: inout ByteReader) throws(WireError) {
         let pairs = try reader.readArray(atMost: MonitorLimits.settings) { r throws(WireError) in
             (try r.readString(atMost: MonitorLimits.word), try r.readString(atMost: MonitorLimits.word))

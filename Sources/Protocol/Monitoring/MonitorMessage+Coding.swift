@@ -4,7 +4,7 @@ import Wire
 extension MonitorMessage {
     private enum Tag: UInt8 {
         case subscribe = 1, maps, boot, failure, statistics, leaving, command, commandReply, alive, acting,
-            failureWithdrawn, bootRefused, wantTickets, tickets, keyring, quorum, noQuorum, settings
+            failureWithdrawn, bootRefused, wantTickets, tickets, keyring, quorum, noQuorum, settings, convertStore
     }
 
     public func encode(into writer: inout ByteWriter) {
@@ -51,6 +51,7 @@ extension MonitorMessage {
         case .commandReply(let reply):
             tag(.commandReply, &writer)
             reply.encode(into: &writer)
+        case .convertStore: tag(.convertStore, &writer)
         case .wantTickets: tag(.wantTickets, &writer)
         case .tickets(let grant):
             tag(.tickets, &writer)
@@ -94,6 +95,7 @@ extension MonitorMessage {
                 })
         case .command: self = .command(try CommandRequest(from: &reader))
         case .commandReply: self = .commandReply(try CommandReply(from: &reader))
+        case .convertStore: self = .convertStore
         case .wantTickets: self = .wantTickets
         case .tickets: self = .tickets(try TicketGrant(from: &reader))
         case .keyring: self = .keyring(try reader.readString(atMost: MonitorLimits.ticket))

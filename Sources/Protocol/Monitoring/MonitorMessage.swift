@@ -1,4 +1,5 @@
 import ClusterMap
+import Storage
 import Wire
 
 /// The messages between a monitor and everyone else.
@@ -43,6 +44,8 @@ public enum MonitorMessage: Sendable {
     case noQuorum(String)
     /// Monitor → sender of `config follow`, and again with every change: its settings, which replace all earlier ones.
     case settings(DaemonSettings)
+    /// Monitor → OSD, from the fourth level on: convert your store to the newest format, as long as this is repeated.
+    case convertStore
 
     /// True for messages that only the OSD itself can send.
     public var isOfOSD: Bool {
@@ -209,6 +212,8 @@ public struct OSDStatistics: Sendable {
     public var repairs: UInt64 = 0
     /// With a fault, the message says nothing else and is no sign of life. It is sent from the third level on.
     public var diskFault: DiskFault?
+    /// How far its store is converted to the newest format; nil where it is not said.
+    public var conversion: ConversionState?
 
     /// The traffic of clients in a pool.
     public struct PoolTraffic: Hashable, Sendable {
@@ -243,7 +248,7 @@ public struct OSDStatistics: Sendable {
     }
 
     public init(from reader: inout ByteReader) throws(WireError) {
-        self = try reader.versioned("OSD statistics", supported: 16) { r, version throws(WireError) in
+        self = try reader.versioned("OSD statistics", supported: 17) { r, version throws(WireError) in
             var statistics = OSDStatistics(
                 id: OSDID(try r.readI32()), incarnation: try r.readU64(), epoch: Epoch(try r.readU32()),
                 capacity: try r.readU64(), used: try r.readU64(),
@@ -295,12 +300,15 @@ public struct OSDStatistics: Sendable {
                 (statistics.wallSeconds, statistics.repairs) = (try r.readU64(), try r.readU64())
                 statistics.diskFault = DiskFault(text: try r.readString(atMost: MonitorLimits.message))
             }
+            if version >= 17 {
+                statistics.conversion = try r.readOptional { r throws(WireError) in ConversionState(code: try r.readU8()) }
+            }
             return statistics
         }
     }
 
     public func encode(into writer: inout ByteWriter) {
-        writer.versioned(!takesKey ? 6 : changesKey ? 16 : 8, compatible: 3) { w in
+        writer.versioned(!takesKey ? 6 : changesKey ? 17 : 8, compatible: 3) { w in
             w.writeI32(id.rawValue)
             w.writeU64(incarnation)
             w.writeU32(epoch.rawValue)
@@ -333,6 +341,7 @@ public struct OSDStatistics: Sendable {
             w.writeU64(wallSeconds)
             w.writeU64(repairs)
             w.writeString(diskFault?.text ?? "")
+            w.writeOptional(conversion) { $0.writeU8($1.code) }
         }
     }
 }

@@ -12,8 +12,8 @@ extension DaemonOption {
     /// All, each with the reason in its help.
     static let unused: [DaemonOption] =
         unused(
-            .osds, "osd_memory_target osd_memory_target_autotune bluestore_cache_size bluestore_cache_autotune",
-            "an OSD uses the memory that its work needs")
+            .osds, "osd_memory_target_autotune bluestore_cache_size bluestore_cache_autotune",
+            "the caches of an OSD follow osd_memory_target")
         + unused(
             .osds,
             "osd_recovery_sleep osd_recovery_sleep_hdd osd_recovery_sleep_ssd osd_recovery_sleep_hybrid "

@@ -3,7 +3,7 @@ import Storage
 import Wire
 
 /// The objects that the clients of a simulation share, the requests on them, and the history of each. Objects have four
-/// blocks of 512 bytes, 4 KiB or 64 KiB, because a store handles these sizes differently.
+/// blocks of a size from 512 bytes to 64 KiB, because a store handles parts of blocks, blocks and units differently.
 struct Workload {
     struct Object {
         let name: ObjectName
@@ -29,7 +29,7 @@ struct Workload {
     init(objects count: Int, hasClones: Bool) {
         self.hasClones = hasClones
         objects = (0..<count).map { index in
-            Object(name: ObjectName("rbd_data.1.\(index)"), grain: [4096, 512, 4096, 4096, 64 << 10][index % 5])
+            Object(name: ObjectName("rbd_data.1.\(index)"), grain: [4096, 512, 20 << 10, 4608, 64 << 10][index % 5])
         }
     }
 

@@ -276,6 +276,7 @@ private struct StoreReader {
     private let device: SimulatedDevice
 
     init(_ disk: SimulatedDisk) throws {
+        disk.keys.isCold = false
         store = try ObjectStore.open(disk.device, disk.keys, options: disk.options)
         device = disk.device
     }

@@ -213,6 +213,7 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
         ceph.guests.mapsReceived(map, increments)
     }
     func monitorReachable(_ isReachable: Bool) { if isReachable { core.monitorFound() } }
+    func convertStore() { core.allowConversion() }
     func bootRefused(_ reason: String) { stop(because: reason) }
 
     func mapHasParted(_ reason: String) -> Bool {
@@ -247,7 +248,12 @@ final class SimulatedDisk {
         options.capacity = ByteCount(32 << 20)
         options.growth = 1 << 20
         options.keptSize = 1 << 20
-        options.blocksInMemory = 64
+        // Disks differ, so that a cluster has stores that convert, and stores that have to load much.
+        options.hasNewestFormat = identity.store.low % 3 != 0
+        options.convertedPages = 1
+        keys.isCold = identity.store.low % 2 == 0
+        options.blocksInMemory = keys.isCold ? 0 : 64
+        if keys.isCold { (options.cachedObjects, options.cachedData) = (2, 0) }
         try ObjectStore<SimulatedDevice, SimulatedKeys>.format(device, identity: identity, options: options)
     }
 }

@@ -25,6 +25,7 @@ final class StoreOwner<Device: BlockDevice, Keys: KeyValueStore> {
             switch completion {
             case .committed(let token): done.append(token)
             case .read(let token, .success): done.append(token)
+            case .loaded: break
             case .read(_, .failure(let error)), .failed(let error): failure = error
             }
         }

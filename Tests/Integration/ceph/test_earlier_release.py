@@ -53,7 +53,7 @@ def test_old_images_keep_their_meaning(tools):
     for tool in ("ours", "theirs"):
         tools.refused(tool, "feature", "disable", "/early", "exclusive-lock", status=errno.EOPNOTSUPP)
     tools.cluster.nacre("config", "set", "mon", "mon_level_delay", "0")
-    wait_until("the level rises", lambda: tools.cluster.nacre.json("osd", "dump")["require_osd_release"] == "0.3")
+    wait_until("the level rises", lambda: tools.cluster.nacre.json("osd", "dump")["require_osd_release"] >= "0.3")
 
     # librbd would take the objects that the snapshot lacks for zeros.
     assert "not supported" in tools.ceph.rbd.attempt("deep", "cp", "written", "refused").stderr

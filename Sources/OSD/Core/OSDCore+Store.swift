@@ -1,0 +1,34 @@
+import ClusterMap
+import ObjectStore
+import Protocol
+import Wire
+
+/// What the OSD decides for its store: how much memory it gets, and when it converts.
+extension OSDCore {
+    /// The monitor lets the store convert to the newest format. The permission ends unless it is repeated.
+    public func allowConversion() {
+        conversionEnd = environment.nowMilliseconds + OSDLimits.conversionMilliseconds
+        environment.store.allowConversion(true)
+        environment.requestTurn()
+    }
+
+    /// To be called every second.
+    func tendStore() {
+        if environment.nowMilliseconds >= conversionEnd { environment.store.allowConversion(false) }
+        guard let hostMemory = environment.hostMemory else { return }
+        let target = turns.settings.memoryTarget ?? defaultMemoryTarget(hostMemory: hostMemory)
+        environment.store.setCacheSize(Int(clamping: target - min(target, OSDLimits.memoryWithoutCaches)))
+    }
+
+    /// Enough for all records of the data on the disk, if that leaves half of the host's memory to other programs.
+    private func defaultMemoryTarget(hostMemory: UInt64) -> UInt64 {
+        let wanted = OSDLimits.usualMemory + environment.store.usage.used / OSDLimits.dataPerByteOfMemory
+        return max(OSDLimits.usualMemory, min(wanted, hostMemory / 2 / UInt64(osdsOfMachine)))
+    }
+
+    /// Counts the OSDs that share this one's machine.
+    func countNeighbours(in map: OSDMap) {
+        let machine = map.osds[id]?.machine
+        osdsOfMachine = max(1, map.osds.values.count { machine != nil && $0.machine == machine })
+    }
+}

@@ -1,0 +1,107 @@
+import Storage
+import Wire
+
+/// An object in memory. What is loaded of it is in its newest state, committed or not. The record is loaded first, and
+/// units when they are needed.
+final class CachedObject {
+    private enum Slot {
+        case unloaded
+        case hole
+        case stored(UnitRecord)
+    }
+
+    let id: ObjectID
+    let key: Bytes
+    /// False until the record has been looked up.
+    private(set) var isLoaded = false
+    /// Nil when the object does not exist.
+    var record: ObjectRecord?
+    /// The units by their index, up to the last that was loaded or set.
+    private var slots: [Slot] = []
+    /// The metadata store has no unit from this index on.
+    private(set) var storedEnd = 0
+    /// How many units before `storedEnd` are not loaded.
+    private var unloaded = 0
+
+    // What the transaction being applied has changed.
+    var recordChanged = false
+    var changedUnits: [Int] = []
+    var touched = false
+
+    // The state of `ObjectCache`.
+    /// How many of its units are counted towards the limit of the cache.
+    var countedUnits = 0
+    var wasUsed = false
+    /// Loads that keep it in memory, and the last pass of a load that has asked for it.
+    var pins = 0
+    var lastPass: UInt64 = 0
+
+    init(id: ObjectID) { (self.id, key) = (id, StoreKeys.object(id)) }
+
+    /// Takes the stored record; nil if there is none.
+    func load(_ stored: ObjectRecord?) {
+        (record, isLoaded) = (stored, true)
+        // No unit is beyond the object's end.
+        storedEnd = Self.units(offset: 0, length: stored?.size ?? 0).upperBound
+        unloaded = storedEnd
+    }
+
+    /// The object is removed, or created without data.
+    func replace(with new: ObjectRecord?) { (record, slots, storedEnd, unloaded) = (new, [], 0, 0) }
+
+    // MARK: Units
+
+    /// The indices that the units of any object can have.
+    static let allUnits = units(offset: 0, length: StorageLimits.objectSize)
+
+    /// The indices of the units that a range of bytes touches.
+    static func units(offset: UInt64, length: UInt64) -> Range<Int> {
+        let size = UInt64(StoreLimits.unitSize), start = min(offset, StorageLimits.objectSize)
+        let end = start + min(length, StorageLimits.objectSize - start)
+        return Int(start / size)..<Int(end > start ? (end + size - 1) / size : start / size)
+    }
+
+    /// No loaded unit has this index or a higher one.
+    var unitCount: Int { slots.count }
+
+    func hasLoaded(_ index: Int) -> Bool {
+        guard index < slots.count else { return index >= storedEnd }
+        if case .unloaded = slots[index] { return false }
+        return true
+    }
+
+    func hasLoaded(_ indices: Range<Int>) -> Bool {
+        unloaded == 0 || indices.clamped(to: 0..<storedEnd).allSatisfy(hasLoaded)
+    }
+
+    /// A unit that is loaded; nil for a hole.
+    func unit(_ index: Int) -> UnitRecord? {
+        precondition(unloaded == 0 || hasLoaded(index), "unit \(index) of \(id) is not loaded")
+        guard index < slots.count, case .stored(let unit) = slots[index] else { return nil }
+        return unit
+    }
+
+    /// Takes a stored unit, or nil for a hole. A unit that is loaded already may have changed since, and stays.
+    func load(_ index: Int, _ unit: UnitRecord?) {
+        guard !hasLoaded(index) else { return }
+        put(unit, at: index)
+        unloaded -= 1
+    }
+
+    /// Changes a unit that is loaded.
+    func setUnit(_ index: Int, _ unit: UnitRecord?) {
+        precondition(unloaded == 0 || hasLoaded(index), "unit \(index) of \(id) is not loaded")
+        guard index < slots.count || unit != nil else { return }
+        put(unit, at: index)
+        if changedUnits.last != index { changedUnits.append(index) }
+    }
+
+    private func put(_ unit: UnitRecord?, at index: Int) {
+        if index >= slots.count {
+            if slots.isEmpty { slots.reserveCapacity(index + 1) }
+            slots += repeatElement(.unloaded, count: max(0, min(index + 1, storedEnd) - slots.count))
+            slots += repeatElement(.hole, count: index + 1 - slots.count)
+        }
+        slots[index] = unit.map(Slot.stored) ?? .hole
+    }
+}

@@ -1,0 +1,47 @@
+import Wire
+
+/// The steps from format 5 to 6. First both superblocks get the new version, so that older programs refuse the store.
+/// From then on, units may have layers. Then the map of units is stored page by page, in order. Until its last page is
+/// stored, a start reads all units' records, as in format 5.
+///
+/// The key `V` has the number of pages that are stored (u32), or `complete`.
+package struct Conversion {
+    private static let complete = UInt32.max
+
+    /// Whether both superblocks have the new version.
+    private(set) var isMarked = false
+    private(set) var storedPages: UInt32 = 0
+    /// Whether the owner lets it go on.
+    var isAllowed = false
+    /// The record of its last step.
+    private(set) var lastLSN: UInt64 = 0
+
+    /// A store in format 5.
+    package init() {}
+
+    /// A store in format 6 with this value of the key `V`.
+    package init(stored: Bytes?) throws(WireError) {
+        isMarked = true
+        guard let stored else { return }
+        var reader = ByteReader(stored)
+        storedPages = try reader.readU32()
+        try reader.expectEnd()
+    }
+
+    package var isComplete: Bool { storedPages == Self.complete }
+
+    /// True if the map has the place's references. Otherwise only a shared place has a key for them.
+    @inline(__always)
+    package func isMapped(_ place: UnitPlace) -> Bool { MapPage.number(of: place) < storedPages }
+
+    /// True while superblocks are to be written for the sake of their version.
+    var isMarkDue: Bool { isAllowed && !isMarked }
+
+    mutating func noteMarked() { isMarked = true }
+
+    /// The record with this LSN stores the pages before `end`, of `total`. Returns the new value of the key `V`.
+    mutating func noteStored(before end: UInt32, of total: UInt32, lsn: UInt64) -> Bytes {
+        (storedPages, lastLSN) = (end < total ? end : Self.complete, lsn)
+        return .encoding(capacity: 4) { [storedPages] in $0.writeU32(storedPages) }
+    }
+}

@@ -1,0 +1,166 @@
+import Storage
+import Wire
+
+/// Brings what a request needs into memory, and keeps it there until the request has been applied.
+final class Load {
+    enum Purpose {
+        /// The owner is told with this token.
+        case owner(StoreNeed, token: UInt64)
+        case read(ReadOperation)
+        case coalescing
+    }
+
+    let purpose: Purpose
+    /// Lookups and reads that have not ended.
+    var outstanding = 0
+    /// Each look at what is missing has a number of its own.
+    var pass: UInt64 = 0
+    fileprivate var objects: [CachedObject] = []
+    fileprivate var reads: [BlockRead] = []
+
+    init(_ purpose: Purpose) { self.purpose = purpose }
+
+    /// Keeps the object in memory. False if this pass has done so already.
+    func pin(_ object: CachedObject) -> Bool {
+        guard object.lastPass != pass else { return false }
+        object.lastPass = pass
+        object.pins += 1
+        objects.append(object)
+        return true
+    }
+}
+
+/// A read of adjacent blocks that are about to be merged with new data, or copied.
+final class BlockRead {
+    /// The final locations of the blocks.
+    let homes: Range<UInt64>
+    let buffer: BlockBuffer
+    /// The loads that wait for it; nil when it has ended.
+    fileprivate var waiting: [Load]? = []
+    fileprivate var users = 0
+
+    init(homes: Range<UInt64>, buffer: BlockBuffer) { (self.homes, self.buffer) = (homes, buffer) }
+}
+
+/// The loads in progress, with their lookups and reads.
+struct Loads {
+    /// What a lookup in the metadata store is for.
+    enum Wanted {
+        case record
+        case units(Range<Int>)
+    }
+
+    struct Lookup {
+        let wanted: Wanted
+        let object: CachedObject
+        let load: Load
+    }
+
+    /// The number that the next lookup, read or pass gets.
+    private(set) var nextNumber: UInt64 = 1
+    private var lookups = NumberTable<Lookup>()
+    private var reads: [UInt64: BlockRead] = [:]
+    /// The reads whose blocks have not changed since, by the final locations of these.
+    private var blocks = BlockTable<BlockRead>()
+    /// Loads whose owner has not taken the completion yet.
+    private var finished: [Load] = []
+
+    var isIdle: Bool { lookups.isEmpty && reads.isEmpty }
+    var hasLookups: Bool { !lookups.isEmpty }
+
+    /// All loads that wait; some may be listed several times.
+    var waiting: [Load] { lookups.values.map(\.load) + reads.values.flatMap { $0.waiting ?? [] } }
+
+    /// The oldest read that the device has.
+    var oldestRead: DeviceWork? { reads.keys.min().map { DeviceWork(kind: .load, number: $0) } }
+
+    private mutating func takeNumber() -> UInt64 {
+        nextNumber += 1
+        return nextNumber - 1
+    }
+
+    mutating func beginPass(of load: Load) { load.pass = takeNumber() }
+
+    // MARK: Lookups
+
+    /// The lookup with `nextNumber` has begun.
+    mutating func beginLookup(_ lookup: Lookup) {
+        lookup.load.outstanding += 1
+        lookups[takeNumber()] = lookup
+    }
+
+    mutating func endLookup(_ number: UInt64) -> Lookup? {
+        let lookup = lookups.removeValue(for: number)
+        lookup?.load.outstanding -= 1
+        return lookup
+    }
+
+    // MARK: Blocks
+
+    /// What was read for the block. It may be anything, so it must be verified.
+    func content(of home: UInt64) -> UnsafeRawBufferPointer? {
+        guard !blocks.isEmpty, let read = blocks[home], read.waiting == nil else { return nil }
+        return UnsafeRawBufferPointer(read.buffer.block(Int(home - read.homes.lowerBound)))
+    }
+
+    /// Lets the load use an earlier read of the block, and wait for it if necessary. False if there is none.
+    func join(readOf home: UInt64, _ load: Load) -> Bool {
+        guard let read = blocks[home] else { return false }
+        if load.reads.last !== read { Self.use(read, by: load) }
+        return true
+    }
+
+    /// Returns the number of the read.
+    mutating func begin(_ read: BlockRead, for load: Load) -> UInt64 {
+        let number = takeNumber()
+        reads[number] = read
+        for home in read.homes { blocks[home] = read }
+        Self.use(read, by: load)
+        return number
+    }
+
+    private static func use(_ read: BlockRead, by load: Load) {
+        read.users += 1
+        load.reads.append(read)
+        guard read.waiting != nil else { return }
+        read.waiting?.append(load)
+        load.outstanding += 1
+    }
+
+    /// A read has ended. Returns the loads that now wait for nothing.
+    mutating func endRead(_ number: UInt64) -> [Load] {
+        guard let read = reads.removeValue(forKey: number), let waiting = read.waiting else {
+            preconditionFailure("read \(number) of a load completes and is not in flight")
+        }
+        read.waiting = nil
+        return waiting.filter { load in
+            load.outstanding -= 1
+            return load.outstanding == 0
+        }
+    }
+
+    /// The block is overwritten or freed.
+    mutating func forget(_ home: UInt64) { if !blocks.isEmpty { blocks.removeValue(for: home) } }
+
+    // MARK: Ends
+
+    /// What the load has brought may be dropped.
+    mutating func release(_ load: Load) {
+        for object in load.objects { object.pins -= 1 }
+        for read in load.reads {
+            read.users -= 1
+            guard read.users == 0 else { continue }
+            for home in read.homes where blocks[home] === read { blocks.removeValue(for: home) }
+        }
+        (load.objects, load.reads) = ([], [])
+    }
+
+    /// The load is released when its owner has taken the completion.
+    mutating func finish(_ load: Load) { finished.append(load) }
+
+    /// The owner has taken all completions.
+    @inline(__always)
+    mutating func releaseFinished() {
+        while let load = finished.popLast() { release(load) }
+    }
+}

@@ -1,0 +1,57 @@
+import Wire
+
+/// A page of the stored map of units, since format 6: the references to the places in 32 adjacent units.
+///
+/// A transaction logs the pages that it changes like its other keys. So the map always agrees with the units' records,
+/// and a start need not read these. A page without references has no key. The value has one entry for each unit, but
+/// may end early:
+///
+/// | bytes | what |
+/// |---|---|
+/// | 1 | the number of references; 254 for more; 255 if small objects share the unit |
+/// | 4 | after 254: the number of references |
+/// | 6 | after 255, three masks of blocks (u16): those of parts, those that begin a part, and those that begin a shared one |
+/// | 4 each | then for each shared part its number of references |
+package enum MapPage {
+    static let units = 32
+
+    /// The page that has the place.
+    package static func number(of place: UnitPlace) -> UInt32 { place.unit / UInt32(units) }
+
+    /// Passes each place of a stored page to `body`, with its number of references.
+    package static func forEachPlace(key: Bytes, value: Bytes, _ body: (UnitPlace, UInt32) throws(WireError) -> Void)
+        throws(WireError)
+    {
+        let page = try StoreKeys.shortNumber(key)
+        guard page <= .max / UInt32(units) else { throw WireError("page \(page) of the map of units") }
+        var reader = ByteReader(value)
+        for index in 0..<UInt32(units) where reader.remaining > 0 {
+            let unit = page * UInt32(units) + index
+            switch try reader.readU8() {
+            case 0: break
+            case Units.manyMark: try body(UnitPlace(unit: unit), try readCount(&reader))
+            case Units.dividedMark: try forEachPart(of: unit, &reader, body)
+            case let count: try body(UnitPlace(unit: unit), UInt32(count))
+            }
+        }
+        try reader.expectEnd()
+    }
+
+    private static func forEachPart(
+        of unit: UInt32, _ reader: inout ByteReader, _ body: (UnitPlace, UInt32) throws(WireError) -> Void
+    ) throws(WireError) {
+        let (used, starts, shared) = (try reader.readU16(), try reader.readU16(), try reader.readU16())
+        guard starts & ~used == 0, shared & ~starts == 0 else { throw WireError("parts of unit \(unit) without blocks") }
+        for first in 0..<StoreLimits.blocksPerUnit where starts & (1 << UInt16(first)) != 0 {
+            let place = DividedUnits.part(of: unit, at: first, used: used, starts: starts)
+            guard place.isPart else { throw WireError("unit \(unit) is a part of itself") }
+            try body(place, shared & (1 << UInt16(first)) == 0 ? 1 : try readCount(&reader))
+        }
+    }
+
+    private static func readCount(_ reader: inout ByteReader) throws(WireError) -> UInt32 {
+        let count = try reader.readU32()
+        guard count > 1 else { throw WireError("a shared place with \(count) references") }
+        return count
+    }
+}

@@ -1,0 +1,54 @@
+/// What the store has done since it was opened.
+public struct StoreCounters: Hashable, Sendable {
+    /// Journal records written, and their bytes.
+    public var records: UInt64 = 0
+    /// Bytes of those records.
+    public var journalBytes: UInt64 = 0
+    /// Writes of blocks to their final locations.
+    public var homeWrites: UInt64 = 0
+    /// Bytes of those writes.
+    public var homeBytes: UInt64 = 0
+    /// Bytes written directly to new units.
+    public var besideBytes: UInt64 = 0
+    /// Checkpoints completed.
+    public var checkpoints: UInt64 = 0
+    /// Checkpoints that were begun because there were few writes.
+    public var quietCheckpoints: UInt64 = 0
+    /// Times a batch had to wait for space in the journal, or for that space to be prepared.
+    public var journalFull: UInt64 = 0
+    /// Blocks read to merge a smaller write with them.
+    public var mergeReads: UInt64 = 0
+    /// Times the owner's loop had to wait for a record of an object or unit, or for a block, that was not loaded.
+    public var blockingReads: UInt64 = 0
+    /// Blocks that did not verify.
+    public var corruptBlocks: UInt64 = 0
+    /// Records replayed at open.
+    public var replayedRecords: UInt64 = 0
+    /// Pieces of the journal's space that were prepared ahead of its records.
+    public var preparations: UInt64 = 0
+    /// Times a record wrapped around the end of the ring.
+    public var wraps: UInt64 = 0
+
+    /// References to units that were given to clones.
+    public var sharedUnits: UInt64 = 0
+    /// Units that were copied because they were shared, cloned in part, or too small.
+    public var copiedUnits: UInt64 = 0
+    /// Shared units that became layers, and places that coalescing has freed.
+    public var layers: UInt64 = 0
+    public var coalescedUnits: UInt64 = 0
+    /// Parts of units given to small objects.
+    public var smallPlaces: UInt64 = 0
+    /// Whole units that were overwritten in place because the store was full.
+    public var overwrittenUnits: UInt64 = 0
+
+    /// Blocks that a read found in the cache.
+    public var cachedBlocks: UInt64 = 0
+
+    /// Pieces of 1 MiB that were returned to the file system.
+    public var holes: UInt64 = 0
+    /// Pieces that the file system did not take back.
+    public var holesRefused: UInt64 = 0
+
+    /// All zero.
+    public init() {}
+}

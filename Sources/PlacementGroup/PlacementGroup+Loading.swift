@@ -1,0 +1,90 @@
+import Protocol
+import Storage
+import Wire
+
+/// Reads and writes that need something from the disk before they can be applied. The OSD's event loop does not wait
+/// for that, so other objects and groups go on.
+///
+/// On the primary, such a request holds its object, and begins again when the store has loaded what it needs. On another
+/// member, the write and all later messages of the group wait in the backlog.
+extension PlacementGroup {
+    /// True if the store has the need in memory. Otherwise `loadCompleted` follows.
+    private func load(_ need: StoreNeed, for purpose: @autoclosure () -> PendingRead.Purpose) -> Bool {
+        let number = freeReadNumber()
+        if host.load(need, number: number, for: slot) { return true }
+        host.occurred(.waitedForLoad)
+        reads[number] = PendingRead(purpose: purpose())
+        return false
+    }
+
+    /// The store has loaded a need.
+    public func loadCompleted(_ number: UInt32) {
+        switch reads[number]?.purpose {
+        case .load(let request, let client)?:
+            reads[number] = nil
+            beginAgain(request, client)
+        case .backlog?:
+            reads[number] = nil
+            continueBacklog()
+        default:
+            // Nothing waits for a load of an older interval any more.
+            break
+        }
+    }
+
+    // MARK: The primary
+
+    /// True if the request can go on. Otherwise it has changed nothing, and begins again later.
+    func isLoaded(_ need: StoreNeed, for request: OperationRequest, _ client: SessionID) -> Bool {
+        // The group's own changes cannot begin again.
+        if request.id == .none || load(need, for: .load(request, client)) { return true }
+        hold(request.object)
+        return false
+    }
+
+    /// The same for what the request needs in order to run its steps.
+    func isLoaded(for request: OperationRequest, _ client: SessionID) -> Bool {
+        guard isLoaded(.record(request.object), for: request, client) else { return false }
+        var version = request.object
+        if request.snap != .head, let clone = clone(neededBy: request) {
+            guard isLoaded(.record(clone), for: request, client) else { return false }
+            version = clone
+        }
+        for case .sparseRead(let offset, let length) in request.steps {
+            guard isLoaded(.extents(version, offset: offset, length: UInt64(length)), for: request, client) else {
+                return false
+            }
+        }
+        return true
+    }
+
+    /// Widens a single write to whole blocks, so that only the primary has to read the rest of them.
+    func widenWrite(of request: OperationRequest, in operations: inout [Transaction.Operation]) {
+        guard request.steps.count == 1, case .write(let offset, let data) = request.steps[0],
+            (offset | UInt64(data.count)) % GroupLimits.blockSize != 0, !others.isEmpty,
+            let whole = host.widened(request.object, offset: offset, data: data)
+        else { return }
+        for index in operations.indices {
+            guard case .write = operations[index] else { continue }
+            operations[index] = .write(request.object, offset: whole.offset, data: whole.data)
+        }
+    }
+
+    // MARK: Other members
+
+    /// True if the message can be handled now. Otherwise it must wait first in the backlog.
+    func isLoaded(for message: GroupMessage) -> Bool {
+        switch message.body {
+        case .replicate(_, let transaction, _), .replicateTogether(_, let transaction, _):
+            load(.operations(transaction.operations), for: .backlog)
+        default: true
+        }
+    }
+
+    private func continueBacklog() {
+        while let (from, message) = backlog.first, isLoaded(for: message) {
+            backlog.removeFirst()
+            handle(message, from: from)
+        }
+    }
+}

@@ -1,0 +1,62 @@
+import ClusterMap
+import ObjectStore
+import Protocol
+import Storage
+import Testing
+import Wire
+
+/// Reads, writes and discards never make the OSD's event loop wait for its disk, however little it has in memory.
+@Suite struct LoadTests {
+    private static let data = Bytes(repeating: 7, count: 4096)
+
+    @Test(arguments: [false, true]) func requestsOfImagesLoadWhatTheyNeed(isNewest: Bool) throws {
+        let pool = History.pool(1)
+        var history = try History(pools: [pool])
+        history.start()
+        let disk = try Disk()
+        (disk.options.cachedObjects, disk.options.cachedData, disk.options.blocksInMemory) = (4, 0, 0)
+        disk.keys.isCold = true
+        let osd = try LoneOSD(disk)
+        osd.store.allowConversion(isNewest)
+        osd.follow(history)
+        let name = ObjectName("rbd_data.1.0"), object = ObjectID(pool: pool.id, hash: pool.hash(of: name), name: name)
+        var number: UInt64 = 0
+        func ask(_ step: ObjectOperation, snapshots: UInt64, at snap: SnapID = .head) throws {
+            number += 1
+            var request = OperationRequest(
+                id: RequestID(client: 5, number: number), epoch: history.newest, group: pool.group(ofHash: object.hash),
+                object: object, steps: [step], snap: snap)
+            if step.isWrite, snapshots > 0 {
+                let snaps = (1...snapshots).reversed().map { SnapID($0) }
+                request.context = try #require(SnapContext(sequence: SnapID(snapshots), snaps: snaps))
+            }
+            // Other objects take the cache.
+            for other in 0..<16 as Range<UInt32> {
+                _ = try osd.store.stat(ObjectID(pool: pool.id, hash: other, name: ObjectName("other")))
+                osd.settle()
+            }
+            let before = osd.store.counters.blockingReads
+            osd.receive(request, from: LoneOSD.clients[0])
+            osd.settle()
+            osd.store.requestCheckpoint()
+            osd.settle()
+            #expect(osd.acknowledged == number && osd.store.counters.blockingReads == before, "\(step)")
+        }
+        try ask(.write(offset: 0, data: Self.data), snapshots: 0)
+        try ask(.write(offset: 4096, data: Bytes(repeating: 1, count: 400_000)), snapshots: 0)
+        let steps: [ObjectOperation] = [
+            .write(offset: 70_000, data: Bytes("text")), .write(offset: 131_072, data: Self.data),
+            .zero(offset: 5000, length: 200_000), .truncate(size: 300_001), .remove,
+        ]
+        for (index, step) in steps.enumerated() {
+            let snapshots = UInt64(index + 1)
+            try ask(.read(offset: 250_000, length: 4096), snapshots: snapshots)
+            try ask(.sparseRead(offset: 0, length: 1 << 20), snapshots: snapshots)
+            try ask(step, snapshots: snapshots)
+            try ask(.read(offset: 250_000, length: 4096), snapshots: snapshots, at: SnapID(snapshots))
+            try ask(.sparseRead(offset: 0, length: 1 << 20), snapshots: snapshots, at: SnapID(snapshots))
+        }
+        #expect(osd.branches[.waitedForLoad, default: 0] > 20)
+        #expect((osd.store.counters.layers > 0) == isNewest)
+    }
+}

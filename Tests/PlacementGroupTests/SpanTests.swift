@@ -1,0 +1,108 @@
+import PlacementGroup
+import Protocol
+import Storage
+import Testing
+import Wire
+
+/// Which requests on one object wait for each other.
+@Suite struct SpanTests {
+    private let block = Bytes(repeating: 1, count: 4096)
+
+    /// A group with an object of four blocks, whose writes do not end while osd.2 is slow.
+    private func script() -> Script {
+        let script = Script()
+        script.send(script.request([.write(offset: 0, data: Bytes(repeating: 0, count: 16384))]))
+        script.drain()
+        script.slowDisks = [2]
+        return script
+    }
+
+    private func read(_ offset: UInt64, _ script: Script) -> UInt64 {
+        script.send(script.request([.read(offset: offset, length: 4096)]))
+    }
+
+    @Test func aReadWaitsOnlyForTheWritesThatItOverlaps() {
+        let script = script()
+        script.send(script.request([.write(offset: 4096, data: block)]))
+        let reads = [4096, 0, 8192, 8191].map { read($0, script) }
+        script.drain()
+        #expect(reads.map { script.answers[$0] != nil } == [false, true, true, false])
+        script.slowDisks = []
+        script.drain()
+        #expect(script.answers[reads[0]]?.outputs == [block])
+    }
+
+    @Test func aReadBeyondTheEndWaitsForAWriteThatExtendsTheObject() {
+        let script = script()
+        script.send(script.request([.write(offset: 40960, data: block)]))
+        let reads = [12288, 16384].map { read($0, script) }
+        script.drain()
+        #expect(reads.map { script.answers[$0] != nil } == [true, false])
+    }
+
+    @Test func aReadDoesNotSeeALaterWriteThatExtendsTheObject() {
+        let script = script()
+        script.holdsReads = true
+        let read = read(16384, script)
+        script.send(script.request([.write(offset: 40960, data: block)]))
+        script.holdsReads = false
+        script.drain()
+        #expect(script.answers[read]?.outputs == [.empty])
+    }
+
+    @Test func aReadWaitsForAWriteThatCreatesTheObject() {
+        let script = script()
+        script.send(script.request([.write(offset: 8192, data: block)], on: script.objects[1]))
+        let read = script.send(script.request([.read(offset: 0, length: 1)], on: script.objects[1]))
+        script.drain()
+        #expect(script.answers[read] == nil)
+    }
+
+    @Test func nothingPassesARequestForTheWholeObject() {
+        let script = script()
+        script.send(script.request([.write(offset: 4096, data: block)]))
+        script.send(script.request([.stat]))
+        let read = read(0, script)
+        script.drain()
+        #expect(script.answers[read] == nil)
+    }
+
+    @Test func writesKeepTheirOrder() throws {
+        let script = script()
+        (script.slowDisks, script.holdsReads) = ([], true)
+        _ = read(0, script)
+        let writes = [0, 8192].map { script.send(script.request([.write(offset: $0, data: block)])) }
+        script.drain()
+        #expect(writes.allSatisfy { script.answers[$0] == nil })
+        script.holdsReads = false
+        script.drain()
+        #expect(try #require(script.answers[writes[0]]).version < #require(script.answers[writes[1]]).version)
+    }
+
+    @Test func aRequestThatLoadsHoldsUpOnlyItsObject() {
+        let script = Script()
+        let first = script.objects[0]
+        script.host(0).mustLoad = { if case .record(first) = $0 { true } else { false } }
+        let writes = [script.write("a"), script.write("b"), script.write("c", on: script.objects[1])]
+        script.drain()
+        #expect(writes.map { script.answers[$0] != nil } == [false, false, true])
+        script.host(0).mustLoad = { _ in false }
+        script.host(0).completeLoad()
+        script.drain()
+        #expect(script.read(2) == "b")
+    }
+
+    @Test func aReplicaThatLoadsKeepsTheOrderOfWrites() {
+        let script = Script()
+        script.host(1).mustLoad = { _ in true }
+        let first = script.write("a")
+        script.drain()
+        script.host(1).mustLoad = { _ in false }
+        script.write("b")
+        script.drain()
+        #expect(script.answers[first] == nil && script.read(1) == nil)
+        script.host(1).completeLoad()
+        script.drain()
+        #expect(script.answers[first] != nil && script.read(1) == "b")
+    }
+}
