@@ -273,12 +273,22 @@ private final class CuttingProxy: ChannelInboundHandler {
         } throws: { "\($0)".contains("\(endpoint): its local socket: another process listens there") }
         try await stranger.close().get()
 
+        // A process that another test is just starting keeps closed sockets open until it executes its program.
+        func isSoonRefused() async throws -> Bool {
+            let deadline = ContinuousClock.now + .seconds(120)
+            while let connection = try? await ClientBootstrap(group: loop).connect(to: name).get() {
+                try? await connection.close().get()
+                guard ContinuousClock.now < deadline else { return false }
+            }
+            return true
+        }
+        #expect(try await isSoonRefused())
         let bound = try await server.listen(endpoint)
         #expect(bound == endpoint)
         let connection = try await ClientBootstrap(group: loop).connect(to: name).get()
         try await connection.close().get()
         try await server.shutdown()
-        await #expect(throws: (any Error).self) { try await ClientBootstrap(group: loop).connect(to: name).get() }
+        #expect(try await isSoonRefused())
     }
 
     /// Measures, and prints: messages in flight one and 64 at a time, and large ones. Two loops, so two threads.
