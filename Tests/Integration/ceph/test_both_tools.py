@@ -237,9 +237,11 @@ def test_rbd_changes_an_image_that_nbd_writes_to(tools):
 
 @pytest.mark.parametrize("tool", TOOLS)
 def test_removing_an_image_frees_its_former_name(tools, workspace, tool):
-    client = NBDClient(workspace, tools.cluster.create_image(f"{tools.pool}/disk"))
+    tools.cluster.create_image(f"{tools.pool}/disk")
+    gateway = tools.cluster.start_gateway("leaving")
+    NBDClient(workspace, tools.cluster.uri(f"{tools.pool}/disk", "leaving"))
     tools.run("ours", "mv", "/disk", "/renamed")
-    client.kill()
+    gateway.stop()
     wait_until("the image is closed", lambda: not tools.cluster.rbd.json("status", f"{tools.pool}/renamed")["watchers"])
     tools.refused("theirs", "create", "--size", "1M", "/disk", status=errno.EEXIST)
     tools.run(tool, "rm", "--no-progress", "/renamed")
