@@ -353,6 +353,13 @@ struct OSDRunCommand: AsyncParsableCommand {
     var encryption = Encryption.betweenHosts
     @OptionGroup var capacity: CapacityOptions
     @OptionGroup var journal: JournalOptions
+    @Option(
+        help: ArgumentHelp(
+            """
+            A directory on a faster device, for the journal and the metadata. Several OSDs may share it. Only for a new \
+            OSD.
+            """, valueName: "dir"))
+    var fastDir: String?
     @Option(help: "The name of its host in the CRUSH map. Default: this host's.")
     var host: String?
     @Option(
@@ -380,6 +387,7 @@ struct OSDRunCommand: AsyncParsableCommand {
         }
         configuration.host = host
         configuration.disk = disk
+        configuration.fastDirectory = fastDir
         configuration.capacity = try capacity.bytes
         configuration.journalSize = try journal.bytes
         configuration.key = identity.key(of: cluster.cluster).entry

@@ -97,6 +97,8 @@ public protocol BlockDevice: AnyObject {
     var size: UInt64 { get }
     /// Bytes by which the device could still grow.
     var growable: UInt64 { get }
+    /// Bytes that are left for the metadata store if that is on another file system; otherwise nil.
+    var metadataSpace: UInt64? { get }
 
     /// Writes the parts in sequence. With `durable`, the completion says that they are on stable storage.
     func write(_ parts: [UnsafeRawBufferPointer], at offset: UInt64, durable: Bool, tag: IOTag)
@@ -131,6 +133,9 @@ public protocol BlockDevice: AnyObject {
 }
 
 extension BlockDevice {
+    /// The metadata store shares the device's file system.
+    public var metadataSpace: UInt64? { nil }
+
     public func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64, durable: Bool, tag: IOTag) {
         write([bytes], at: offset, durable: durable, tag: tag)
     }

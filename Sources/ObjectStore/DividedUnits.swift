@@ -167,7 +167,8 @@ package struct DividedUnits {
         writer.writeU16(division.shared)
         var shared = division.shared
         while shared != 0 {
-            let place = Self.part(of: unit, at: shared.trailingZeroBitCount, used: division.used, starts: division.starts)
+            let place = Self.part(
+                of: unit, at: shared.trailingZeroBitCount, used: division.used, starts: division.starts)
             writer.writeU32(references(place))
             shared &= shared - 1
         }

@@ -21,6 +21,8 @@ public final class FileDevice: BlockDevice {
     public private(set) var size: UInt64
     private let descriptor: Int32
     private let path: String
+    /// The file that has the journal's ring, if that is another one.
+    let journal: JournalFile?
     private let engine: Engine
     /// Why threads are used instead of io_uring, in one line; nil when io_uring is used.
     public let fallbackReason: String?
@@ -54,13 +56,23 @@ public final class FileDevice: BlockDevice {
     public convenience init(
         path: String, create: Bool = false, unsafeNoFlush: Bool = false, withoutRing: Bool = false
     ) throws(DeviceError) {
+        try self.init(path: path, journal: nil, create: create, unsafeNoFlush: unsafeNoFlush, withoutRing: withoutRing)
+    }
+
+    /// The same with the journal's ring in another file.
+    convenience init(path: String, journal: JournalFile?, create: Bool = false, unsafeNoFlush: Bool, withoutRing: Bool)
+        throws(DeviceError)
+    {
         let opened = nacre_open_direct(path, create ? 1 : 0)
         guard opened >= 0 else { throw .system("cannot open \(path)") }
-        try self.init(opened: opened, path: path, unsafeNoFlush: unsafeNoFlush, withoutRing: withoutRing)
+        try self.init(
+            opened: opened, path: path, journal: journal, unsafeNoFlush: unsafeNoFlush, withoutRing: withoutRing)
     }
 
     /// Uses an open file, whose descriptor belongs to the device from now on.
-    private init(opened: Int32, path: String, unsafeNoFlush: Bool, withoutRing: Bool) throws(DeviceError) {
+    private init(opened: Int32, path: String, journal: JournalFile?, unsafeNoFlush: Bool, withoutRing: Bool)
+        throws(DeviceError)
+    {
         var info = stat()
         let events = fstat(opened, &info) == 0 ? nacre_eventfd() : -1
         guard events >= 0 else {
@@ -71,7 +83,9 @@ public final class FileDevice: BlockDevice {
         if withoutRing {
             engine = .threads(FileOperation.threads(eventDescriptor: events))
             fallbackReason = "it is switched off"
-        } else if let reason = FileSpace(descriptor: opened, path: path).reasonAgainstRing {
+        } else if let reason = FileSpace(descriptor: opened, path: path).reasonAgainstRing
+            ?? journal.flatMap({ FileSpace(descriptor: $0.descriptor, path: $0.path).reasonAgainstRing })
+        {
             engine = .threads(FileOperation.threads(eventDescriptor: events))
             fallbackReason = reason
         } else if let ring = nacre_ring_create(Self.entries, events, &error) {
@@ -84,7 +98,7 @@ public final class FileDevice: BlockDevice {
                 + "container's seccomp profile"
         }
         descriptor = opened
-        self.path = path
+        (self.path, self.journal) = (path, journal)
         eventDescriptor = events
         size = UInt64(info.st_size)
         self.unsafeNoFlush = unsafeNoFlush
@@ -105,18 +119,35 @@ public final class FileDevice: BlockDevice {
     /// this one. If the disk is slow or hangs, a process may end long before its writes do. The system keeps the lock
     /// while one of them is in flight. Calls `beforeWaiting` if there is something to wait for.
     func awaitPredecessor(_ beforeWaiting: () -> Void) throws(DeviceError) {
-        guard flock(descriptor, LOCK_EX | LOCK_NB) != 0 else { return }
-        beforeWaiting()
-        while flock(descriptor, LOCK_EX) != 0 {
-            guard errno == EINTR else { throw .system("cannot lock \(path)") }
+        for file in descriptors where flock(file, LOCK_EX | LOCK_NB) != 0 {
+            beforeWaiting()
+            while flock(file, LOCK_EX) != 0 {
+                guard errno == EINTR else { throw .system("cannot lock \(path)") }
+            }
         }
     }
+
+    private var descriptors: [Int32] { [descriptor] + (journal.map { [$0.descriptor] } ?? []) }
+
+    /// The file that has an offset of the device, and the offset in it. No operation spans two files.
+    @inline(__always)
+    private func locate(_ offset: UInt64) -> (file: Int32, offset: UInt64) {
+        guard let journal, journal.range.contains(offset) else { return (descriptor, offset) }
+        return (journal.descriptor, offset - journal.range.lowerBound)
+    }
+
+    private func path(of file: Int32) -> String { file == descriptor ? path : journal?.path ?? path }
 
     private var space: FileSpace { FileSpace(descriptor: descriptor, path: path) }
 
     /// Makes sure that allocated space accepts every later write. To be called while the file is empty. Throws if this
     /// is impossible.
-    func prepareFile() throws(DeviceError) { try space.prepare() }
+    func prepareFile() throws(DeviceError) {
+        try space.prepare()
+        guard let end = journal?.range.upperBound else { return }
+        guard ftruncate(descriptor, off_t(end)) == 0 else { throw .system("cannot extend \(path)") }
+        size = end
+    }
 
     /// Checks whether allocated space accepts every later write. If not, because a snapshot or a copy shares it, up to
     /// `journal` bytes are kept free: that much may have to be written when clients may write no more. Keeping as much
@@ -131,14 +162,20 @@ public final class FileDevice: BlockDevice {
     public var growable: UInt64 { growing?.leftBefore ?? left }
 
     private var left: UInt64 {
-        var info = statvfs()
-        guard fstatvfs(descriptor, &info) == 0 else { return 0 }
-        let left = UInt64(info.f_bavail) * UInt64(info.f_frsize)
+        let left = Self.freeBytes(beside: descriptor)
         return left - min(left, keptFree)
     }
 
-    private func queue(_ operation: FileOperation, tag: IOTag) {
-        if case .threads(let threads) = engine { threads.queue((operation, descriptor, tag)) }
+    /// What is left on the journal's file system, where the metadata store is too.
+    public var metadataSpace: UInt64? { journal.map { Self.freeBytes(beside: $0.descriptor) } }
+
+    private static func freeBytes(beside file: Int32) -> UInt64 {
+        var info = statvfs()
+        return fstatvfs(file, &info) == 0 ? UInt64(info.f_bavail) * UInt64(info.f_frsize) : 0
+    }
+
+    private func queue(_ operation: FileOperation, on file: Int32, tag: IOTag) {
+        if case .threads(let threads) = engine { threads.queue((operation, file, tag)) }
     }
 
     private func queued(_ result: Int32) {
@@ -148,38 +185,41 @@ public final class FileDevice: BlockDevice {
     /// Queues a write; `durable` makes it RWF_DSYNC, so that no flush has to follow.
     public func write(_ parts: [UnsafeRawBufferPointer], at offset: UInt64, durable: Bool, tag: IOTag) {
         let sync: Int32 = durable && !unsafeNoFlush ? 1 : 0
-        guard case .ring(let ring) = engine else {
-            return queue(.write(parts, offset: offset, durable: sync != 0), tag: tag)
-        }
         if parts.count == 1 { return write(parts[0], at: offset, durable: durable, tag: tag) }
+        let (file, offset) = locate(offset)
+        guard case .ring(let ring) = engine else {
+            return queue(.write(parts, offset: offset, durable: sync != 0), on: file, tag: tag)
+        }
         let vector = UnsafeMutablePointer<iovec>.allocate(capacity: parts.count)
         for (n, part) in parts.enumerated() {
             vector[n] = iovec(iov_base: UnsafeMutableRawPointer(mutating: part.baseAddress), iov_len: part.count)
         }
         vectors.append(vector)
-        queued(nacre_ring_writev(ring, descriptor, vector, UInt32(parts.count), offset, sync, tag))
+        queued(nacre_ring_writev(ring, file, vector, UInt32(parts.count), offset, sync, tag))
     }
 
     /// The same for one part.
     public func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64, durable: Bool, tag: IOTag) {
         let sync: Int32 = durable && !unsafeNoFlush ? 1 : 0
+        let (file, offset) = locate(offset)
         switch engine {
         case .ring(let ring):
-            queued(nacre_ring_write(ring, descriptor, bytes.baseAddress, UInt32(bytes.count), offset, sync, tag))
-        case .threads: queue(.write([bytes], offset: offset, durable: sync != 0), tag: tag)
+            queued(nacre_ring_write(ring, file, bytes.baseAddress, UInt32(bytes.count), offset, sync, tag))
+        case .threads: queue(.write([bytes], offset: offset, durable: sync != 0), on: file, tag: tag)
         }
     }
 
     /// Queues a read.
     public func read(into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64, tag: IOTag) {
+        let (file, offset) = locate(offset)
         switch engine {
         case .ring(let ring):
-            queued(nacre_ring_read(ring, descriptor, buffer.baseAddress, UInt32(buffer.count), offset, tag))
-        case .threads: queue(.read(buffer, offset: offset), tag: tag)
+            queued(nacre_ring_read(ring, file, buffer.baseAddress, UInt32(buffer.count), offset, tag))
+        case .threads: queue(.read(buffer, offset: offset), on: file, tag: tag)
         }
     }
 
-    /// Queues an fdatasync.
+    /// Queues an fdatasync of the block file. The journal needs none: its records are written durably.
     public func flush(tag: IOTag) {
         if unsafeNoFlush {
             ready.append(IOCompletion(tag: tag, result: 0))
@@ -188,7 +228,7 @@ public final class FileDevice: BlockDevice {
         }
         switch engine {
         case .ring(let ring): queued(nacre_ring_datasync(ring, descriptor, tag))
-        case .threads: queue(.flush, tag: tag)
+        case .threads: queue(.flush, on: descriptor, tag: tag)
         }
     }
 
@@ -198,7 +238,7 @@ public final class FileDevice: BlockDevice {
         growing = Growth(tag: tag, size: size, leftBefore: left)
         switch engine {
         case .ring(let ring): queued(nacre_ring_allocate(ring, descriptor, self.size, size - self.size, tag))
-        case .threads: queue(.allocate(offset: self.size, length: size - self.size), tag: tag)
+        case .threads: queue(.allocate(offset: self.size, length: size - self.size), on: descriptor, tag: tag)
         }
     }
 
@@ -244,9 +284,10 @@ public final class FileDevice: BlockDevice {
 
     /// Reads by plain system calls.
     public func readNow(into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64) throws(DeviceError) {
+        let (file, offset) = locate(offset), path = path(of: file)
         var done = 0
         while done < buffer.count {
-            let count = pread(descriptor, buffer.baseAddress! + done, buffer.count - done, off_t(offset) + off_t(done))
+            let count = pread(file, buffer.baseAddress! + done, buffer.count - done, off_t(offset) + off_t(done))
             if count < 0 && errno == EINTR { continue }
             guard count >= 0 else { throw .system("cannot read \(path) at \(offset)") }
             guard count > 0 else {
@@ -258,9 +299,10 @@ public final class FileDevice: BlockDevice {
 
     /// Writes by plain system calls, extending the file if necessary.
     public func writeNow(_ buffer: UnsafeRawBufferPointer, at offset: UInt64) throws(DeviceError) {
+        let (file, start) = locate(offset), path = path(of: file)
         var done = 0
         while done < buffer.count {
-            let count = pwrite(descriptor, buffer.baseAddress! + done, buffer.count - done, off_t(offset) + off_t(done))
+            let count = pwrite(file, buffer.baseAddress! + done, buffer.count - done, off_t(start) + off_t(done))
             if count < 0 && errno == EINTR { continue }
             guard count > 0 else { throw .system("cannot write \(path) at \(offset)") }
             done += count
@@ -275,7 +317,8 @@ public final class FileDevice: BlockDevice {
         let same = fcntl(descriptor, F_DUPFD_CLOEXEC, 0)
         guard same >= 0 else { throw .system("cannot use \(path)") }
         let other = try FileDevice(
-            opened: same, path: path, unsafeNoFlush: unsafeNoFlush, withoutRing: fallbackReason != nil)
+            opened: same, path: path, journal: journal, unsafeNoFlush: unsafeNoFlush, withoutRing: fallbackReason != nil
+        )
         var next = 0, inFlight = 0
         var completions: [IOCompletion] = []
         var failure: DeviceError?
@@ -304,7 +347,9 @@ public final class FileDevice: BlockDevice {
 
     /// Flushes by a plain system call.
     public func flushNow() throws(DeviceError) {
-        guard unsafeNoFlush || fdatasync(descriptor) == 0 else { throw .system("cannot flush \(path)") }
+        for file in descriptors where !unsafeNoFlush && fdatasync(file) != 0 {
+            throw .system("cannot flush \(path(of: file))")
+        }
     }
 
     /// Allocates by a plain system call. If a growth is in progress, waits for that instead.

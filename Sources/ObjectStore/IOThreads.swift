@@ -17,7 +17,9 @@ enum FileOperation {
     fileprivate func perform(on file: Int32) -> Int64 {
         switch self {
         case .write(let parts, let offset, let durable):
-            var vector = parts.map { iovec(iov_base: UnsafeMutableRawPointer(mutating: $0.baseAddress), iov_len: $0.count) }
+            var vector = parts.map {
+                iovec(iov_base: UnsafeMutableRawPointer(mutating: $0.baseAddress), iov_len: $0.count)
+            }
             return nacre_write_at(file, &vector, UInt32(parts.count), offset, durable ? 1 : 0)
         case .read(let buffer, let offset):
             return nacre_read_at(file, buffer.baseAddress, buffer.count, offset)

@@ -41,7 +41,9 @@ package enum MapPage {
         of unit: UInt32, _ reader: inout ByteReader, _ body: (UnitPlace, UInt32) throws(WireError) -> Void
     ) throws(WireError) {
         let (used, starts, shared) = (try reader.readU16(), try reader.readU16(), try reader.readU16())
-        guard starts & ~used == 0, shared & ~starts == 0 else { throw WireError("parts of unit \(unit) without blocks") }
+        guard starts & ~used == 0, shared & ~starts == 0 else {
+            throw WireError("parts of unit \(unit) without blocks")
+        }
         for first in 0..<StoreLimits.blocksPerUnit where starts & (1 << UInt16(first)) != 0 {
             let place = DividedUnits.part(of: unit, at: first, used: used, starts: starts)
             guard place.isPart else { throw WireError("unit \(unit) is a part of itself") }

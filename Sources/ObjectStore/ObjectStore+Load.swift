@@ -102,7 +102,8 @@ extension ObjectStore {
         }
     }
 
-    private func gather(_ id: ObjectID, offset: UInt64, length: UInt64, withHead load: Load?) throws(StoreError) -> Bool {
+    private func gather(_ id: ObjectID, offset: UInt64, length: UInt64, withHead load: Load?) throws(StoreError) -> Bool
+    {
         let hasHead = id.snap == .head ? true : try gather(id.head, units: 0..<0, load) != nil
         return try gather(id, offset: offset, length: length, load) != nil ? hasHead : false
     }

@@ -20,7 +20,8 @@ extension ObjectStore {
                 .noSpace, "a store of \(capacity.rawValue) bytes holds nothing: give it at least \(unitSize)")
         }
         let superblock = Superblock(
-            version: options.hasNewestFormat ? Superblock.newestVersion : Superblock.formerVersion, identity: identity, journalLength: journal, keptLength: options.keptLength,
+            version: options.hasNewestFormat ? Superblock.newestVersion : Superblock.formerVersion, identity: identity,
+            journalLength: journal, keptLength: options.keptLength,
             prepared: journal * options.lengthsPrepared,
             capacity: (options.capacity?.rawValue ?? 0) / unitSize * unitSize, salt: options.salt)
         do throws(DeviceError) {
@@ -37,7 +38,8 @@ extension ObjectStore {
                     at += UInt64(count)
                 }
             }
-            try zero(0, StoreLimits.journalStart + superblock.prepared)
+            try zero(0, StoreLimits.journalStart)
+            try zero(StoreLimits.journalStart, StoreLimits.journalStart + superblock.prepared)
             let growth = options.growth / unitSize * unitSize
             let data = superblock.capacity == 0 ? growth : min(growth, superblock.capacity)
             try device.growNow(to: superblock.dataStart + data)

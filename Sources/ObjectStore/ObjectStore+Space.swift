@@ -65,7 +65,7 @@ extension ObjectStore {
         // The ballast comes before data. It covers what a start gives the metadata store: at most what the journal
         // contains.
         let wanted = UInt64(keys.holdReserve(Int(StoreLimits.ballast(journal: superblock.journalLength))))
-        space.divideFileSystem(free: device.growable, wanted: wanted)
+        space.divideFileSystem(free: device.growable, wanted: wanted, elsewhere: device.metadataSpace)
     }
 
     /// Grows the device before space runs out, so that no write waits for it.
@@ -170,7 +170,8 @@ extension ObjectStore {
 
     private func edgesShared(_ id: ObjectID, _ edges: [Int]) -> Int {
         edges.count { edge in
-            guard edge % StoreLimits.blockSize != 0, let object = try? cached(id, offset: UInt64(edge), length: 1) else {
+            guard edge % StoreLimits.blockSize != 0, let object = try? cached(id, offset: UInt64(edge), length: 1)
+            else {
                 return false
             }
             return object.unit(edge / StoreLimits.unitSize).map { space.units.isShared($0.place) } ?? false

@@ -101,13 +101,16 @@ struct Space {
     /// Divides what the file system has left between data and the metadata store. The metadata store must be able to
     /// compact when data has filled the rest.
     ///
-    /// - Parameter wanted: bytes that the metadata store asks to be left free.
-    mutating func divideFileSystem(free all: UInt64, wanted: UInt64) {
+    /// - Parameters:
+    ///   - asked: bytes that the metadata store asks to be left free.
+    ///   - elsewhere: what is left on the metadata store's file system, if that is another one.
+    mutating func divideFileSystem(free all: UInt64, wanted asked: UInt64, elsewhere: UInt64?) {
+        let wanted = elsewhere == nil ? asked : 0
         let share = min(StoreLimits.largestReserve, (allocatedBytes + all) / StoreLimits.reserveShare)
         growable = all - min(all, max(share, wanted))
         // Data leaves that much free. If it is missing, others or the metadata store itself have taken it.
         let least = max(share / 4, wanted)
-        missingForMetadata = least - min(all, least)
+        missingForMetadata = elsewhere.map { asked - min($0, asked) } ?? least - min(all, least)
         isFull = fullness == .full
     }
 

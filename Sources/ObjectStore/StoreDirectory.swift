@@ -8,6 +8,7 @@ import Wire
 public typealias DiskStore = ObjectStore<FileDevice, RocksDBStore>
 
 /// A directory that holds a store, locked for this process while this object exists: `block`, `meta/`, `lock`.
+/// If there is a link `fast`, it leads to a directory on another device that has `meta/` instead, and `journal`.
 ///
 /// While `formatting` exists, the format has not finished: nothing is stored, and it may begin again. Until there is a
 /// store, `lock` may contain the id that the store will have.
@@ -66,8 +67,19 @@ public final class StoreDirectory: Sendable {
     }
 
     private var blockPath: String { path + "/block" }
-    private var keysPath: String { path + "/meta" }
+    private var fastPath: String { path + "/fast" }
+    private var journalPath: String { fastPath + "/journal" }
+    private var keysPath: String { (fastDirectory == nil ? path : fastPath) + "/meta" }
     private var markerPath: String { path + "/formatting" }
+
+    /// The directory that has the journal and the metadata store, if that is another one.
+    public var fastDirectory: String? { Self.target(ofLink: fastPath) }
+
+    private static func target(ofLink path: String) -> String? {
+        var target = [UInt8](repeating: 0, count: Int(PATH_MAX))
+        let count = readlink(path, &target, target.count)
+        return count < 0 ? nil : String(decoding: target[..<count], as: UTF8.self)
+    }
 
     /// True when there is a store. Throws when the directory contains something else.
     public func isFormatted() throws(StoreError) -> Bool { try Self.isFormatted(path) }
@@ -75,7 +87,11 @@ public final class StoreDirectory: Sendable {
     private static func isFormatted(_ path: String) throws(StoreError) -> Bool {
         func exists(_ name: String) -> Bool { access(path + "/" + name, F_OK) == 0 }
         if exists("formatting") { return false }
-        if exists("block") && exists("meta") { return true }
+        if exists("block") && (exists("meta") || exists("fast/meta")) { return true }
+        if let fast = target(ofLink: path + "/fast") {
+            throw StoreError(
+                .foreign, "the store in \(path) has its journal in \(fast), which is not there: mount that device")
+        }
         guard let directory = opendir(path) else { throw .system(errno, "cannot list the store directory \(path)") }
         defer { closedir(directory) }
         while let entry = readdir(directory) {
@@ -90,8 +106,15 @@ public final class StoreDirectory: Sendable {
         return false
     }
 
-    /// Throws when the file system does not allow a store here. Leaves nothing behind.
-    public func checkPlace() throws(StoreError) {
+    /// Throws when the file systems do not allow a store here. Leaves nothing behind.
+    public func checkPlace(options: StoreOptions = StoreOptions()) throws(StoreError) {
+        try Self.checkPlace(path)
+        guard let fast = options.fastDirectory else { return }
+        guard access(fast + "/.", W_OK) == 0 else { throw .system(errno, "cannot put the journal into \(fast)") }
+        try Self.checkPlace(fast)
+    }
+
+    private static func checkPlace(_ path: String) throws(StoreError) {
         // If the file system has no unnamed files, the format will find out.
         let file = nacre_open_unnamed(path)
         guard file >= 0 else { return }
@@ -128,6 +151,11 @@ public final class StoreDirectory: Sendable {
         guard marker >= 0 else { throw .system(errno, "cannot create a store in \(path)") }
         close(marker)
         try syncDirectory()
+        unlink(fastPath)
+        if let fast = options.fastDirectory { try linkFastDirectory(in: fast, for: identity.store) }
+        unlink(blockPath)
+        unlink(journalPath)
+        let options = try fitted(options)
         let device = try newDevice(options)
         do throws(KeyValueError) {
             try RocksDBStore.destroy(directory: keysPath)
@@ -136,34 +164,59 @@ public final class StoreDirectory: Sendable {
             throw StoreError(.failed, error.description)
         }
         do throws(DeviceError) {
-            var options = options
-            options.salt = UInt64.random(in: 1 ... .max)
-            let available = device.growable / options.neighbours
-            options.journalSize = StoreLimits.journal(of: options.journalSize, within: available)
-            options.keptSize = StoreLimits.kept(
-                of: options.keptLength, within: min(available, 4 * (options.capacity?.rawValue ?? available)))
             try formatBlock(device, identity, options)
         } catch {
             throw .system(error.code, "cannot create a store in \(path)", error.description)
         }
+        if fastDirectory != nil { try syncDirectory(fastPath) }
         try syncDirectory()
         unlink(markerPath)
         try syncDirectory()
         forgetReservedID()
     }
 
+    /// Gives the store a directory of its own in `parent`, which several stores may share.
+    private func linkFastDirectory(in parent: String, for store: UniqueID) throws(StoreError) {
+        guard let resolved = realpath(parent, nil) else {
+            throw .system(errno, "cannot put the journal into \(parent)")
+        }
+        defer { free(resolved) }
+        let directory = String(cString: resolved) + "/\(store)"
+        guard nacre_make_directory(directory) == 0 || errno == EEXIST, symlink(directory, fastPath) == 0 else {
+            throw .system(errno, "cannot put the journal into \(directory)")
+        }
+        try syncDirectory(parent)
+    }
+
+    /// The options of a new store: with its salt, and with a journal that fits its file system.
+    private func fitted(_ options: StoreOptions) throws(StoreError) -> StoreOptions {
+        var info = statvfs()
+        let place = fastDirectory ?? path
+        guard statvfs(place, &info) == 0 else { throw .system(errno, "cannot create a store in \(place)") }
+        let available = UInt64(info.f_bavail) * UInt64(info.f_frsize) / options.neighbours
+        var options = options
+        options.salt = UInt64.random(in: 1 ... .max)
+        options.journalSize = StoreLimits.journal(of: options.journalSize, within: available)
+        options.keptSize = StoreLimits.kept(
+            of: options.keptLength, within: min(available, 4 * (options.capacity?.rawValue ?? available)))
+        return options
+    }
+
     /// The block file of a new store. If there can be none, nothing is left of the attempt.
     private func newDevice(_ options: StoreOptions) throws(StoreError) -> FileDevice {
-        unlink(blockPath)
         do throws(DeviceError) {
+            let ring = options.dataStart - StoreLimits.journalStart
+            let journal = fastDirectory == nil ? nil : try JournalFile(path: journalPath, creating: ring)
             let device = try FileDevice(
-                path: blockPath, create: true, unsafeNoFlush: options.unsafeNoFlush, withoutRing: options.withoutRing)
+                path: blockPath, journal: journal, create: true, unsafeNoFlush: options.unsafeNoFlush,
+                withoutRing: options.withoutRing)
             try device.prepareFile()
             return device
         } catch {
             unlink(blockPath)
+            unlink(journalPath)
             // If an earlier attempt has left something, only the marker shows that there was no store.
-            if access(keysPath, F_OK) != 0 { unlink(markerPath) }
+            if access(keysPath, F_OK) != 0, fastDirectory == nil { unlink(markerPath) }
             throw .system(error.code, "cannot create a store in \(path)", error.description)
         }
     }
@@ -213,14 +266,21 @@ public final class StoreDirectory: Sendable {
     /// Opens the block file, and waits for the writes of an earlier process.
     package func openDevice(_ options: StoreOptions, beforeWaiting: () -> Void = {}) throws(StoreError) -> FileDevice {
         guard try isFormatted() else { throw Self.noStore(path) }
+        let device: FileDevice
         do throws(DeviceError) {
-            let device = try FileDevice(
-                path: blockPath, unsafeNoFlush: options.unsafeNoFlush, withoutRing: options.withoutRing)
+            let journal = fastDirectory == nil ? nil : try JournalFile(path: journalPath)
+            device = try FileDevice(
+                path: blockPath, journal: journal, unsafeNoFlush: options.unsafeNoFlush,
+                withoutRing: options.withoutRing)
             try device.awaitPredecessor(beforeWaiting)
-            return device
         } catch {
             throw .system(error.code, "cannot open the store in \(path)", error.description)
         }
+        if let journal = device.journal, try journal.range.upperBound != DiskStore.readSuperblock(device).dataStart {
+            throw StoreError(
+                .foreign, "\(journal.path) is not as long as the journal: recreate this OSD from its peers")
+        }
+        return device
     }
 
     /// Opens the metadata store, which writes to it.
@@ -235,7 +295,8 @@ public final class StoreDirectory: Sendable {
         }
     }
 
-    private func syncDirectory() throws(StoreError) {
+    private func syncDirectory(_ other: String? = nil) throws(StoreError) {
+        let path = other ?? path
         let descriptor = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard descriptor >= 0 else { throw .system(errno, "cannot open the store directory \(path)") }
         defer { close(descriptor) }

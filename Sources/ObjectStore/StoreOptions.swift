@@ -33,6 +33,8 @@ public struct StoreOptions: Sendable {
     public var neighbours: UInt64 = 1
     /// Whether a new store gets format 6, which programs before release 0.4 refuse; used at format.
     public var hasNewestFormat = false
+    /// A directory on a faster device, for the journal and the metadata store; fixed at format. It needs format 6.
+    public var fastDirectory: String?
     /// Pages of the map of units that one step of a conversion stores.
     public var convertedPages = 512
     /// A random number that no client knows; written at format. It prevents data from looking like journal records.

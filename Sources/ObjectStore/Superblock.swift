@@ -110,7 +110,8 @@ package struct Superblock: Equatable {
                 throw version > Self.newestVersion
                     ? StoreError(
                         .newerFormat,
-                        "store format \(version) is newer than \(Self.newestVersion), which this build reads: upgrade it")
+                        "store format \(version) is newer than \(Self.newestVersion), which this build reads: upgrade it"
+                    )
                     : StoreError(
                         .olderFormat,
                         "store format \(version) is older than \(Self.newestVersion) and not one that this build reads: "

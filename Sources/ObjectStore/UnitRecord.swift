@@ -31,7 +31,9 @@ package struct UnitRecord: Equatable {
     init(place: UnitPlace) { self.place = place }
 
     package static func == (left: UnitRecord, right: UnitRecord) -> Bool {
-        guard left.place == right.place, left.present == right.present, left.layers == right.layers else { return false }
+        guard left.place == right.place, left.present == right.present, left.layers == right.layers else {
+            return false
+        }
         for block in 0..<StoreLimits.blocksPerUnit
         where left.has(block) && left.checksums[block] != right.checksums[block] {
             return false

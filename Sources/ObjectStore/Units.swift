@@ -103,7 +103,11 @@ struct Units {
 
     /// Drops a reference that the place has.
     mutating func dropReference(to place: UnitPlace) {
-        if place.isPart { divided.dropReference(to: place) } else { setCount(of: place.unit, to: references(place) - 1) }
+        if place.isPart {
+            divided.dropReference(to: place)
+        } else {
+            setCount(of: place.unit, to: references(place) - 1)
+        }
     }
 
     private mutating func setCount(of unit: UInt32, to count: UInt32) {

@@ -46,6 +46,37 @@ import Wire
         }
     }
 
+    @Test(arguments: [false, true]) func journalAndMetadataCanBeOnAnotherDevice(withoutRing: Bool) throws {
+        try withDirectory { path in
+            try withDirectory { fast in
+                var options = options
+                (options.fastDirectory, options.hasNewestFormat, options.withoutRing) = (fast, true, withoutRing)
+                try StoreDirectory(path).format(identity, options: options)
+                let id = ObjectID(pool: PoolID(1), hash: 1, name: ObjectName("o"))
+                let small = Bytes(repeating: 0x6d, count: 4096), large = Bytes(repeating: 0x6e, count: 65536)
+                do {
+                    let store = try StoreDirectory(path).openStore(options: options)
+                    store.submit(
+                        Transaction([.write(id, offset: 0, data: large), .write(id, offset: 65536, data: small)]),
+                        token: 1)
+                    try wait(store, for: 1)
+                }
+                let own = fast + "/\(identity.store)"
+                func has(_ file: String, _ bytes: Bytes) throws -> Bool {
+                    try Data(contentsOf: URL(fileURLWithPath: file), options: .alwaysMapped).range(
+                        of: Data(bytes.array)) != nil
+                }
+                #expect(try has(own + "/journal", small) && !has(path + "/block", small) && has(path + "/block", large))
+                #expect(
+                    try FileManager.default.contentsOfDirectory(atPath: path).sorted() == ["block", "fast", "lock"])
+                #expect(try read(StoreDirectory(path).openStore(), id, 0, 1 << 20).array == large.array + small.array)
+
+                try FileManager.default.moveItem(atPath: own, toPath: fast + "/unmounted")
+                #expect { try StoreDirectory(path).openStore() } throws: { "\($0)".hasSuffix("mount that device") }
+            }
+        }
+    }
+
     private func read(_ store: DiskStore, _ id: ObjectID, _ offset: UInt64, _ length: Int) throws -> Bytes {
         store.read(id, offset: offset, length: length, token: 1)
         store.endOfTurn()

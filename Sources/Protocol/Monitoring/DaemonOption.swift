@@ -160,7 +160,8 @@ extension DaemonOption {
     package static let memoryTarget = {
         var option = DaemonOption(
             .osds, "osd_memory_target", .text, standard: "0",
-            "The memory of a loaded OSD; all but 96M of it is for caches. With 0, it follows the data and the host's memory.")
+            "The memory of a loaded OSD; all but 96M of it is for caches. With 0, it follows the data and the host's memory."
+        )
         option.syntax = .size
         return option
     }()

@@ -26,7 +26,9 @@ public struct DaemonSettings: Hashable, Sendable {
     package func size(_ option: DaemonOption) -> UInt64? {
         guard let text = given(option) else { return nil }
         let digits = text.prefix(while: \.isNumber)
-        guard let number = UInt64(digits), let factor = ByteCount.factor(of: text.dropFirst(digits.count)) else { return nil }
+        guard let number = UInt64(digits), let factor = ByteCount.factor(of: text.dropFirst(digits.count)) else {
+            return nil
+        }
         return number > .max / factor ? .max : number * factor
     }
 

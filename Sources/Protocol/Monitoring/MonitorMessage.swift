@@ -301,7 +301,9 @@ public struct OSDStatistics: Sendable {
                 statistics.diskFault = DiskFault(text: try r.readString(atMost: MonitorLimits.message))
             }
             if version >= 17 {
-                statistics.conversion = try r.readOptional { r throws(WireError) in ConversionState(code: try r.readU8()) }
+                statistics.conversion = try r.readOptional { r throws(WireError) in
+                    ConversionState(code: try r.readU8())
+                }
             }
             return statistics
         }
