@@ -23,6 +23,9 @@ extension PlacementGroup {
         case .load(let request, let client)?:
             reads[number] = nil
             beginAgain(request, client)
+        case .changes(var execution)?:
+            reads[number] = nil
+            continueWrite(&execution)
         case .backlog?:
             reads[number] = nil
             continueBacklog()
@@ -56,6 +59,17 @@ extension PlacementGroup {
             }
         }
         return true
+    }
+
+    /// The same for the changes of a request that has read data. It keeps its results instead of beginning again:
+    /// while it read the data again, the store would drop what it has loaded.
+    func isLoaded(changesOf execution: Execution) -> Bool {
+        let (head, context) = (execution.draft.object, execution.request.context)
+        let mayClone = !context.isNone && context.sequence > snapSet(of: head).sequence
+        let operations = (mayClone ? [.clone(head, to: head.at(context.sequence))] : []) + execution.draft.operations
+        if load(.operations(operations), for: .changes(execution)) { return true }
+        hold(head)
+        return false
     }
 
     /// Widens a single write to whole blocks, so that only the primary has to read the rest of them.

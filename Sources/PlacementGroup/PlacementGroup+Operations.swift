@@ -66,7 +66,9 @@ extension PlacementGroup {
                 return (offset, length)
             }
         }
-        finish(&execution.draft, before: before, request, client)
+        if !execution.hasRead || isLoaded(changesOf: execution) {
+            finish(&execution.draft, before: before, request, client)
+        }
         return nil
     }
 

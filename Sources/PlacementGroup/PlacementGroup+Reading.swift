@@ -14,13 +14,15 @@ struct PendingRead {
         indirect case execution(Execution, offset: UInt64, length: UInt64)
         /// A load after which a client's request begins again.
         case load(OperationRequest, SessionID)
+        /// A load for the changes of a request that has read data, and has run all its steps.
+        indirect case changes(Execution)
         /// A load for the first message of the backlog.
         case backlog
 
         /// The client's request that gets the data.
         var request: (request: OperationRequest, client: SessionID)? {
             switch self {
-            case .push, .scrub, .load, .backlog: nil
+            case .push, .scrub, .load, .changes, .backlog: nil
             case .request(let request, let client, _, _): (request, client)
             case .execution(let execution, _, _): (execution.request, execution.client)
             }
@@ -43,6 +45,9 @@ struct Execution {
     var step = 0
     /// Data of the stored object that this step has requested.
     var fetched: [FetchedRange] = []
+
+    /// Whether any step has waited for data.
+    var hasRead = false
 
     /// True when snapshots have data of the object, or may have after the request.
     var mayShareData: Bool { !draft.flags.isEmpty || !request.context.isNone }
@@ -105,7 +110,7 @@ extension PlacementGroup {
             pushRead(key, serial: serial, outcome)
         case .scrub(let number):
             scrubRead(number, outcome)
-        case .load, .backlog:
+        case .load, .changes, .backlog:
             preconditionFailure("group \(id): load \(number) ends as a read")
         case .request(let request, let client, var outputs, let step):
             switch outcome {
@@ -118,6 +123,7 @@ extension PlacementGroup {
             switch outcome {
             case .data(let data):
                 execution.fetched.append(FetchedRange(offset: offset, length: length, data: data))
+                execution.hasRead = true
                 execution.request.isWrite ? continueWrite(&execution) : continueRead(execution)
             case .failed: readFailed(of: execution.draft.object, execution.request, execution.client)
             }

@@ -21,12 +21,12 @@ import Wire
         osd.follow(history)
         let name = ObjectName("rbd_data.1.0"), object = ObjectID(pool: pool.id, hash: pool.hash(of: name), name: name)
         var number: UInt64 = 0
-        func ask(_ step: ObjectOperation, snapshots: UInt64, at snap: SnapID = .head) throws {
+        func ask(_ steps: ObjectOperation..., snapshots: UInt64, at snap: SnapID = .head) throws {
             number += 1
             var request = OperationRequest(
                 id: RequestID(client: 5, number: number), epoch: history.newest, group: pool.group(ofHash: object.hash),
-                object: object, steps: [step], snap: snap)
-            if step.isWrite, snapshots > 0 {
+                object: object, steps: steps, snap: snap)
+            if request.isWrite, snapshots > 0 {
                 let snaps = (1...snapshots).reversed().map { SnapID($0) }
                 request.context = try #require(SnapContext(sequence: SnapID(snapshots), snaps: snaps))
             }
@@ -37,19 +37,25 @@ import Wire
             }
             let before = osd.store.counters.blockingReads
             osd.receive(request, from: LoneOSD.clients[0])
-            osd.settle()
+            for _ in 0..<1000 where osd.acknowledged < number { osd.turn() }
+            try #require(osd.acknowledged == number, "\(steps)")
+            #expect(osd.store.counters.blockingReads == before, "\(steps)")
             osd.store.requestCheckpoint()
             osd.settle()
-            #expect(osd.acknowledged == number && osd.store.counters.blockingReads == before, "\(step)")
         }
         try ask(.write(offset: 0, data: Self.data), snapshots: 0)
         try ask(.write(offset: 4096, data: Bytes(repeating: 1, count: 400_000)), snapshots: 0)
+        // The data that it compares is too long for the store's cache.
+        let long = Bytes(repeating: 1, count: 128 << 10)
+        for snapshots in 0...1 as ClosedRange<UInt64> {
+            try ask(.compareExtent(offset: 4608, data: long), .write(offset: 4608, data: long), snapshots: snapshots)
+        }
         let steps: [ObjectOperation] = [
             .write(offset: 70_000, data: Bytes("text")), .write(offset: 131_072, data: Self.data),
             .zero(offset: 5000, length: 200_000), .truncate(size: 300_001), .remove,
         ]
         for (index, step) in steps.enumerated() {
-            let snapshots = UInt64(index + 1)
+            let snapshots = UInt64(index + 2)
             try ask(.read(offset: 250_000, length: 4096), snapshots: snapshots)
             try ask(.sparseRead(offset: 0, length: 1 << 20), snapshots: snapshots)
             try ask(step, snapshots: snapshots)
