@@ -166,8 +166,14 @@ public final class FileDevice: BlockDevice {
         return left - min(left, keptFree)
     }
 
-    /// What is left on the journal's file system, where the metadata store is too.
-    public var metadataSpace: UInt64? { journal.map { Self.freeBytes(beside: $0.descriptor) } }
+    /// What is left on the journal's file system, where the metadata store is too, unless that has the block file.
+    public var metadataSpace: UInt64? {
+        guard let journal else { return nil }
+        var (own, other) = (stat(), stat())
+        let isSame =
+            fstat(descriptor, &own) == 0 && fstat(journal.descriptor, &other) == 0 && own.st_dev == other.st_dev
+        return isSame ? nil : Self.freeBytes(beside: journal.descriptor)
+    }
 
     private static func freeBytes(beside file: Int32) -> UInt64 {
         var info = statvfs()
