@@ -18,7 +18,8 @@ import Testing
         // From the first start on.
         harness.options.cachedData = [0, 16 << 10, 1 << 20][Int(seed % 3)]
         (harness.keys.isCold, harness.loadsFirst) = (seed % 5 < 3, seed % 5 > 0)
-        harness.converts = seed % 7 > 1
+        harness.converts = seed % 7 > 0
+        harness.hasSlowKeys = !harness.keys.isCold && seed % 3 > 0
         harness.workload.hasVersions = seed % 11 < 5
         prepare(&harness)
         for _ in 0..<10 {
@@ -164,7 +165,9 @@ import Testing
         DispatchQueue.concurrentPerform(iterations: min(seeds, 80)) { n in
             let seed = baseSeed &+ UInt64(n)
             do {
-                var harness = try Harness(seed: seed, journal: 1 << 20, capacity: (2 << 20) + (64 << 10), objects: 3)
+                let kept: UInt64 = [0, 0, 256 << 10, 1 << 20][n % 4]
+                var harness = try Harness(
+                    seed: seed, journal: 1 << 20, kept: kept, capacity: (2 << 20) + (64 << 10) + kept, objects: 3)
                 harness.workload.wholeUnits = true
                 for _ in 0..<40 {
                     for _ in 0..<harness.chooser.number(1..<80) { try harness.event() }

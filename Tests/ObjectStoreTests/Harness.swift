@@ -40,6 +40,8 @@ struct Harness {
     var loadsFirst = false
     /// Whether the store may convert, from random moments on.
     var converts = false
+    /// Whether checkpoints take so long that the journal fills.
+    var hasSlowKeys = false
 
     private struct PendingRead {
         var object: ObjectID
@@ -167,10 +169,10 @@ struct Harness {
             case 1: try compareRunning()
             case 2..<12: beginRead()
             case 12: store.secondPassed()
-            case 13 where converts: store.allowConversion(chooser.number(0..<4) > 0)
+            case 13..<25 where converts: store.allowConversion(chooser.number(0..<12) == 0)
             default: break
             }
-            keys.step()
+            if !hasSlowKeys || chooser.number(0..<40) == 0 { keys.step() }
             store.poll()
         default:
             device.step(using: &chooser)

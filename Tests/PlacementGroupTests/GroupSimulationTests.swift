@@ -18,12 +18,12 @@ import Wire
         return Array(first...last)
     }
 
-    /// Branches that need a clock, a failing disk, snapshots or another pg_num, which these runs do not have.
+    /// Branches that need a clock, a failing disk, a cache, snapshots or another pg_num, which these runs do not have.
     static let elsewhere: Set<RareBranch> = [
         .waitedForLease, .readRepaired, .scrubbedClean, .scrubFoundDamage, .scrubPreempted, .scrubResumed,
         .waitedForScrub, .copyReplaced, .nothingToRepairFrom,
         .recoveryTooFull, .cloned, .whiteout, .cloneTrimmed, .cloneRecovered, .rolledBack, .split,
-        .splitWhileRecovering, .merged, .mergedOutOfStep,
+        .splitWhileRecovering, .merged, .mergedOutOfStep, .waitedForLoad,
     ]
 
     @Test func acknowledgedWritesSurviveCrashesMapsAndLostSessions() {
