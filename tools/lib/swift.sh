@@ -9,10 +9,11 @@ build_flags=(-c release)
 swift_build() { LD_PRELOAD=libtcmalloc_minimal.so.4 swift build "$@"; }
 build_release() { swift_build "${build_flags[@]}" "$@"; }
 
-# The suites and tests with the trait `whenOptimised`, one on each line: MODULE NAME.
+# The suites and tests with the trait `whenOptimised`, one on each line: MODULE NAME. Those of a few modules take too long to
+# compile for `tools/test --all`, and are listed only with NACRE_SOAK.
 optimised_tests() {
   grep -rPzo --include='*.swift' '\.whenOptimised[^{]*?\b(struct|func) \K\w+' Tests/*Tests | tr '\0' '\n' |
-    sed -E 's|^Tests/(\w+)Tests/.*:|\1 |'
+    sed -E 's|^Tests/(\w+)Tests/.*:|\1 |' | if [[ ${NACRE_SOAK:-} ]]; then cat; else grep -vE '^(CRUSH|Console|NBD) '; fi
 }
 
 # Limits the package to what the tests need of the release build: the programs, and the modules with optimised tests.
