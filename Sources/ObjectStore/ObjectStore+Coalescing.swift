@@ -15,7 +15,7 @@ extension ObjectStore {
     /// True while the space of removed snapshots is being returned.
     public var isCoalescing: Bool { conversion.isMarked && !coalescing.isIdle }
 
-    /// A version that shared places is being removed.
+    /// A version other than the head is being removed.
     func coalesceAfter(_ removed: CachedObject, _ writer: inout KeyBatchWriter) {
         writer.put(StoreKeys.coalescing(removed.key), .empty)
         coalescing.noteKey()
@@ -58,7 +58,7 @@ extension ObjectStore {
         let versions = if let known = job.versions { known } else { try listVersions(of: job.removed) }
         coalescing.setVersions(versions)
         var step = Step()
-        if let first = versions.firstIndex(where: { $0.snap >= job.removed.snap }) {
+        if let first = versions.firstIndex(where: { $0.snap > job.removed.snap }) {
             step = try plan(versions, first: first, from: job.cursor, load)
         }
         guard load.outstanding == 0 else { return }

@@ -65,6 +65,19 @@ import Wire
         }
     }
 
+    /// Recovery writes a version anew, so that it shares nothing with those around it.
+    @Test(arguments: [[1, 2], [2, 1]] as [[UInt64]]) func aRecoveredVersionKeepsNoSpaceBack(order: [UInt64]) throws {
+        var harness = try filled()
+        for snap in 1...2 as ClosedRange<UInt64> { try snapshot(snap, thenWrite: [snap], &harness) }
+        let version = head.at(SnapID(2))
+        let content = try harness.read(version, offset: 0, length: 1 << 20)
+        try harness.submit(Transaction([.remove(version), .write(version, offset: 0, data: content)]))
+        try harness.settle()
+        #expect(try usedUnits(&harness) == 12)
+        for snap in order { try remove(snap, &harness) }
+        #expect(try usedUnits(&harness) == 4)
+    }
+
     @Test func onlyTheFewerBlocksAreMoved() throws {
         var harness = try filled()
         try snapshot(1, thenWrite: [3], &harness)
