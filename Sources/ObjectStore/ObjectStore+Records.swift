@@ -12,7 +12,7 @@ extension ObjectStore {
         cacheSize = bytes
         let share = bytes / 7
         objects.setLimits(objects: share / StoreLimits.cachedObject, units: 5 * share / MemoryLayout<UnitRecord>.stride)
-        keys.setCacheSize(max(share, StoreLimits.smallestKeyCache))
+        keys.setCacheSize(max(share, min(bytes / 2, StoreLimits.usualKeyCache), StoreLimits.smallestKeyCache))
     }
 
     /// The object with its record.

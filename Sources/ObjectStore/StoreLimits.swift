@@ -80,6 +80,8 @@ public enum StoreLimits {
     /// The least memory for the caches of records, and for the metadata store's own cache.
     static let smallestCaches = 64 << 10
     static let smallestKeyCache = 8 << 20
+    /// Omaps have no other cache, so the metadata store gets more than its share up to this size.
+    static let usualKeyCache = 32 << 20
     /// About the bytes that an object takes in memory, without its units.
     static let cachedObject = 576
 
