@@ -11,12 +11,13 @@ import Wire
 /// it calls `poll` (or `collect`, if an `endOfTurn` follows soon). After each of these calls it takes the results with
 /// `drainCompletions`.
 ///
-/// How a write travels: `load` brings what it needs into memory. `submit` applies the transaction to the objects in memory, and collects the changed keys and
-/// the blocks in a `Batch`. `endOfTurn` writes the batch durably as one journal record (group commit). A batch is
-/// committed, and the owner is notified, when its record, its data and all earlier batches are complete. The blocks
-/// stay in the journal (`kept`) until the ring is about to overwrite them; then they are written to their final
-/// location. The keys (`changes`) wait for a checkpoint. It gives them to the metadata store without using that store's
-/// log, flushes device and metadata store, and then moves the start of replay in the superblock.
+/// How a write travels: `load` brings what it needs into memory. `submit` applies the transaction to the objects in
+/// memory, and collects the changed keys and the blocks in a `Batch`. `endOfTurn` writes the batch durably as one
+/// journal record (group commit). A batch is committed, and the owner is notified, when its record, its data and all
+/// earlier batches are complete. The blocks stay in the journal (`kept`) until the ring is about to overwrite them;
+/// then they are written to their final location. The keys (`changes`) wait for a checkpoint. It gives them to the
+/// metadata store without using that store's log, flushes device and metadata store, and then moves the start of replay
+/// in the superblock.
 ///
 /// Invariants:
 /// - `uncommittedUnits` contains exactly what is submitted but not committed, and `kept` exactly what is committed but

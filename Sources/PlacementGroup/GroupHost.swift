@@ -23,8 +23,8 @@ public protocol GroupHost: GroupStore, GroupPeers, GroupClients, GroupBudget {
 
 /// The store.
 ///
-/// Metadata reads wait for the disk unless their need was loaded. They see everything committed through `commit`, on disk or not; data reads and commits
-/// complete later, through the group's own methods.
+/// Metadata reads wait for the disk unless their need was loaded. They see everything committed through `commit`, on
+/// disk or not; data reads and commits complete later, through the group's own methods.
 public protocol GroupStore: AnyObject {
     /// True once the OSD has to stop because the store could not be read: data that seems to be absent may exist.
     var hasStopped: Bool { get }

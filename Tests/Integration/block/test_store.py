@@ -83,10 +83,7 @@ def test_removed_snapshots_return_their_space(own_cluster):
 
 def test_stores_convert_while_a_disk_is_written(workspace):
     cluster = Cluster(workspace, 1, False)
-    workspace.attempt("tar", "-C", cluster.path, "-xf", EARLIER_RELEASE).check_returncode()
-    cluster.start_monitor()
-    cluster.start_osds()
-    cluster.start_gateway()
+    cluster.start_from(EARLIER_RELEASE)
     assert "needs level 4" in cluster.nacre.refused(
         "osd", "--data", workspace / "new", "--fast-dir", workspace.path, status=errno.EOPNOTSUPP
     )

@@ -36,10 +36,7 @@ def fill(tools):
 @pytest.fixture
 def tools(workspace):
     cluster = Cluster(workspace, 1, False)
-    workspace.attempt("tar", "-C", cluster.path, "-xf", ARCHIVE).check_returncode()
-    cluster.start_monitor()
-    cluster.start_osds()
-    cluster.start_gateway()
+    cluster.start_from(ARCHIVE)
     ceph = admit(cluster, workspace)
     with ceph.connect() as connection, connection.open_ioctx("rbd") as ioctx:
         yield Tools(cluster, ceph, "rbd", ioctx)

@@ -45,6 +45,13 @@ class Cluster:
                 self.start_osd(number)
         self.start_gateway()
 
+    def start_from(self, archive):
+        """Starts the cluster whose directory is in the archive."""
+        self.workspace.attempt("tar", "-C", self.path, "-xf", archive).check_returncode()
+        self.start_monitor()
+        self.start_osds()
+        self.start_gateway()
+
     def start_daemon(self, name, *arguments, wait=True):
         daemon = self.daemons[name] = self.nacre.spawn(name, *arguments)
         if wait:
