@@ -101,6 +101,8 @@ private actor S3Daemon {
 
     private func serve(_ encryption: TLSContext?, _ cluster: Cluster) async throws(CommandError) -> (Run, Endpoint) {
         configuration.polling.begin(on: cluster.loop)
+        // They say whether reads prefer this host.
+        cluster.followClientSettings(for: self)
         let pools = try await S3Administration.pools(of: cluster)
         let number: UInt64
         do throws(RADOSError) { number = try await pools.index.client() } catch { throw CommandError(error) }

@@ -47,7 +47,7 @@ public protocol GroupStore: AnyObject {
     func load(_ need: StoreNeed, number: UInt32, for group: GroupSlot) -> Bool
     /// A short write with the stored bytes around it, up to the ends of its blocks; nil if these are not in memory.
     func widened(_ object: ObjectID, offset: UInt64, data: Bytes) -> (offset: UInt64, data: Bytes)?
-    /// Reads data; the result goes to the group's `readCompleted`. Only for ranges without writes in progress.
+    /// Reads data; the result goes to the group's `readCompleted`. It is undefined if the range changes meanwhile.
     func read(_ object: ObjectID, offset: UInt64, length: Int, number: UInt32, for group: GroupSlot)
 
     func size(of object: ObjectID) -> UInt64?
@@ -76,16 +76,16 @@ public protocol GroupPeers: AnyObject {
     func send(_ message: GroupMessage, to osds: [OSDID])
     /// True when the OSD is up in this OSD's newest map.
     func isUp(_ osd: OSDID) -> Bool
-    /// True when the process that was primary of intervals under this OSD number, the last of which ended with `epoch`,
-    /// is known to have ended.
-    func isKnownDead(_ osd: OSDID, afterLeadingUntil epoch: Epoch) -> Bool
+    /// True when the process that served in intervals under this OSD number, the last of which ended with `epoch`, is
+    /// known to have ended.
+    func isKnownDead(_ osd: OSDID, afterServingUntil epoch: Epoch) -> Bool
 
-    /// Until when this OSD, as primary, has a lease from all of these members: in milliseconds of `nowMilliseconds`,
+    /// Until when this OSD has a lease from all of these members: in milliseconds of `nowMilliseconds`,
     /// `UInt64.max` for no members, 0 without a lease. Once returned, the time may only be extended.
     func leaseEnd(from members: [OSDID]) -> UInt64
-    /// For how many more milliseconds `primary` has a lease from this OSD, counting leases that this OSD may have given
+    /// For how many more milliseconds `osd` has a lease from this OSD, counting leases that this OSD may have given
     /// before its last start.
-    func promise(to primary: OSDID) -> UInt32
+    func promise(to osd: OSDID) -> UInt32
 
     /// Has the monitors commit that this OSD is alive in `epoch`: `advance` then gets a later map with that `up_thru`.
     /// The host repeats the request until then, so one call for each interval is enough.

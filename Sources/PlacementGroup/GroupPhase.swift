@@ -16,7 +16,7 @@ import Wire
 /// | `waitingUpThru` | the monitors have committed that this primary is alive | `peering` |
 /// | `activating` | all members have stored the history | `peering` |
 /// | `peered` | there are `min_size` members, and no absent OSD may have acknowledged writes | `peered` |
-/// | `leasing` | the primary of an older interval cannot serve reads any more | `wait` |
+/// | `leasing` | the members of older intervals cannot serve reads any more | `wait` |
 /// | `active` | another interval begins | `active` |
 public enum GroupPhase: Hashable, Sendable {
     /// In neither the acting nor the up set.
@@ -38,7 +38,7 @@ public enum GroupPhase: Hashable, Sendable {
     /// Activated with fewer members than `min_size`, or without objects that absent OSDs may have: members recover what
     /// they lack, clients wait.
     case peered
-    /// Activated; the primary of an older interval may still serve reads.
+    /// Activated; a member of an older interval may still serve reads.
     case leasing
     /// Serving; members may still be recovering what they lack.
     case active

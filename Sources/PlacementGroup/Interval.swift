@@ -41,12 +41,15 @@ public struct PastInterval: Hashable, Sendable {
     public var last: Epoch
     public var acting: [OSDID]
     public var primary: OSDID?
-    /// How many more members it had, whose disks are permanently gone.
-    public var struck = 0
+    /// Its other members, whose disks are permanently gone.
+    public var struck: [OSDID] = []
     /// Members whose disks were set back to older copies since: they do not know what they took.
     public var doubted: [OSDID] = []
     /// True where nobody knows who served: each of these OSDs may have, and alone.
     public var isLost = false
+
+    /// All members that it had.
+    var members: [OSDID] { acting + struck }
 
     /// Whom a group waits for that has heard these OSDs: nobody once one of them knows what was written, or when all are heard.
     func awaited(heard: (OSDID) -> Bool) -> [OSDID] {
@@ -144,10 +147,9 @@ public struct IntervalHistory: Sendable {
     /// Removes an OSD from every past interval: its disk is permanently gone, so it cannot tell what it once wrote, and
     /// neither can a new disk under its number. An interval without members blocks nothing.
     public mutating func forgetWitness(_ osd: OSDID) {
-        for index in past.indices {
-            let before = past[index].acting.count
+        for index in past.indices where past[index].acting.contains(osd) {
             past[index].acting.removeAll { $0 == osd }
-            past[index].struck += before - past[index].acting.count
+            past[index].struck.append(osd)
         }
         past.removeAll { $0.acting.isEmpty }
         members[osd] = nil

@@ -18,7 +18,7 @@ struct Peering {
     private(set) var authorityLog = GroupLog()
     /// Logs and missing sets of members whose history diverged from the authority's, or that lacked objects already.
     private(set) var logs: [OSDID: History] = [:]
-    /// Until when primaries of older intervals may still serve reads.
+    /// Until when members of older intervals may still serve reads.
     private(set) var leases: [OSDID: UInt64] = [:]
     /// True when a member of the acting set turned out to need backfill: another set should serve.
     private(set) var mustChooseAgain = false
@@ -45,8 +45,8 @@ struct Peering {
     /// The OSD's copy is removed.
     mutating func forget(_ osd: OSDID) { infos[osd] = nil }
 
-    /// A member has given the primary of an older interval a lease that ends then.
-    mutating func noteLease(of primary: OSDID, until end: UInt64) { leases[primary] = max(leases[primary] ?? 0, end) }
+    /// A member has given an OSD of an older interval a lease that ends then.
+    mutating func noteLease(of osd: OSDID, until end: UInt64) { leases[osd] = max(leases[osd] ?? 0, end) }
 
     /// The OSD's disk is permanently gone.
     mutating func noteGone(_ osd: OSDID) { gone.insert(osd) }

@@ -37,7 +37,7 @@ extension PlacementGroup {
                 let spoilt = past.acting.count {
                     mayHaveLost(lacking, $0, merges) || (past.doubted.contains($0) && peering.infos[$0] != nil)
                 }
-                guard past.struck + away.count + spoilt >= min(2, past.struck + past.acting.count) else { continue }
+                guard past.struck.count + away.count + spoilt >= min(2, past.members.count) else { continue }
                 peering.seek(object, on: away)
             }
         }
@@ -251,6 +251,7 @@ extension PlacementGroup {
         if phase == .stray {
             info.lastBackfill == .nothing && info.lastUpdate == .zero ? startRemoval() : announceStray()
         }
+        unconfirmed.forgetQuestion()
         if isClean, info.historyLastEpochClean < interval { becomeClean() }
         if isPrimary {
             reconsiderHolders()

@@ -1,10 +1,10 @@
 import Protocol
 import Wire
 
-/// Reads without a message to the members: the primary answers them only while it has a lease from every other member
-/// of the acting set. A newer interval cannot serve without a member of the older one. That member reports the leases
-/// that it has given, and the new primary waits until they end. So a primary that was replaced and does not know it
-/// never returns old data.
+/// Reads without a message to the members: an OSD answers them only while it has a lease from every other member of the
+/// acting set. A newer interval cannot serve without a member of the older one. That member reports the leases that it
+/// has given, and the new primary waits until they end. So an OSD that was replaced and does not know it never returns
+/// old data.
 extension PlacementGroup {
     /// True while reads may be answered.
     func mayRead() -> Bool {
@@ -23,17 +23,16 @@ extension PlacementGroup {
         for object in requests.leaseRenewed() { wake(object) }
     }
 
-    /// The leases that this member has given to primaries of older intervals, and that a later primary must wait for.
+    /// The OSDs that may have answered reads in a past interval.
+    private func readers(in past: PastInterval) -> [OSDID] {
+        guard let primary = past.primary else { return [] }
+        return host.flags.level >= .fifth && !omits(.awaitsLeases) ? past.members : [primary]
+    }
+
+    /// The leases that this member has given to readers of older intervals, and that a later primary must wait for.
     func promises(before asker: OSDID) -> [LeasePromise] {
-        var result: [LeasePromise] = []
-        for past in intervals.past {
-            guard let primary = past.primary, primary != asker, primary != me,
-                !result.contains(where: { $0.primary == primary })
-            else { continue }
-            let remaining = host.promise(to: primary)
-            if remaining > 0 { result.append(LeasePromise(primary: primary, remaining: remaining)) }
-        }
-        return result
+        Set(intervals.past.flatMap(readers)).subtracting([asker, me]).sorted()
+            .map { LeasePromise(primary: $0, remaining: host.promise(to: $0)) }.filter { $0.remaining > 0 }
     }
 
     func noteLeases(_ leases: [LeasePromise]) {
@@ -43,13 +42,13 @@ extension PlacementGroup {
         }
     }
 
-    /// Until when a primary of an older interval may still serve reads. A primary that has answered in this interval no
-    /// longer does, and neither does one whose process has ended.
+    /// Until when a member of an older interval may still serve reads. One that has answered in this interval no longer
+    /// does, and neither does one whose process has ended.
     var olderLeaseEnd: UInt64 {
-        peering.leases.filter { primary, _ in
-            guard peering.infos[primary] == nil else { return false }
-            let until = intervals.past.last { $0.primary == primary }?.last ?? .none
-            return !host.isKnownDead(primary, afterLeadingUntil: until)
+        peering.leases.filter { osd, _ in
+            guard peering.infos[osd] == nil else { return false }
+            let until = intervals.past.last { readers(in: $0).contains(osd) }?.last ?? .none
+            return !host.isKnownDead(osd, afterServingUntil: until)
         }.values.max() ?? 0
     }
 

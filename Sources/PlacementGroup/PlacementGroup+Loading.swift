@@ -9,7 +9,7 @@ import Wire
 /// member, the write and all later messages of the group wait in the backlog.
 extension PlacementGroup {
     /// True if the store has the need in memory. Otherwise `loadCompleted` follows.
-    private func load(_ need: StoreNeed, for purpose: @autoclosure () -> PendingRead.Purpose) -> Bool {
+    func load(_ need: StoreNeed, for purpose: @autoclosure () -> PendingRead.Purpose) -> Bool {
         let number = freeReadNumber()
         if host.load(need, number: number, for: slot) { return true }
         host.occurred(.waitedForLoad)
@@ -26,6 +26,9 @@ extension PlacementGroup {
         case .changes(var execution)?:
             reads[number] = nil
             continueWrite(&execution)
+        case .replica(let request, let client)?:
+            reads[number] = nil
+            readAsReplica(request, from: client)
         case .backlog?:
             reads[number] = nil
             continueBacklog()

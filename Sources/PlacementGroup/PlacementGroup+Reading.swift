@@ -18,18 +18,20 @@ struct PendingRead {
         indirect case changes(Execution)
         /// A load for the first message of the backlog.
         case backlog
+        /// The load or the data for a client's read from a replica.
+        case replica(OperationRequest, SessionID)
 
         /// The client's request that gets the data.
         var request: (request: OperationRequest, client: SessionID)? {
             switch self {
             case .push, .scrub, .load, .changes, .backlog: nil
-            case .request(let request, let client, _, _): (request, client)
+            case .request(let request, let client, _, _), .replica(let request, let client): (request, client)
             case .execution(let execution, _, _): (execution.request, execution.client)
             }
         }
     }
     var purpose: Purpose
-    /// The copy was found to be bad and is being replaced, so the data may come from a half-replaced copy.
+    /// The object has changed during the read: a bad copy is being replaced, or a replica has applied a write.
     var isVoid = false
 }
 
@@ -104,8 +106,10 @@ extension PlacementGroup {
     public func readCompleted(_ number: UInt32, _ outcome: ReadOutcome) {
         // Nothing waits for a read of an older interval any more.
         guard let read = reads.removeValue(forKey: number) else { return }
-        if read.isVoid, let (request, client) = read.purpose.request { return readAgain(request, client) }
+        if read.isVoid, isPrimary, let (request, client) = read.purpose.request { return readAgain(request, client) }
         switch read.purpose {
+        case .replica(let request, let client):
+            replicaReadCompleted(request, client, outcome, isVoid: read.isVoid)
         case .push(let key, let serial):
             pushRead(key, serial: serial, outcome)
         case .scrub(let number):
@@ -145,7 +149,7 @@ extension PlacementGroup {
         endRead(request)
     }
 
-    /// This copy of an object is about to be replaced: client reads in progress on it start again.
+    /// This copy of an object is about to change: the results of client reads in progress on it are not used.
     func voidReads(of object: ObjectID) {
         for (number, read) in reads where read.purpose.request?.request.object.isSameObject(as: object) == true {
             reads[number]?.isVoid = true

@@ -261,6 +261,9 @@ extension PlacementGroup {
             }
         }
         guard operations.operations.allSatisfy({ mayApply($0) }) else { return }
+        for entry in entries where entry.kind != .error {
+            unconfirmed.add(entry.version, to: entry.object, span: .whole)
+        }
         apply(operations, entries, trimTo: trimTo, .replica(last, interval: interval, primary: osd))
     }
 

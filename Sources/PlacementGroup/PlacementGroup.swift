@@ -34,6 +34,8 @@ public final class PlacementGroup<Host: GroupHost> {
     var deferred: [(from: OSDID, message: GroupMessage)] = []
     /// Messages that wait behind a write for which the store loads something. That write is the first.
     var backlog: Deque<(from: OSDID, message: GroupMessage)> = []
+    /// On a replica: the writes that its reads must not see yet.
+    var unconfirmed = UnconfirmedWrites()
 
     // The primary's side.
     var peering = Peering()
@@ -256,6 +258,7 @@ public final class PlacementGroup<Host: GroupHost> {
         peering = Peering()
         deferred.removeAll()
         backlog.removeAll()
+        unconfirmed = UnconfirmedWrites()
         writes.removeAll()
         members.removeAll()
         others.removeAll()
@@ -369,6 +372,7 @@ public final class PlacementGroup<Host: GroupHost> {
         case .reserve: host.requestTurn(.beingFilled, for: slot)
         case .started(let epoch): if epoch == interval { noteStarted() }
         case .clean(let epoch): if epoch == interval { noteClean() }
+        case .committed(let version): unconfirmed.confirm(through: version)
         case .remove: startRemoval()
         default: break
         }
@@ -380,6 +384,7 @@ public final class PlacementGroup<Host: GroupHost> {
         switch body {
         case .scanned(let objects, let more): receivedScan(objects, more: more, from: from)
         case .backfillStored: backfillStored(by: from)
+        case .queryCommitted: confirmWrites(to: from)
         case .reserved(let isGranted): receivedReservation(isGranted, from: from)
         default: break
         }
@@ -419,6 +424,10 @@ public final class PlacementGroup<Host: GroupHost> {
     }
 
     func commit(_ transaction: Transaction, _ purpose: CommitPurpose) {
+        // Nothing orders a replica's reads with the changes that arrive.
+        if !reads.isEmpty, !isPrimary {
+            for operation in transaction.operations { operation.object.map(voidReads) }
+        }
         commits.append(purpose)
         host.commit(transaction, for: slot)
     }

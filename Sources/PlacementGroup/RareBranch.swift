@@ -40,6 +40,10 @@ public enum RareBranch: String, CaseIterable, Sendable {
     case recoveryTooFull
     /// A read or the service waited for a lease.
     case waitedForLease
+    /// A replica answered a read.
+    case readFromReplica
+    /// A replica sent a read on to the primary.
+    case refusedByReplica
     /// A request or a replicated write waited for the store to load something.
     case waitedForLoad
     /// A primary read bad data, and used another copy's.

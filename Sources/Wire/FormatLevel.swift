@@ -20,8 +20,10 @@ public struct FormatLevel: RawRepresentable, Hashable, Comparable, Sendable, Cus
     public static let third = FormatLevel(rawValue: 3)
     /// Format 6 of the OSDs' stores, and journals on another device.
     public static let fourth = FormatLevel(rawValue: 4)
+    /// Reads from replicas, and the flat form of overwrites.
+    public static let fifth = FormatLevel(rawValue: 5)
     /// The newest level that this program reads.
-    public static let newest = fourth
+    public static let newest = fifth
 
     /// The first release that reads it, for messages.
     public var release: String { "nacre 0.\(rawValue)" }

@@ -1,6 +1,7 @@
 import Dispatch
 import Glibc
 import PlacementGroup
+import Protocol
 import Simulation
 import Synchronization
 
@@ -9,6 +10,7 @@ import Synchronization
 struct Simulate {
     static let usage = """
         usage: simulate [--seeds A..B] [--faults N] [--jobs N] [--trace] [--twice] [--ignore-flushes] [--drift N]
+                        [--omit RULE]
 
         Runs a simulated cluster for each seed, on all processors. A seed replays exactly.
           --seeds A..B       the seeds, or one (1..20)
@@ -19,6 +21,8 @@ struct Simulate {
           --ignore-flushes   let the disks lie about flushes; then a seed in which nothing is lost is one that fails
           --drift N          let clocks be fast or slow by N thousandths (20); from 25 on, more than leases allow for, the
                              run fails when no seed of all notices
+          --omit RULE        leave out a rule for reads from replicas; the run fails when no seed finds a wrong read:
+                             \(ReplicaReadRule.allCases.map(\.rawValue).joined(separator: ", "))
         """
 
     static func main() {
@@ -45,6 +49,12 @@ struct Simulate {
             case "--twice": command.runsTwice = true
             case "--ignore-flushes": command.options.ignoresFlushes = true
             case "--drift": command.options.drift = number(option)
+            case "--omit":
+                let text = arguments.popFirst() ?? ""
+                guard let rule = ReplicaReadRule(rawValue: text) else {
+                    fail("--omit knows no rule '\(text)'\n\(usage)")
+                }
+                command.options.omittedRule = rule
             case "--help", "-h":
                 print(usage)
                 exit(0)
@@ -64,6 +74,7 @@ struct Simulate {
 /// What one run of a seed came to.
 struct SeedResult: Sendable {
     var problems: [String] = []
+    var hasWrongAnswer = false
     var operations = 0
     var refusals = 0
     var faults: [String: Int] = [:]
@@ -80,6 +91,7 @@ struct SeedResult: Sendable {
                 (faults, branches, lines) = (cluster.faults, cluster.branches, cluster.lines)
             }
             problems = try cluster.check()
+            hasWrongAnswer = cluster.hasWrongAnswer
         } catch {
             problems = ["seed \(seed): \(error)"]
         }
@@ -106,6 +118,7 @@ struct SimulationCommand: Sendable {
         var operations = 0
         var refusals = 0
         var noticed = 0
+        var wrongReads = 0
         var faults: [String: Int] = [:]
         var branches: [RareBranch: Int] = [:]
         for (seed, result) in runAll() {
@@ -117,6 +130,7 @@ struct SimulationCommand: Sendable {
             for line in result.lines { print(line) }
             if options.keepsTrace { print("seed \(seed): digest \(String(result.digest, radix: 16))") }
             if !problems.isEmpty { noticed += 1 }
+            if result.hasWrongAnswer { wrongReads += 1 }
             if isExpectedToFail {
                 print(problems.first.map { String($0.prefix(160)) } ?? "seed \(seed): no problem")
             } else {
@@ -135,6 +149,10 @@ struct SimulationCommand: Sendable {
             print("\(noticed) seeds noticed that clocks drift by \(options.drift) thousandths")
             return noticed > 0 ? 0 : 1
         }
+        if let rule = options.omittedRule {
+            print("\(wrongReads) seeds found wrong reads without the rule \(rule.rawValue)")
+            return wrongReads > 0 ? 0 : 1
+        }
         // A way that no seed of many took is a way that was not tested.
         let untaken = RareBranch.allCases.filter { branches[$0, default: 0] == 0 && !Self.takenElsewhere.contains($0) }
         if seeds.count >= Self.manySeeds, !untaken.isEmpty, !options.ignoresFlushes {
@@ -146,7 +164,9 @@ struct SimulationCommand: Sendable {
     }
 
     /// Runs under conditions that Nacre does not promise to bear, to see that they are noticed.
-    private var isExpectedToFail: Bool { options.ignoresFlushes || options.isBeyondLeases }
+    private var isExpectedToFail: Bool {
+        options.ignoresFlushes || options.isBeyondLeases || options.omittedRule != nil
+    }
 
     private static var seconds: Double {
         var time = timespec()

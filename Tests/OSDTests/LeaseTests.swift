@@ -29,6 +29,35 @@ import Wire
         return (osd, history)
     }
 
+    /// From level 5, a replica answers reads too. It may know neither that it is down nor that it was removed.
+    @Test(arguments: [FormatLevel.fourth, .fifth], [false, true])
+    func newIntervalWaitsForTheLeaseOfAFormerReplica(level: FormatLevel, isRemoved: Bool) throws {
+        var history = try History(osds: 2, pools: [pool])
+        history.next { map in
+            map.flags.level = level
+            map.osds[former]?.primaryAffinity = 0
+        }
+        history.next { map in
+            let epoch = map.epoch
+            for osd in map.osds.keys { map.osds[osd]?.markUp(in: epoch, incarnation: 1, endpoint: LoneOSD.endpoint) }
+        }
+        let osd = try LoneOSD(Disk())
+        osd.follow(history)
+        #expect(osd.ledGroups == 1)
+        history.next { map in
+            let epoch = map.epoch
+            map.osds[former]?.markDown(in: epoch, isDead: false)
+        }
+        if isRemoved { history.next { $0.osds[former] = nil } }
+        osd.follow(history)
+        let began = osd.nowMilliseconds
+        osd.send(0, to: pool, under: history.newest, from: LoneOSD.clients[0])
+        osd.settle()
+        let isServed = osd.passes { osd.acknowledged == 1 }
+        #expect(isServed)
+        #expect((osd.nowMilliseconds - began >= LifeTimes().lease) == (level == .fifth))
+    }
+
     /// The former one may know neither that it is down nor that it was removed.
     @Test func aPrimaryThatWasRemovedMayStillAnswerReads() throws {
         let (osd, before) = try successor()

@@ -101,7 +101,7 @@ final class TestHost: GroupHost {
     func occurred(_ branch: RareBranch) { cluster.branches[branch, default: 0] += 1 }
     func leaseEnd(from members: [OSDID]) -> UInt64 { members.isEmpty ? .max : leaseEnd }
     func promise(to primary: OSDID) -> UInt32 { promises[primary] ?? 0 }
-    func isKnownDead(_ osd: OSDID, afterLeadingUntil epoch: Epoch) -> Bool { !cluster.undead.contains(osd) }
+    func isKnownDead(_ osd: OSDID, afterServingUntil epoch: Epoch) -> Bool { !cluster.undead.contains(osd) }
     func name(of client: SessionID) -> String? { "client" }
     var unread: Set<SessionID> = []
     func isUnread(_ client: SessionID?) -> Bool { client.map { unread.contains($0) } ?? !unread.isEmpty }
@@ -234,6 +234,7 @@ final class TestHost: GroupHost {
     func receive(_ request: OperationRequest, from client: SessionID) {
         guard isServing, request.epoch <= epoch else { return earlyRequests.append((request, client)) }
         let group = groups[Int(request.group.seed)]
+        if request.isForReplica { return group.readAsReplica(request, from: client) }
         if group.isPrimary { group.request(request, from: client) }
     }
 

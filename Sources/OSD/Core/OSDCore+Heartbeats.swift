@@ -147,13 +147,13 @@ extension OSDCore {
         return end
     }
 
-    public func promise(to primary: OSDID) -> UInt32 {
+    public func promise(to osd: OSDID) -> UInt32 {
         let now = environment.nowMilliseconds
-        let end = max(heartbeats.promises[primary] ?? 0, (heartbeats.begun ?? now) + environment.times.lease)
+        let end = max(heartbeats.promises[osd] ?? 0, (heartbeats.begun ?? now) + environment.times.lease)
         return end > now ? UInt32(clamping: end - now) : 0
     }
 
-    public func isKnownDead(_ osd: OSDID, afterLeadingUntil epoch: Epoch) -> Bool {
+    public func isKnownDead(_ osd: OSDID, afterServingUntil epoch: Epoch) -> Bool {
         // An OSD that was removed from the map may still be alive, and serve reads under older maps. Another disk may
         // use its number now.
         if let removed = removed[osd], map?.osds[osd] == nil || epoch != .none && epoch <= removed.last {

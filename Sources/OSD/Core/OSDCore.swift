@@ -231,7 +231,9 @@ public final class OSDCore<Environment: OSDEnvironment> {
         guard !hasStopped else { return }
         switch message {
         case .operation(let request):
-            guard isServing, request.epoch <= epoch, !isPaused else { return hold(request, session) }
+            guard isServing, request.epoch <= epoch, !isPaused else {
+                return request.isForReplica ? misdirect(request, session) : hold(request, session)
+            }
             receive(request, session)
         case .group(let message):
             guard let osd = sessions.sender(on: session) else { return }
@@ -262,19 +264,20 @@ public final class OSDCore<Environment: OSDEnvironment> {
                 number: request.id.number, outcome: .done(errno: Errno.notPermitted), outputs: [Bytes(objection)])
             return send(.operationReply(reply), to: session)
         }
-        guard let group = hosted[request.group], group.isPrimary, isUpInMap,
+        guard let group = hosted[request.group], group.isPrimary != request.isForReplica, isUpInMap,
             request.epoch >= group.intervals.current.first
-        else {
-            let reply = OperationReply(number: request.id.number, outcome: .misdirected(epoch))
-            return send(.operationReply(reply), to: session)
-        }
+        else { return misdirect(request, session) }
         fence.note(request.id.client, on: session)
         turns.clientOperations += 1
         if let isWrite = pace.count(request.steps, in: request.group.pool) {
             requests.began(request.id.number, on: session, isWrite: isWrite, environment.nowMicroseconds)
             if milliseconds > 0 { requests.came(milliseconds * 1000, ago: request.id.number, on: session) }
         }
-        group.request(request, from: session)
+        request.isForReplica ? group.readAsReplica(request, from: session) : group.request(request, from: session)
+    }
+
+    private func misdirect(_ request: OperationRequest, _ session: SessionID) {
+        send(.operationReply(OperationReply(number: request.id.number, outcome: .misdirected(epoch))), to: session)
     }
 
     // MARK: Store

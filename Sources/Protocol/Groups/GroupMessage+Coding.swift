@@ -7,7 +7,7 @@ extension GroupMessage {
         case replicate = 1, replicated, queryInfo, info, queryLog, log, activate, activated, pull, push, pushed
         case cannotPush, scan, scanned, backfillProgress, backfilled, backfillStored, reserve, reserved, started, clean
         case remove, scrub
-        case replicateTogether = 64, partStored, noRoom, pullOnlyCopy
+        case replicateTogether = 64, partStored, noRoom, pullOnlyCopy, queryCommitted, committed
     }
 
     public func encode(into writer: inout ByteWriter) {
@@ -29,6 +29,10 @@ extension GroupMessage {
             tag(.replicated, &writer)
             version.encode(into: &writer)
             writer.writeBool(isFull)
+        case .queryCommitted: tag(.queryCommitted, &writer)
+        case .committed(let version):
+            tag(.committed, &writer)
+            version.encode(into: &writer)
         case .queryInfo: tag(.queryInfo, &writer)
         case .info(let info, let leases):
             tag(.info, &writer)
@@ -123,6 +127,8 @@ extension GroupMessage {
             return .replicateTogether(
                 entries: entries, operations: try Transaction(from: &reader), trimTo: trimTo)
         case .replicated: return .replicated(try Version(from: &reader), isFull: try reader.readBool())
+        case .queryCommitted: return .queryCommitted
+        case .committed: return .committed(try Version(from: &reader))
         case .queryInfo: return .queryInfo
         case .info:
             let info = try GroupInfo(from: &reader)

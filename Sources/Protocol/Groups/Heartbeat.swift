@@ -43,9 +43,9 @@ public struct Heartbeat: Hashable, Sendable {
     }
 }
 
-/// A member's promise to an older primary: `GroupMessage.Body.info`.
+/// A member's promise to an OSD that may have answered reads in an older interval: `GroupMessage.Body.info`.
 public struct LeasePromise: Hashable, Sendable {
-    /// The older primary, which may serve reads.
+    /// That OSD: a primary, or from `FormatLevel` 5 any member.
     public var primary: OSDID
     /// For how much longer, in milliseconds.
     public var remaining: UInt32

@@ -224,6 +224,15 @@ extension DaemonOption {
         .clients, "metrics_listen", .word(["loopback", "all", "none"]), standard: "loopback",
         "Where monitors and gateways serve metrics, if --metrics-listen is not given. Set it for global.")
 
+    /// Whether reads prefer the copy on the client's host.
+    package static let localReads = {
+        var option = DaemonOption(
+            .clients, "local_reads", .flag, standard: "true",
+            "Gateways read from the copy on their own host, if there is one. With false, they read from the primary.")
+        option.level = .fifth
+        return option
+    }()
+
     private static let rates: [DaemonOption] = [
         ("iops", "requests"), ("bps", "bytes"), ("read_iops", "reads"), ("read_bps", "bytes read"),
         ("write_iops", "writes"), ("write_bps", "bytes written"),
@@ -247,6 +256,6 @@ extension DaemonOption {
             fills, recoveries, recoveriesBesideClients, recoveryPause, scrubs, scrubInterval, deepScrubInterval,
             complaintTime, memoryTarget, logLevel, downOutInterval, clockDrift, levelDelay, groupsPerOSD,
             allowsPoolDeletion, allowsSingleCopies, poolSize, poolGroups, diskWarning,
-            gatewayGrace, metrics, cephClients,
+            gatewayGrace, metrics, localReads, cephClients,
         ] + rates).sorted { $0.name < $1.name }
 }

@@ -47,6 +47,8 @@ public struct OperationRequest: Sendable {
     public var steps: [ObjectOperation]
     /// Nil for a request of one of our own clients.
     package var dialect: RequestDialect?
+    /// True for a read that is sent to a replica. Programs before `FormatLevel` 5 cannot decode it.
+    package var isForReplica = false
 
     public init(
         id: RequestID, epoch: Epoch, group: PGID, object: ObjectID, steps: [ObjectOperation], snap: SnapID = .head,
@@ -62,6 +64,9 @@ public struct OperationRequest: Sendable {
     }
 
     public var isWrite: Bool { steps.contains { $0.isWrite } }
+
+    /// True for a single read of the head. Only these may go to a replica.
+    package var isPlainRead: Bool { snap == .head && steps.isSingleRead }
 
     /// How many bytes are in those steps that can carry much data.
     package var carried: Int {
@@ -137,6 +142,10 @@ public struct OperationRequest: Sendable {
         context.encode(into: &writer)
         writer.writeArray(steps) { $1.encode(into: &$0) }
     }
+}
+
+extension [ObjectOperation] {
+    package var isSingleRead: Bool { if count == 1, case .read = self[0] { true } else { false } }
 }
 
 /// What the primary answers. For a change, success means that every member of the acting set has it on disk.

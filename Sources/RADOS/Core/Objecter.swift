@@ -55,6 +55,8 @@ public final class Objecter<Environment: ObjecterEnvironment> {
     public var isFenced: Bool { fenced.contains(client) }
     /// By their cookies.
     var followed: [UInt64: FollowedWatch] = [:]
+    /// The OSDs on the client's host, if they may answer its reads as replicas.
+    package var localOSDs: [OSDID] = []
 
     /// The caller chooses `client` at random, never 0.
     public init(client: UInt64, environment: Environment) {
@@ -83,6 +85,8 @@ public final class Objecter<Environment: ObjecterEnvironment> {
         /// The OSD and the map of the last attempt; nil while it waits.
         var sentTo: OSDID?
         var sentEpoch: Epoch
+        /// That OSD is not the primary.
+        var isAtReplica = false
         /// Neighbours in the group's list.
         var previous: Int32
         var next: Int32
@@ -97,6 +101,8 @@ public final class Objecter<Environment: ObjecterEnvironment> {
         var resumesAt = Epoch.none
         /// Some of its requests are held back.
         var holdsBack = false
+        /// Some of its requests may be at a replica.
+        var usesReplica = false
         var first: Int32 = -1
         var last: Int32 = -1
 
@@ -219,7 +225,11 @@ public final class Objecter<Environment: ObjecterEnvironment> {
     public func sessionReset(with osd: OSDID) {
         for pool in pools.indices where pools[pool].pool != nil {
             for seed in pools[pool].groups.indices where !pools[pool].groups[seed].isEmpty {
-                if pools[pool].groups[seed].target?.primary == osd { sendAll(pool, seed) }
+                if pools[pool].groups[seed].target?.primary == osd {
+                    sendAll(pool, seed)
+                } else if pools[pool].groups[seed].usesReplica {
+                    recallReads(pool, seed) { $0.sentTo == osd }
+                }
             }
         }
         tellWatchers(of: osd)
@@ -239,6 +249,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
         guard let slot = slots[reply.number] else { return }
         let index = Int(slot)
         guard requests[index].sentTo == osd else { return }
+        if requests[index].isAtReplica, reply.outcome != .done(errno: 0) { return sendToPrimary(slot) }
         switch reply.outcome {
         case .done(Errno.tryAgain):
             holdBack(slot)
@@ -356,10 +367,13 @@ public final class Objecter<Environment: ObjecterEnvironment> {
         let slot = store(request)
         append(slot, toGroup: Int(seed), of: submission.pool)
         refreshTarget(submission.pool, Int(seed))
+        if pools[submission.pool].groups[Int(seed)].usesReplica { recallReads(before: slot) }
         if pools[submission.pool].groups[Int(seed)].holdsBack, followsHeldBack(slot) {
             requests[Int(slot)].isHeldBack = true
         } else if let primary = openTarget(submission.pool, Int(seed)) {
-            send(slot, to: primary)
+            guard let replica = localReplica(for: slot, insteadOf: primary) else { return send(slot, to: primary) }
+            pools[submission.pool].groups[Int(seed)].usesReplica = true
+            send(slot, to: replica, isReplica: true)
         }
     }
 
@@ -443,18 +457,26 @@ public final class Objecter<Environment: ObjecterEnvironment> {
 
     // MARK: Sending
 
-    private func send(_ slot: Int32, to osd: OSDID) {
+    private func send(_ slot: Int32, to osd: OSDID, isReplica: Bool = false) {
         let index = Int(slot)
         requests[index].sentTo = osd
         requests[index].sentEpoch = epoch
-        let group = PGID(pool: requests[index].object.pool, seed: requests[index].seed)
-        loop.send(
-            OperationRequest(
-                id: RequestID(client: requests[index].client, number: requests[index].number), epoch: epoch,
-                group: group,
-                object: requests[index].object, steps: requests[index].steps, snap: requests[index].scope.snap,
-                context: requests[index].scope.context),
-            to: osd)
+        requests[index].isAtReplica = isReplica
+        var request = OperationRequest(
+            id: RequestID(client: requests[index].client, number: requests[index].number), epoch: epoch,
+            group: PGID(pool: requests[index].object.pool, seed: requests[index].seed), object: requests[index].object,
+            steps: requests[index].steps, snap: requests[index].scope.snap, context: requests[index].scope.context)
+        request.isForReplica = isReplica
+        loop.send(request, to: osd)
+    }
+
+    /// Sends a read that is at a replica to the primary.
+    func sendToPrimary(_ slot: Int32) {
+        // A read that waits is sent later, with the other waiting requests of its group.
+        guard requests[Int(slot)].sentTo != nil,
+            let primary = openTarget(requests[Int(slot)].pool, Int(requests[Int(slot)].seed))
+        else { return }
+        send(slot, to: primary)
     }
 
     /// Sends all requests of a group, oldest first, or marks them as waiting when there is no OSD to send to. Requests
@@ -548,6 +570,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
         } else {
             pools[request.pool].groups[seed].last = request.previous
         }
+        if pools[request.pool].groups[seed].isEmpty { pools[request.pool].groups[seed].usesReplica = false }
         release(slot)
     }
 

@@ -54,6 +54,8 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
     private var commands: [UInt64: EventLoopPromise<CommandReply>] = [:]
     /// The settings by administrators for this client; empty until someone follows them.
     private(set) var settings = DaemonSettings()
+    /// The name of this host, once the settings have said that reads prefer its OSDs.
+    private var localHost: String?
     /// Called after every change, while their owners exist.
     private var followers: [SettingsFollower] = []
     private var firstMap: EventLoopPromise<Void>?
@@ -316,6 +318,7 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
         messenger.identity.cluster = newMap.cluster
         // Sessions end before the objecter gets the map, so that it never sends on one that is about to end.
         endSessions(notIn: newMap)
+        findLocalOSDs(in: newMap)
         objecter.mapChanged(to: newMap)
         if objecter.isFenced, !hasSaidFenced {
             hasSaidFenced = true
@@ -325,6 +328,11 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
         firstMap = nil
     }
 
+    private func findLocalOSDs(in map: OSDMap) {
+        guard let localHost, map.level >= .fifth else { return objecter.localOSDs = [] }
+        objecter.localOSDs = map.osds.compactMap { $0.value.machine == localHost ? $0.key : nil }
+    }
+
     func monitorReachable(_ isReachable: Bool) {
         if isReachable { hasSaidRefused = false }
         if isReachable, !followers.isEmpty { monitors.followSettings() }
@@ -332,6 +340,8 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
 
     func settingsChanged(_ settings: DaemonSettings) {
         self.settings = settings
+        localHost = settings.given(.localReads) == "false" ? nil : HostName.current
+        if let map { findLocalOSDs(in: map) }
         for follower in followers where follower.owner != nil { follower.changed() }
     }
 

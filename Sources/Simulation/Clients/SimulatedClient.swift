@@ -42,6 +42,12 @@ final class SimulatedClient: ObjecterEnvironment, MonitorClientEnvironment, Netw
     private let mostRequests: Int
     /// The groups to which writes were sent, by request number.
     private var writes: [UInt64: PGID] = [:]
+    private struct ReplicaRead: Hashable {
+        var number: UInt64
+        var osd: OSDID
+    }
+    /// The reads that replicas have not answered.
+    private var replicaReads: Set<ReplicaRead> = []
     /// Objects whose latest requests are being refused.
     private var refused: Set<ObjectName> = []
     /// The snapshots that it knows of.
@@ -58,6 +64,7 @@ final class SimulatedClient: ObjecterEnvironment, MonitorClientEnvironment, Netw
         identity = Identity(cluster: cluster.id, entity: .client(name), incarnation: incarnation)
         messenger = SimulatedMessenger(identity, of: self, in: cluster.network)
         objecter = Objecter(client: incarnation, environment: self)
+        objecter.localOSDs = cluster.anyOSDs(Int.random(in: 0...2, using: &cluster.random))
         if isOfCeph { ceph = CephObjecter(of: self, in: cluster) }
         monitor = MonitorClient(monitors: cluster.monitorEndpoints(), cluster: cluster.id, environment: self)
         monitor.start()
@@ -70,6 +77,9 @@ final class SimulatedClient: ObjecterEnvironment, MonitorClientEnvironment, Netw
         messenger.kill()
         ceph?.kill()
     }
+
+    /// From now on, the client is on the host of this OSD.
+    func move(to osd: OSDID) { objecter.localOSDs = [osd] }
 
     /// Breaks a connection to an OSD, if this is one of Ceph's clients. The network breaks those of ours.
     func cutSomething() { ceph?.cutSomething() }
@@ -96,7 +106,7 @@ final class SimulatedClient: ObjecterEnvironment, MonitorClientEnvironment, Netw
         guard pending.values.count(where: { $0.object == object }) < Self.atOnce else { return }
         let request =
             isReader
-            ? Workload.Request(steps: Workload.readAll)
+            ? Workload.read(using: &cluster.random)
             : cluster.workload.request(on: object, knowing: book, using: &cluster.random)
         start(request, on: object, in: slot)
     }
@@ -170,7 +180,7 @@ final class SimulatedClient: ObjecterEnvironment, MonitorClientEnvironment, Netw
         // first is accepted.
         let name = request.object.name
         // If the run tests the effect of clocks, nothing else may delay the readers.
-        if !cluster.options.isBeyondLeases,
+        if !cluster.options.seeksStaleReads, !request.isForReplica,
             refused.contains(name) || Int.random(in: 0..<500, using: &cluster.random) == 0
         {
             refused.insert(name)
@@ -184,6 +194,7 @@ final class SimulatedClient: ObjecterEnvironment, MonitorClientEnvironment, Netw
         }
         guard let session = session(to: osd) else { return }
         if request.isWrite { writes[request.id.number] = request.group }
+        if request.isForReplica { replicaReads.insert(ReplicaRead(number: request.id.number, osd: osd)) }
         messenger.send(.operation(request), to: session)
     }
 
@@ -226,7 +237,9 @@ final class SimulatedClient: ObjecterEnvironment, MonitorClientEnvironment, Netw
         case .monitor(let message): monitor.received(message, from: session)
         case .operationReply(let reply):
             guard let osd = osd(at: session) else { return }
-            check(reply, of: writes.removeValue(forKey: reply.number), by: osd, sessions[osd]?.incarnation)
+            if replicaReads.remove(ReplicaRead(number: reply.number, osd: osd)) == nil {
+                check(reply, of: writes.removeValue(forKey: reply.number), by: osd, sessions[osd]?.incarnation)
+            }
             objecter.received(reply, from: osd)
         default: preconditionFailure("a client was sent \(message)")
         }

@@ -114,6 +114,12 @@ struct Workload {
         }
     }
 
+    /// A request of a client that changes nothing. Half of them may go to replicas.
+    static func read(using random: inout SeededGenerator) -> Request {
+        guard Bool.random(using: &random) else { return Request(steps: readAll) }
+        return Request(steps: [.read(Int.random(in: 0..<blocks, using: &random)..<blocks)])
+    }
+
     /// Reads everything of an object.
     static let readAll: [ObjectModel.Step] = [.read(0..<blocks), .stat, .getEntry]
 

@@ -21,11 +21,13 @@ extension SimulatedCluster {
             run(milliseconds: UInt64.random(in: 1...800, using: &random))
         }
         var problems = try settle()
-        problems += stops + workload.violations
+        let violations = workload.violations
+        hasWrongAnswer = !violations.isEmpty
+        problems += stops + violations
         if problems.isEmpty { problems += try compareCopies() }
         // At the end, so that the random numbers of everything before stay the same. Not in runs that must show the
         // effect of lying disks or wrong clocks.
-        if problems.isEmpty, !options.ignoresFlushes, !options.isBeyondLeases { problems += try deletePool() }
+        if problems.isEmpty, !options.ignoresFlushes, !options.seeksStaleReads { problems += try deletePool() }
         if operations < 20 { problems.append("only \(operations) operations ended") }
         return problems.map { "seed \(seed): \($0)" }
     }

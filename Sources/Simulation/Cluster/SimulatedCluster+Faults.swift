@@ -14,6 +14,8 @@ extension SimulatedCluster {
         existing.randomElement(using: &random) ?? 0
     }
 
+    func anyOSDs(_ count: Int) -> [OSDID] { existing.shuffled(using: &random).prefix(count).map { OSDID(Int32($0)) } }
+
     /// True when an OSD may be taken away. If one disk has lost data, and another OSD lacks the last writes, the third
     /// has the only copy of some, and a write that never ends may overwrite that. Three copies cannot survive so many
     /// faults.
@@ -21,7 +23,7 @@ extension SimulatedCluster {
 
     func breakSomething() throws {
         let mayTakeCopies = mayTakeCopies
-        if options.isBeyondLeases, mayTakeCopies, Int.random(in: 0..<100, using: &random) < 60 { return deceive() }
+        if options.seeksStaleReads, mayTakeCopies, Int.random(in: 0..<100, using: &random) < 60 { return deceive() }
         switch Int.random(in: 0..<100, using: &random) {
         case 0..<20 where mayTakeCopies: killRunning(anyOSD())
         case 20..<25 where mayTakeCopies:
@@ -48,10 +50,10 @@ extension SimulatedCluster {
         case 79..<81: try removeOSD()
         case 81..<86: try changeGroupCount()
         case 86..<88: try rotSomething()
-        case 88..<90 where mayTakeCopies && !options.isBeyondLeases: stopInOrder(anyOSD())
-        case 90..<92 where mayTakeCopies && !options.isBeyondLeases: try restartAround()
+        case 88..<90 where mayTakeCopies && !options.seeksStaleReads: stopInOrder(anyOSD())
+        case 90..<92 where mayTakeCopies && !options.seeksStaleReads: try restartAround()
         case 92..<94 where mayTakeCopies: try renameHost()
-        case 94..<97 where mayTakeCopies && !options.isBeyondLeases: try setBackDisk()
+        case 94..<97 where mayTakeCopies && !options.seeksStaleReads: try setBackDisk()
         default: try startEverything(likely: true)
         }
     }
@@ -120,6 +122,7 @@ extension SimulatedCluster {
         for client in clients.indices where ofReaders ? clients[client]?.isReader == true : Bool.random(using: &random)
         {
             cut += monitorEntities.map { ($0, .client("client\(client)")) }
+            clients[client]?.move(to: OSDID(Int32(index)))
         }
         let isMarkedDown = Bool.random(using: &random)
         cutOff(cut, markingDown: isMarkedDown ? index : nil)
@@ -146,7 +149,7 @@ extension SimulatedCluster {
         }
     }
 
-    /// The partition that leads to most reads from a replaced primary: an OSD alone, with all readers on its side.
+    /// The partition that leads to most reads from a replaced OSD: an OSD alone, with all readers on its side.
     private func deceive() {
         isolate(anyOSD())
         run(milliseconds: UInt64.random(in: 6000...12_000, using: &random))
@@ -159,6 +162,7 @@ extension SimulatedCluster {
         var cut = links(of: osd, out: true, back: true)
         for client in clients.indices where clients[client]?.isReader == true {
             cut += monitorEntities.map { ($0, .client("client\(client)")) }
+            clients[client]?.move(to: OSDID(Int32(index)))
         }
         cutOff(cut, markingDown: index)
     }

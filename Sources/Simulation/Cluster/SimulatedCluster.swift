@@ -19,6 +19,10 @@ public struct SimulationOptions: Sendable {
     public var drift = 20
     /// True when clocks may differ by more: such a run shows that stale reads are detected.
     public var isBeyondLeases: Bool { drift >= 25 }
+    /// A rule that the OSDs leave out: such a run shows that wrong reads from replicas are detected.
+    package var omittedRule: ReplicaReadRule?
+    /// True when the faults and clients should provoke stale reads.
+    var seeksStaleReads: Bool { isBeyondLeases || omittedRule == .holdsLeases || omittedRule == .awaitsLeases }
 
     /// The options of the test suite.
     public init() {}
@@ -76,6 +80,8 @@ public final class SimulatedCluster {
     public private(set) var operations = 0
     /// Operations that were refused for lack of space.
     public private(set) var refusals = 0
+    /// True when the check has found an answer that no order of the requests explains.
+    public internal(set) var hasWrongAnswer = false
     /// The monitor's last refusal of a command.
     var lastRefusal = ""
     /// The disk that has lost bits, if any: the others have the data that it loses.

@@ -29,7 +29,7 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
         self.disk = disk
         self.clock = clock
         self.cluster = cluster
-        let mayBeSlow = !cluster.options.isBeyondLeases
+        let mayBeSlow = !cluster.options.seeksStaleReads
         slowness = mayBeSlow ? [1, 1, 10, 100].randomElement(using: &cluster.random) ?? 1 : 1
         store = try ObjectStore.open(disk.device, disk.keys, options: disk.options)
         identity = Identity(cluster: cluster.id, entity: .osd(id), incarnation: incarnation)
@@ -152,6 +152,7 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
         // when it is resent.
         (tuning.logCut, tuning.logKept, tuning.requestsKept, tuning.scan) = (120, 60, 2000, 1)
         tuning.part = 16384
+        tuning.omittedRule = cluster.options.omittedRule
         (tuning.scrubObjects, tuning.scrubInterval, tuning.deepScrubInterval) = (2, 4, 12)
         return tuning
     }

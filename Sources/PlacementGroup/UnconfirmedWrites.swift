@@ -1,0 +1,56 @@
+import DequeModule
+import Protocol
+import Storage
+import Wire
+
+/// On a replica: the writes that it has applied, and that the primary has not confirmed as committed on every member.
+/// A crash could still undo them, so the replica answers no read that overlaps one.
+///
+/// The replica asks for confirmation only when it gets reads. So writes alone cause no further messages.
+struct UnconfirmedWrites {
+    private struct Write {
+        var version: Version
+        /// Objects with the same hash count as one. That only sends a few more reads to the primary.
+        var hash: UInt32
+        var span: ObjectSpan
+    }
+
+    /// This many writes are listed, which bounds the time of a search.
+    private static let mostListed = 32
+
+    private var listed = Deque<Write>()
+    /// The newest write that was dropped from the list.
+    private var unlisted = Version.zero
+    /// Nil until the primary has confirmed anything in this interval, which it does only while the group serves.
+    private var confirmed: Version?
+    private var isAsking = false
+
+    mutating func add(_ version: Version, to object: ObjectID, span: ObjectSpan) {
+        if listed.count == Self.mostListed { unlisted = listed.removeFirst().version }
+        listed.append(Write(version: version, hash: object.hash, span: span))
+    }
+
+    /// Every member has committed everything up to the version.
+    mutating func confirm(through version: Version) {
+        (confirmed, isAsking) = (version, false)
+        while let first = listed.first, first.version <= version { listed.removeFirst() }
+    }
+
+    /// True once the primary has shown that the group serves.
+    var isServing: Bool { confirmed != nil }
+
+    /// True if an unconfirmed write may have changed these blocks.
+    func mayOverlap(_ span: ObjectSpan, of object: ObjectID) -> Bool {
+        unlisted > confirmed ?? .zero || listed.contains { $0.hash == object.hash && $0.span.overlaps(span) }
+    }
+
+    /// True if the primary should be asked now: a read was refused, or the list will soon overflow.
+    mutating func beginAsking(afterRefusal: Bool) -> Bool {
+        guard !isAsking, afterRefusal || listed.count >= Self.mostListed / 2 else { return false }
+        isAsking = true
+        return true
+    }
+
+    /// The question or its answer may have been lost.
+    mutating func forgetQuestion() { isAsking = false }
+}

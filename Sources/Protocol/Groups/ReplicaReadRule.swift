@@ -1,0 +1,12 @@
+/// The main conditions under which a replica may answer a read. The simulation leaves out one at a time, to show that its
+/// checker then finds a wrong read.
+package enum ReplicaReadRule: String, CaseIterable, Sendable {
+    /// The replica has a lease from every other member.
+    case holdsLeases = "holds-leases"
+    /// A new interval waits for the leases of all former members, not only for those of the primaries.
+    case awaitsLeases = "awaits-leases"
+    /// Every write to the blocks that the replica has applied is committed on all members.
+    case confirmed
+    /// The replica does not lack the object.
+    case hasObject = "has-object"
+}

@@ -1,0 +1,48 @@
+import Protocol
+import Wire
+
+/// Plain reads go to a replica on the client's own host, unless the primary is there too. If the replica does not return
+/// the data, the read goes to the primary.
+///
+/// The requests on an object keep their order. A read goes to the replica only if no write is in flight before it, and it
+/// moves to the primary before a later write is sent.
+extension Objecter {
+    /// Only this many of a group's first requests may be at a replica, which bounds the time of each search.
+    private static var mostSearched: Int { 64 }
+
+    /// The replica that should get a new request; nil for the primary.
+    func localReplica(for slot: Int32, insteadOf primary: OSDID) -> OSDID? {
+        let index = Int(slot)
+        guard !localOSDs.contains(primary), requests[index].scope.snap == .head, requests[index].steps.isSingleRead,
+            let replica = pools[requests[index].pool].groups[Int(requests[index].seed)].target?.acting
+                .first(where: { localOSDs.contains($0.osd) })
+        else { return nil }
+        var earlier = requests[index].previous
+        for _ in 0..<Self.mostSearched {
+            guard earlier >= 0 else { return replica.osd }
+            let other = Int(earlier)
+            if requests[other].object == requests[index].object, requests[other].steps.contains(where: \.isWrite) {
+                return nil
+            }
+            earlier = requests[other].previous
+        }
+        return nil
+    }
+
+    /// Moves the reads on the object of a new write from their replica to the primary.
+    func recallReads(before slot: Int32) {
+        let write = requests[Int(slot)]
+        guard write.steps.contains(where: \.isWrite) else { return }
+        recallReads(write.pool, Int(write.seed)) { $0.object == write.object }
+    }
+
+    /// Moves reads of a group from their replica to the primary. They are all among its first requests.
+    func recallReads(_ pool: Int, _ seed: Int, where isRecalled: (Request) -> Bool) {
+        var slot = pools[pool].groups[seed].first
+        for _ in 0..<Self.mostSearched {
+            guard slot >= 0 else { return }
+            if requests[Int(slot)].isAtReplica, isRecalled(requests[Int(slot)]) { sendToPrimary(slot) }
+            slot = requests[Int(slot)].next
+        }
+    }
+}
