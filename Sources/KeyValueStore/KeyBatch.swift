@@ -91,8 +91,11 @@ public struct KeyBatchWriter: ~Copyable {
     /// A batch that grows when it exceeds `capacity` bytes.
     public init(capacity: Int = 1024) { writer = ByteWriter(capacity: capacity) }
 
-    /// Bytes so far.
-    @inlinable public var count: Int { writer.count }
+    /// Bytes of the batches that `take` has returned.
+    public private(set) var bytesTaken = 0
+
+    /// Bytes of this batch so far.
+    @inlinable public var count: Int { writer.count - bytesTaken }
 
     /// Sets `key` to `value`.
     @inlinable
@@ -146,14 +149,12 @@ public struct KeyBatchWriter: ~Copyable {
         if let value { writer.writeRaw(value) }
     }
 
-    /// Returns the changes so far, and begins a new batch.
+    /// Returns the changes so far, and begins a new batch behind them, in the same memory.
     public mutating func take() -> KeyBatch {
-        var taken = KeyBatchWriter(capacity: 0)
-        swap(&taken, &self)
-        return taken.finish()
+        defer { bytesTaken = writer.count }
+        return KeyBatch(trusted: writer.written(from: bytesTaken))
     }
 
     /// The batch. The writer is used up.
-    @inlinable
-    public consuming func finish() -> KeyBatch { KeyBatch(trusted: writer.finish()) }
+    public consuming func finish() -> KeyBatch { take() }
 }

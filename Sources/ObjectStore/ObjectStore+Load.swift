@@ -97,6 +97,10 @@ extension ObjectStore {
             return try gather(id, offset: 0, length: 0, withHead: load)
         case .extents(let id, let offset, let length):
             return try gather(id, offset: offset, length: length, withHead: load)
+        case .write(let id, let offset, let length):
+            guard let object = try gather(id, offset: offset, length: length, load) else { return false }
+            let change = RangeChange(offset: offset, length: length, isWrite: true, isCloned: false)
+            return gatherEdges(of: change, in: object, load)
         case .operations(let operations):
             return try gather(operations, load)
         }

@@ -53,6 +53,8 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
     /// The buffer that takes the next journalled block.
     var chunk: BlockBuffer
     var chunkUsed = 0
+    /// Takes the keys of submitted transactions. They share its memory, which saves an allocation for each.
+    var keyWriter = KeyBatchWriter(capacity: StoreLimits.keyBuffer)
 
     // Changes that the metadata store or the final locations do not have yet.
     struct JournalledBlock {
@@ -145,18 +147,29 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
     /// is logged or changed then. The owner leaves the cluster with that reason, and a restart finds everything that
     /// was committed.
     public func submit(_ transaction: Transaction, token: UInt64) {
-        guard stopReason == nil else { return }
-        do throws(StoreError) {
+        submit(token: token) { () throws(StoreError) in
             isOverwritingUnits = overwritesUnits(transaction)
             if space.units.free < StoreLimits.plentyOfUnits { try checkSpace(for: transaction) }
             try makeRoomInRecord(for: transaction)
             let batch = journal.openBatch(nextObject: nextObject)
-            var writer = KeyBatchWriter(capacity: 512)
             let isLogged = transaction.logEntry != nil
-            for operation in transaction.operations { try apply(operation, isLogged: isLogged, to: batch, &writer) }
-            if let (group, entry) = transaction.logEntry { set(entry, of: group, &writer) }
-            putTouched(into: batch, &writer)
-            add(writer.finish(), to: batch)
+            for operation in transaction.operations { try apply(operation, isLogged: isLogged, to: batch, &keyWriter) }
+            if let (group, entry) = transaction.logEntry { set(entry, of: group, &keyWriter) }
+            return batch
+        }
+    }
+
+    /// `body` applies the changes, and returns the batch that has them.
+    @inline(__always)
+    func submit(token: UInt64, _ body: () throws(StoreError) -> Batch) {
+        guard stopReason == nil else { return }
+        do throws(StoreError) {
+            let batch = try body()
+            putTouched(into: batch, &keyWriter)
+            add(keyWriter.take(), to: batch)
+            if keyWriter.bytesTaken > StoreLimits.keyBuffer - StoreLimits.blockSize {
+                keyWriter = KeyBatchWriter(capacity: StoreLimits.keyBuffer)
+            }
             batch.tokens.append(token)
             batch.nextObject = nextObject
             let limit = StoreLimits.largestTransaction(journal: superblock.journalLength)

@@ -50,6 +50,8 @@ public enum StoreLimits {
 
     /// A batch of this many bytes is written before its turn ends, if the device is not busy.
     static let eagerBatch = 64 << 10
+    /// Bytes of the memory that the keys of consecutive transactions share.
+    static let keyBuffer = 64 << 10
     /// A batch with this many bytes next to its record counts as large.
     static let largeBatch = 512 << 10
     /// A write next to the journal of this many bytes is submitted at once.

@@ -43,6 +43,7 @@ public protocol GroupStore: AnyObject {
     /// Hands a transaction to the store. When it is durable, the group's `committed()` is called: once for each call of
     /// this method, in order.
     func commit(_ transaction: Transaction, for group: GroupSlot)
+    func commit(_ change: Overwrite, for group: GroupSlot)
     /// True if the store has the need in memory. Otherwise it loads this, and the group's `loadCompleted` follows.
     func load(_ need: StoreNeed, number: UInt32, for group: GroupSlot) -> Bool
     /// A short write with the stored bytes around it, up to the ends of its blocks; nil if these are not in memory.
@@ -72,7 +73,7 @@ public protocol GroupStore: AnyObject {
 /// The other members, and the monitors.
 public protocol GroupPeers: AnyObject {
     func send(_ message: GroupMessage, to osd: OSDID)
-    /// Sends the same message to several members, encoding it once.
+    /// Sends a primary's message to several members, encoding it once.
     func send(_ message: GroupMessage, to osds: [OSDID])
     /// True when the OSD is up in this OSD's newest map.
     func isUp(_ osd: OSDID) -> Bool

@@ -40,6 +40,16 @@ enum GroupKeys {
     static func log(_ version: Version) -> Bytes { key("l", version) }
     static func requests(_ version: Version) -> Bytes { key("r", version) }
 
+    /// The same as `key == log(version)`, without an allocation.
+    static func isLog(_ key: Bytes, of version: Version) -> Bool {
+        key.count == versionKey
+            && key.withUnsafeBytes { key in
+                key[0] == UInt8(ascii: "l")
+                    && key.loadUnaligned(fromByteOffset: 1, as: UInt32.self) == version.epoch.rawValue.bigEndian
+                    && key.loadUnaligned(fromByteOffset: 5, as: UInt64.self) == version.counter.bigEndian
+            }
+    }
+
     /// Bytes of a key that names a version.
     private static let versionKey = 1 + Version.encodedSize
 

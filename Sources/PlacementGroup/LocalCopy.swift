@@ -81,13 +81,18 @@ struct LocalCopy {
     @inline(__always)
     mutating func append(_ entries: some Collection<LogEntry>, to transaction: inout Transaction) {
         for entry in entries {
-            log.append(entry)
-            info.lastUpdate = entry.version
+            append(entry)
             if let before = transaction.logEntry {
                 transaction.operations.append(.setGroupKeys(group, entries: [before.entry]))
             }
             transaction.logEntry = (group, GroupKeys.entry(entry))
         }
+    }
+
+    /// Logs an entry that the caller stores.
+    mutating func append(_ entry: LogEntry) {
+        log.append(entry)
+        info.lastUpdate = entry.version
     }
 
     /// Trims the log; the caller has to store the info, too. The trimmed requests are remembered for longer.

@@ -13,7 +13,7 @@ import Wire
 /// | 1 | flags |
 /// | 4 | CRC-32C of these fields as four numbers |
 struct ObjectInfo: Hashable {
-    static let attribute: Name = "_"
+    static var attribute: Name { FlatWrite.infoAttribute }
 
     /// The version of the last operation that changed the object.
     var version: Version

@@ -94,6 +94,10 @@ extension PlacementGroup {
         switch message.body {
         case .replicate(_, let transaction, _), .replicateTogether(_, let transaction, _):
             load(.operations(transaction.operations), for: .backlog)
+        case .flatWrite(let write):
+            load(
+                .write(write.change.object, offset: write.change.offset, length: UInt64(write.change.data.count)),
+                for: .backlog)
         default: true
         }
     }

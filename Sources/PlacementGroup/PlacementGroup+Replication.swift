@@ -23,6 +23,9 @@ struct PendingWrite {
     /// Listings that include the effects of this write and earlier ones; they are sent when these can no longer be
     /// lost.
     var listings: [(reply: OperationReply, client: SessionID)] = []
+
+    /// The outputs of a request that is a single write.
+    static let outputsOfWrite: [Bytes] = [.empty]
 }
 
 extension PlacementGroup {
@@ -240,27 +243,37 @@ extension PlacementGroup {
         return copy.trim(to: version, requestsKept: host.tuning.requestsKept)
     }
 
-    /// A replica's part of a write. A repeated write is acknowledged at once if it is already committed.
+    /// True when the primary has sent the entries that continue this replica's log. A repeated write is acknowledged at
+    /// once if it is already committed.
     @inline(__always)
-    func replicate(
-        _ entries: some BidirectionalCollection<LogEntry>, _ operations: Transaction, trimTo: Version, from osd: OSDID
-    ) {
-        guard phase == .replica(activated: true), osd == primary, let last = entries.last?.version else { return }
+    func isNext(_ entries: some BidirectionalCollection<LogEntry>, from osd: OSDID) -> Bool {
+        guard case .replica(activated: true) = phase, osd == primary, let last = entries.last?.version else {
+            return false
+        }
         if last <= copy.info.lastUpdate {
             let known = min(last, copy.committedThrough)
             if known == last { send(.replicated(known, isFull: host.isFull), to: osd) }
-            return
+            return false
         }
-        guard trimTo <= copy.info.lastUpdate, last.counter < UInt64.max / 2 else { return }
         // A gap means that the session was lost in between; the primary will send everything again.
         var counter = copy.info.lastUpdate.counter
         for entry in entries {
             counter += 1
             guard entry.version.epoch == interval, entry.version.counter == counter, range.contains(entry.object) else {
-                return
+                return false
             }
         }
-        guard operations.operations.allSatisfy({ mayApply($0) }) else { return }
+        return last.counter < UInt64.max / 2
+    }
+
+    /// A replica's part of a write.
+    @inline(__always)
+    func replicate(
+        _ entries: some BidirectionalCollection<LogEntry>, _ operations: Transaction, trimTo: Version, from osd: OSDID
+    ) {
+        guard isNext(entries, from: osd), let last = entries.last?.version, trimTo <= copy.info.lastUpdate,
+            operations.operations.allSatisfy({ mayApply($0) })
+        else { return }
         for entry in entries where entry.kind != .error {
             unconfirmed.add(entry.version, to: entry.object, span: .whole)
         }

@@ -129,7 +129,7 @@ extension PlacementGroup {
     }
 
     func perform(_ request: OperationRequest, _ client: SessionID) {
-        guard isLoaded(for: request, client) else { return }
+        guard !writeFlat(request, client), isLoaded(for: request, client) else { return }
         if request.isWrite {
             // Both the request and its resend may have waited here.
             if isRepeated(request, client) { return settleFailed(request.object) }

@@ -7,11 +7,14 @@ import Wire
 /// both is one transaction, with a log entry for each. An object without snapshots has none of this.
 extension PlacementGroup {
     /// The attribute of a head's `SnapSet`, and of a clone's `CloneRecord`.
-    static var snapshotsAttribute: Name { "snapset" }
+    static var snapshotsAttribute: Name { FlatWrite.snapshotsAttribute }
 
     /// The head's record of its clones. If it cannot be read, the store is broken and the OSD stops.
     func snapSet(of head: ObjectID) -> SnapSet {
-        guard let value = host.attribute(Self.snapshotsAttribute, of: head) else { return SnapSet() }
+        host.attribute(Self.snapshotsAttribute, of: head).map { Self.snapSet($0, of: head) } ?? SnapSet()
+    }
+
+    static func snapSet(_ value: Bytes, of head: ObjectID) -> SnapSet {
         do {
             return try SnapSet(decoding: value)
         } catch {

@@ -337,6 +337,8 @@ public final class PlacementGroup<Host: GroupHost> {
             replicate(CollectionOfOne(entry), operations, trimTo: trimTo, from: from)
         case .replicateTogether(let entries, let operations, let trimTo):
             replicate(entries, operations, trimTo: trimTo, from: from)
+        case .flatWrite(let write):
+            replicate(write, from: from)
         case .replicated(let version, let isFull):
             if phase == .active { memberCommitted(from, version, isFull: isFull) }
         case .queryInfo, .queryLog:

@@ -40,6 +40,8 @@ public enum RareBranch: String, CaseIterable, Sendable {
     case recoveryTooFull
     /// A read or the service waited for a lease.
     case waitedForLease
+    /// A write took the short path.
+    case flatWrite
     /// A replica answered a read.
     case readFromReplica
     /// A replica sent a read on to the primary.

@@ -5,6 +5,8 @@ public enum StoreNeed: Sendable {
     case record(ObjectID)
     /// The same, and which parts of a range hold data.
     case extents(ObjectID, offset: UInt64, length: UInt64)
+    /// Everything that a write of this range reads.
+    case write(ObjectID, offset: UInt64, length: UInt64)
     /// Everything that these operations read when they are applied, except omaps.
     case operations([Transaction.Operation])
 }

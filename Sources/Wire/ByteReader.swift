@@ -19,7 +19,7 @@ public struct ByteReader: Sendable {
         guard remaining == 0 else { throw WireError("\(remaining) bytes left over") }
     }
 
-    @inlinable
+    @inlinable @inline(__always)
     mutating func load<T: FixedWidthInteger & BitwiseCopyable>(_: T.Type) throws(WireError) -> T {
         let size = MemoryLayout<T>.size
         guard end - position >= size else { throw .short(size, end - position) }
@@ -44,7 +44,7 @@ public struct ByteReader: Sendable {
     }
 
     /// The next `count` bytes, sharing the storage.
-    @inlinable
+    @inlinable @inline(__always)
     public mutating func readRaw(_ count: Int) throws(WireError) -> Bytes {
         guard count >= 0, end - position >= count else { throw .short(count, end - position) }
         let slice = Bytes(storage: bytes.storage, start: bytes.start + position, count: count)
@@ -53,10 +53,10 @@ public struct ByteReader: Sendable {
     }
 
     /// A u32 length of at most `limit`, then that many bytes.
-    @inlinable
+    @inlinable @inline(__always)
     public mutating func readBytes(atMost limit: Int) throws(WireError) -> Bytes {
         let count = Int(try readU32())
-        guard count <= limit else { throw WireError("length \(count) is over the limit of \(limit)") }
+        guard count <= limit else { throw .long(count, limit) }
         return try readRaw(count)
     }
 

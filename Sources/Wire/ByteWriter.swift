@@ -148,6 +148,12 @@ public struct ByteWriter: ~Copyable {
         UnsafeMutableRawPointer(storage.base + position).storeBytes(of: value.littleEndian, as: UInt32.self)
     }
 
+    /// What has been written from `start` on. The writer can append more, but must not patch these bytes any more.
+    package func written(from start: Int) -> Bytes {
+        precondition(runBytes == 0 && start >= 0 && start <= count, "bytes from \(start) of \(count)")
+        return Bytes(storage: storage, start: start, count: count - start)
+    }
+
     /// What has been written. The writer is used up.
     @inlinable
     public consuming func finish() -> Bytes {

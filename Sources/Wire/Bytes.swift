@@ -20,10 +20,10 @@ final class ByteStorage: ManagedBuffer<Int, UInt8> {
 
 /// An immutable run of bytes that shares its storage with its slices.
 ///
-/// Sendable because nothing can write to the storage once it is behind a `Bytes`. Slicing and passing on never copies.
+/// Sendable because nothing can write to the storage while it is shared. Slicing and passing on never copies.
 /// `compacted()` does, for a small slice that would keep a large buffer alive.
 public struct Bytes: @unchecked Sendable {
-    @usableFromInline let storage: ByteStorage
+    @usableFromInline var storage: ByteStorage
     @usableFromInline let start: Int
     /// Number of bytes.
     public let count: Int
@@ -99,6 +99,16 @@ public struct Bytes: @unchecked Sendable {
     /// The same bytes in storage of their own, so that keeping them does not keep a larger buffer.
     public func compacted() -> Bytes {
         storage.room <= count + 64 ? self : withUnsafeBytes { Bytes(copying: $0) }
+    }
+
+    /// Becomes a copy of `other`. It reuses the storage if that has the same size and no other owner.
+    package mutating func replace(with other: Bytes) {
+        guard count == other.count, isKnownUniquelyReferenced(&storage), storage.header == count else {
+            self = other.withUnsafeBytes { Bytes(copying: $0) }
+            return
+        }
+        (storage.base + start).update(from: other.storage.base + other.start, count: count)
+        withExtendedLifetime(other) {}
     }
 
     /// A copy as an array.

@@ -8,8 +8,14 @@ public struct WireError: Error, Hashable, CustomStringConvertible {
     }
 
     /// Fewer bytes left than a field needs.
-    @inlinable
+    @usableFromInline @inline(never)
     static func short(_ needed: Int, _ left: Int) -> WireError {
         WireError("truncated: \(needed) bytes needed, \(left) left")
+    }
+
+    /// A field is longer than its limit.
+    @usableFromInline @inline(never)
+    static func long(_ count: Int, _ limit: Int) -> WireError {
+        WireError("length \(count) is over the limit of \(limit)")
     }
 }

@@ -12,6 +12,7 @@ import Wire
     @Test(arguments: [false, true]) func requestsOfImagesLoadWhatTheyNeed(isNewest: Bool) throws {
         let pool = History.pool(1)
         var history = try History(pools: [pool])
+        history.next { $0.flags.level = isNewest ? .newest : .third }
         history.start()
         let disk = try Disk()
         (disk.options.cachedObjects, disk.options.cachedData, disk.options.blocksInMemory) = (4, 0, 0)
@@ -45,6 +46,9 @@ import Wire
         }
         try ask(.write(offset: 0, data: Self.data), snapshots: 0)
         try ask(.write(offset: 4096, data: Bytes(repeating: 1, count: 400_000)), snapshots: 0)
+        try ask(.write(offset: 0, data: Self.data), snapshots: 0)
+        try ask(.write(offset: 20_000, data: Bytes(repeating: 1, count: 512)), snapshots: 0)
+        #expect(osd.branches[.flatWrite, default: 0] == (isNewest ? 2 : 0))
         // The data that it compares is too long for the store's cache.
         let long = Bytes(repeating: 1, count: 128 << 10)
         for snapshots in 0...1 as ClosedRange<UInt64> {

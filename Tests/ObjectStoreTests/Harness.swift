@@ -140,12 +140,17 @@ struct Harness {
         if Bool.random(using: &chooser) { store.endOfTurn() }
     }
 
-    mutating func submit(_ transaction: Transaction) throws {
+    mutating func submit(_ transaction: Transaction) throws { store.submit(transaction, token: expect(transaction)) }
+
+    mutating func submit(_ change: Overwrite) { store.submit(change, token: expect(change.transaction)) }
+
+    /// Applies the transaction to the model, and returns its token.
+    private mutating func expect(_ transaction: Transaction) -> UInt64 {
         submitted += 1
         var next = states[states.count - 1]
         next.apply(transaction)
         states.append(next)
-        store.submit(transaction, token: UInt64(submitted))
+        return UInt64(submitted)
     }
 
     /// One event: a transaction, the end of a turn, a finished operation.

@@ -118,6 +118,7 @@ final class TestHost: GroupHost {
     func send(_ message: GroupMessage, to osds: [OSDID]) { for osd in osds { send(message, to: osd) } }
     func reply(_ reply: OperationReply, to client: SessionID) { cluster.replies.append(reply) }
     func commit(_ transaction: Transaction, for group: GroupSlot) { store.submit(transaction, for: group) }
+    func commit(_ change: Overwrite, for group: GroupSlot) { store.submit(change.transaction, for: group) }
     func read(_ object: ObjectID, offset: UInt64, length: Int, number: UInt32, for group: GroupSlot) {
         reads.append((object, offset, length, number, group))
     }

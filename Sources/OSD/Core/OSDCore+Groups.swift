@@ -48,8 +48,9 @@ extension OSDCore: GroupHost {
     }
 
     public func send(_ message: GroupMessage, to osds: [OSDID]) {
-        let sessions = osds.compactMap { session(of: message.group, to: $0) }
-        if !hasStopped { environment.send(.group(message), to: sessions) }
+        recipients.removeAll(keepingCapacity: true)
+        for osd in osds { if let session = session(to: osd) { recipients.append(session) } }
+        if !hasStopped { environment.send(.group(message), to: recipients) }
     }
 
     /// A primary sends on the session that it opened. Other members answer on the session that their primary opened, so
@@ -81,9 +82,17 @@ extension OSDCore: GroupHost {
     }
 
     public func commit(_ transaction: Transaction, for group: GroupSlot) {
+        submit { $0.submit(transaction, token: UInt64(group.index)) }
+    }
+
+    public func commit(_ change: Overwrite, for group: GroupSlot) {
+        submit { $0.submit(change, token: UInt64(group.index)) }
+    }
+
+    private func submit(_ body: (ObjectStore<Environment.Device, Environment.Keys>) -> Void) {
         guard !hasStopped else { return }
         pace.submit(now: environment.nowMilliseconds)
-        environment.store.submit(transaction, token: UInt64(group.index))
+        body(environment.store)
         // The commit also reads metadata. If that fails, only a part of the transaction is applied, and every later
         // read sees that state.
         if let reason = environment.store.stopReason { stop(after: reason) }

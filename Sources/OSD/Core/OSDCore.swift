@@ -54,6 +54,8 @@ public final class OSDCore<Environment: OSDEnvironment> {
     public internal(set) var isServing = false
 
     var sessions = PeerSessions()
+    /// The sessions that get the present write. The array is reused.
+    var recipients: [SessionID] = []
     var rights = ClientRights()
     /// What waits for an epoch that this OSD does not have yet.
     var early = EarlyMessages()

@@ -7,7 +7,7 @@ extension GroupMessage {
         case replicate = 1, replicated, queryInfo, info, queryLog, log, activate, activated, pull, push, pushed
         case cannotPush, scan, scanned, backfillProgress, backfilled, backfillStored, reserve, reserved, started, clean
         case remove, scrub
-        case replicateTogether = 64, partStored, noRoom, pullOnlyCopy, queryCommitted, committed
+        case replicateTogether = 64, partStored, noRoom, pullOnlyCopy, queryCommitted, committed, flatWrite
     }
 
     public func encode(into writer: inout ByteWriter) {
@@ -25,6 +25,9 @@ extension GroupMessage {
             writer.writeArray(entries) { $1.encode(into: &$0) }
             trimTo.encode(into: &writer)
             operations.encode(into: &writer)
+        case .flatWrite(let write):
+            tag(.flatWrite, &writer)
+            write.encode(into: &writer)
         case .replicated(let version, let isFull):
             tag(.replicated, &writer)
             version.encode(into: &writer)
@@ -106,10 +109,10 @@ extension GroupMessage {
     public init(from reader: inout ByteReader) throws(WireError) {
         group = try PGID(from: &reader)
         interval = Epoch(try reader.readU32())
-        body = try Self.body(from: &reader)
+        body = try Self.body(from: &reader, in: group)
     }
 
-    private static func body(from reader: inout ByteReader) throws(WireError) -> Body {
+    private static func body(from reader: inout ByteReader, in group: PGID) throws(WireError) -> Body {
         let raw = try reader.readU8()
         guard let tag = Tag(rawValue: raw) else { throw WireError("unknown group message \(raw)") }
         switch tag {
@@ -126,6 +129,7 @@ extension GroupMessage {
             let trimTo = try Version(from: &reader)
             return .replicateTogether(
                 entries: entries, operations: try Transaction(from: &reader), trimTo: trimTo)
+        case .flatWrite: return .flatWrite(try FlatWrite(from: &reader, in: group))
         case .replicated: return .replicated(try Version(from: &reader), isFull: try reader.readBool())
         case .queryCommitted: return .queryCommitted
         case .committed: return .committed(try Version(from: &reader))

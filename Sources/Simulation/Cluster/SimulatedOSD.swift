@@ -6,6 +6,7 @@ import OSD
 import ObjectStore
 import PlacementGroup
 import Protocol
+import Storage
 import Wire
 
 /// One run of an OSD: the production core and store over a simulated device, until it is killed.
@@ -173,7 +174,7 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
         if case .monitor(let message) = message, monitor.owns(session) {
             monitor.received(message, from: session)
         } else {
-            core.received(message, from: session)
+            core.received(disk.takesFlatWrites ? message : message.inGeneralForm, from: session)
         }
     }
     func opened(_ session: SessionID, peer: PeerIdentity, resumed: Bool) {
@@ -233,6 +234,8 @@ final class SimulatedDisk {
     let identity: StoreIdentity
     var machine: String
     var options = StoreOptions()
+    /// Other OSDs get each flat write in the general form. So scrubs and the final check compare the results of both.
+    var takesFlatWrites: Bool { identity.store.low % 3 != 1 }
 
     /// The disk as it is now, to which it may be set back later.
     init(copying other: SimulatedDisk) {
@@ -256,5 +259,14 @@ final class SimulatedDisk {
         options.blocksInMemory = keys.isCold ? 0 : 64
         if keys.isCold { (options.cachedObjects, options.cachedData) = (2, 0) }
         try ObjectStore<SimulatedDevice, SimulatedKeys>.format(device, identity: identity, options: options)
+    }
+}
+
+extension Message {
+    fileprivate var inGeneralForm: Message {
+        guard case .group(var message) = self, case .flatWrite(let write) = message.body else { return self }
+        message.body = .replicate(
+            entry: write.entry, operations: Transaction(write.change.transaction.operations), trimTo: .zero)
+        return .group(message)
     }
 }

@@ -65,6 +65,7 @@ final class WriteBench {
         }
         map.pools[pool.id] = pool
         map.epoch = Epoch(1)
+        map.flags.level = .newest
         for seed in 0..<pool.groupCount {
             let group = PGID(pool: pool.id, seed: seed)
             guard let primary = map.placement(of: group).primary else { Bench.fail("\(group) has no primary") }

@@ -1,0 +1,98 @@
+import Protocol
+import Storage
+import Wire
+
+/// The short path of the plain overwrite: a single write within an object's size that creates no clone, in a group whose
+/// members all have the object. It needs no draft and no list of operations, and stores the same bytes as the general
+/// path. Admission, resends and completion are the same for both.
+extension PlacementGroup {
+    /// Orders the request as a `FlatWrite`, or has it wait for a load. False leaves it to the general path.
+    func writeFlat(_ request: OperationRequest, _ client: SessionID) -> Bool {
+        guard request.steps.count == 1, case .write(var offset, var data) = request.steps[0], !data.isEmpty,
+            data.count <= Overwrite.longest, request.dialect?.optionalSteps.isEmpty != false, takesFlatWrites
+        else { return false }
+        let object = request.object
+        guard isLoaded(.write(object, offset: offset, length: UInt64(data.count)), for: request, client) else {
+            return true
+        }
+        guard let size = host.size(of: object), offset + UInt64(data.count) <= size,
+            copy.log.outcome(of: request.id) == nil, postponed.obstacle(to: request) == nil
+        else { return false }
+        if (offset | UInt64(data.count)) % GroupLimits.blockSize != 0 {
+            guard let whole = host.widened(object, offset: offset, data: data) else { return false }
+            (offset, data) = whole
+        }
+        guard let write = flatWrite(of: data, at: offset, size: size, for: request) else { return false }
+        let message = GroupMessage(group: id, interval: interval, body: .flatWrite(write))
+        let (version, span) = (write.entry.version, request.span)
+        writes.append(
+            PendingWrite(
+                version: version, object: object, span: span, prior: write.entry.prior, client: client,
+                request: request.id, outputs: PendingWrite.outputsOfWrite, errno: 0, watch: nil, message: message))
+        requests.begin(.write(span), of: object)
+        host.occurred(.flatWrite)
+        host.send(message, to: others)
+        apply(write, .write(version, interval: interval))
+        return true
+    }
+
+    /// Writes that trim the log take the general path.
+    private var takesFlatWrites: Bool {
+        host.flags.level >= .fifth && !recovery.isWorking && copy.log.entries.count < host.tuning.logCut && hasSpace
+    }
+
+    /// Computes what the write stores, and counts it in the totals. Nil if it has to record a new snapshot first.
+    private func flatWrite(of data: Bytes, at offset: UInt64, size: UInt64, for request: OperationRequest) -> FlatWrite?
+    {
+        let object = request.object
+        let before = objectInfo(of: object)
+        guard before.version != .zero, !before.confusesNames else { return nil }
+        var digests = before.digests
+        var changedSet: Bytes?
+        if before.flags.isEmpty {
+            guard request.context.isNone else { return nil }
+        } else {
+            guard before.flags == .hasSnapshots, let stored = host.attribute(Self.snapshotsAttribute, of: object)
+            else { return nil }
+            var set = Self.snapSet(stored, of: object)
+            guard request.context.sequence <= set.sequence else { return nil }
+            let shared = set.overlap.bytes(upTo: size)
+            if set.changed(offset: offset, length: UInt64(data.count)) {
+                let encoded = set.encoded
+                digests.attributes &-= MetadataDigest.of(Self.snapshotsAttribute, stored)
+                digests.attributes &+= MetadataDigest.of(Self.snapshotsAttribute, encoded)
+                changedSet = encoded
+                if totals.covers(object) {
+                    totals.changed(
+                        from: VersionBytes(whole: size, shared: shared),
+                        to: VersionBytes(whole: size, shared: set.overlap.bytes(upTo: size)))
+                }
+            }
+        }
+        let entry = LogEntry(
+            kind: .modify, object: object, version: nextVersion(), prior: before.version, request: request.id)
+        let info = ObjectInfo(
+            version: entry.version, modified: request.dialect?.modified ?? host.wallNanoseconds, digests: digests,
+            flags: before.flags)
+        return FlatWrite(
+            entry, stored: GroupKeys.entry(entry), in: id, info: info.encoded, snapSet: changedSet, offset: offset,
+            data: data)
+    }
+
+    /// A replica's part.
+    func replicate(_ write: FlatWrite, from osd: OSDID) {
+        let version = write.entry.version
+        guard isNext(CollectionOfOne(write.entry), from: osd), GroupKeys.isLog(write.change.logEntry.key, of: version)
+        else { return }
+        let span = ObjectSpan(offset: write.change.offset, length: UInt64(write.change.data.count))
+        unconfirmed.add(version, to: write.entry.object, span: span)
+        if !reads.isEmpty { voidReads(of: write.entry.object) }
+        apply(write, .replica(version, interval: interval, primary: osd))
+    }
+
+    private func apply(_ write: FlatWrite, _ purpose: CommitPurpose) {
+        copy.append(write.entry)
+        commits.append(purpose)
+        host.commit(write.change, for: slot)
+    }
+}
