@@ -274,6 +274,14 @@ int nacre_ring_allocate(nacre_ring *self, int fd, uint64_t offset, uint64_t leng
     return name(self, sqe, tag, 0);
 }
 
+int nacre_ring_punch(nacre_ring *self, int fd, uint64_t offset, uint64_t length, uint64_t tag) {
+    int error = 0;
+    struct io_uring_sqe *sqe = next(self, &error);
+    if (!sqe) return error;
+    io_uring_prep_fallocate(sqe, fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, offset, length);
+    return name(self, sqe, tag, 0);
+}
+
 // Makes the kernel post finished operations. It announces an operation when it finishes, and once more when it is
 // posted, which would wake the owner for nothing. So announcements are off during this, and afterwards it checks for
 // operations that finished without one.

@@ -95,7 +95,7 @@ struct Queue<Element> {
 
 /// What a tag of the device means: the kind in the highest byte, a number below.
 enum TagKind: UInt8 {
-    case journal = 1, beside, home, read, flush, superblock, grow, recall, prepare, load
+    case journal = 1, beside, home, read, flush, superblock, grow, recall, prepare, load, punch, fill, fillFlush
 }
 
 extension IOTag {

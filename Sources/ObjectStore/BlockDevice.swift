@@ -108,6 +108,12 @@ public protocol BlockDevice: AnyObject {
     func flush(tag: IOTag)
     /// Allocates space physically up to `size`, which `self.size` is from the completion on. Its content is arbitrary.
     func grow(to size: UInt64, tag: IOTag)
+    /// Returns the space of a range within `size` to the file system. Until it is filled, nothing may write there, and
+    /// reads return arbitrary bytes.
+    func punch(at offset: UInt64, count: Int, tag: IOTag)
+    /// Allocates the space of a punched range again, which is durable after a flush. A range that was not punched does
+    /// not change.
+    func fill(at offset: UInt64, count: Int, tag: IOTag)
 
     /// Submits the queued operations.
     func submit() throws(DeviceError)
@@ -123,12 +129,7 @@ public protocol BlockDevice: AnyObject {
     func flushNow() throws(DeviceError)
     /// Allocates too. But while a `grow` is in progress, it only waits for that.
     func growNow(to size: UInt64) throws(DeviceError)
-
-    /// Returns the space of a range within `size` to the file system. Until `fillNow`, nothing may write there, and
-    /// reads return arbitrary bytes.
     func punchNow(at offset: UInt64, count: Int) throws(DeviceError)
-    /// Allocates the space of a punched range again, which is durable after a flush. A range that was not punched does
-    /// not change.
     func fillNow(at offset: UInt64, count: Int) throws(DeviceError)
 }
 

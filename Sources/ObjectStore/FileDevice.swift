@@ -242,9 +242,22 @@ public final class FileDevice: BlockDevice {
     public func grow(to size: UInt64, tag: IOTag) {
         precondition(growing == nil && size > self.size, "growing to \(size) from \(self.size)")
         growing = Growth(tag: tag, size: size, leftBefore: left)
+        fill(at: self.size, count: Int(size - self.size), tag: tag)
+    }
+
+    /// Queues a fallocate.
+    public func fill(at offset: UInt64, count: Int, tag: IOTag) {
         switch engine {
-        case .ring(let ring): queued(nacre_ring_allocate(ring, descriptor, self.size, size - self.size, tag))
-        case .threads: queue(.allocate(offset: self.size, length: size - self.size), on: descriptor, tag: tag)
+        case .ring(let ring): queued(nacre_ring_allocate(ring, descriptor, offset, UInt64(count), tag))
+        case .threads: queue(.allocate(offset: offset, length: UInt64(count)), on: descriptor, tag: tag)
+        }
+    }
+
+    /// Queues a fallocate that punches a hole.
+    public func punch(at offset: UInt64, count: Int, tag: IOTag) {
+        switch engine {
+        case .ring(let ring): queued(nacre_ring_punch(ring, descriptor, offset, UInt64(count), tag))
+        case .threads: queue(.punch(offset: offset, length: UInt64(count)), on: descriptor, tag: tag)
         }
     }
 

@@ -12,6 +12,7 @@ enum FileOperation {
     case read(UnsafeMutableRawBufferPointer, offset: UInt64)
     case flush
     case allocate(offset: UInt64, length: UInt64)
+    case punch(offset: UInt64, length: UInt64)
 
     /// Bytes moved, or a negative errno.
     fileprivate func perform(on file: Int32) -> Int64 {
@@ -27,6 +28,8 @@ enum FileOperation {
             return fdatasync(file) == 0 ? 0 : -Int64(errno)
         case .allocate(let offset, let length):
             return nacre_allocate_at(file, offset, length)
+        case .punch(let offset, let length):
+            return nacre_punch_hole(file, offset, length) == 0 ? 0 : -Int64(errno)
         }
     }
 

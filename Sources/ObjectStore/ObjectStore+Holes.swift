@@ -34,34 +34,50 @@ extension ObjectStore {
         return true
     }
 
-    /// Punches some of the holes that the commit point allows by now.
+    /// Punches some of the holes that the commit point allows by now. The file system makes later writes wait for that.
     func punchHoles() {
         guard space.nextHoleLSN != nil, !journal.isWriting else { return }
-        var punched = 0
-        while punched < StoreLimits.holesPerTurn, let hole = space.punchNext(markedUpTo: journal.durableMark) {
-            do throws(DeviceError) {
-                try device.punchNow(at: place(of: hole), count: StoreLimits.holeSize)
-                counters.holes += 1
-            } catch {
-                counters.holesRefused += 1
-            }
-            punched += 1
+        while let hole = space.punchNext(markedUpTo: journal.durableMark) {
+            device.punch(at: place(of: hole), count: StoreLimits.holeSize, tag: IOTag(.punch, UInt64(hole)))
         }
-        // When space is short, the ballast of the metadata store comes first.
-        if punched > 0 { refreshGrowable() }
     }
 
-    /// Turns some holes into units again, and waits for the device. False when there are none, or no space for one.
-    func fillHoles() -> Bool {
+    func completePunch(of hole: UInt32, _ result: Int64) {
+        space.punched(hole)
+        if result < 0 { counters.holesRefused += 1 } else { counters.holes += 1 }
+        // When space is short, the ballast of the metadata store comes first.
+        refreshGrowable()
+    }
+
+    /// Begins to turn some holes into units again. False when there are none, or no space for one.
+    func beginFillingHoles() -> Bool {
+        let holes = space.holesToFill
+        for (hole, tag) in zip(holes, filling.begin(holes)) {
+            device.fill(at: place(of: hole), count: StoreLimits.holeSize, tag: tag)
+        }
+        return !holes.isEmpty
+    }
+
+    func completeFill(_ tag: IOTag, _ result: Int64) {
+        if result < 0 { space.allocationFailed() }
+        switch filling.complete(tag, hasFailed: result < 0) {
+        case .wait: break
+        case .flush(let tag): device.flush(tag: tag)
+        case .reuse(let filled): reuse(filled)
+        }
+    }
+
+    /// The same for a write that cannot go on without more units. It waits for the device.
+    func fillHolesNow() -> Bool {
+        filling.abandon()
         var filled: [UInt32] = []
-        while let hole = space.holeToFill(after: filled.count) {
+        for hole in space.holesToFill {
             do throws(DeviceError) {
                 try device.fillNow(at: place(of: hole), count: StoreLimits.holeSize)
             } catch {
                 space.allocationFailed()
                 break
             }
-            space.holeFilled()
             filled.append(hole)
         }
         guard !filled.isEmpty else { return false }
@@ -71,11 +87,16 @@ extension ObjectStore {
             stop(StoreError(.failed, "\(error)"))
             return false
         }
+        reuse(filled)
+        return true
+    }
+
+    private func reuse(_ filled: [UInt32]) {
+        guard !filled.isEmpty else { return }
         log { _, writer in
             for hole in filled { writer.remove(StoreKeys.hole(hole)) }
         }
         space.reuse(filled)
-        return true
     }
 
     /// Finds the holes at open: none may be in use.

@@ -20,7 +20,7 @@ extension ObjectStore {
         // Growth ahead of use did not keep up. What it has gained so far may be enough; otherwise this waits for it.
         space.extend(toDeviceSize: device.size)
         if let found = space.allocate(wanted) { return found }
-        if fillHoles(), let found = space.allocate(wanted) { return found }
+        if fillHolesNow(), let found = space.allocate(wanted) { return found }
         if let size = space.nextSize {
             do throws(DeviceError) {
                 try device.growNow(to: size)
@@ -65,12 +65,14 @@ extension ObjectStore {
         // The ballast comes before data. It covers what a start gives the metadata store: at most what the journal
         // contains.
         let wanted = UInt64(keys.holdReserve(Int(StoreLimits.ballast(journal: superblock.journalLength))))
+        // The file system may have given the space of these holes already, while they still count as holes here.
+        guard !filling.isActive else { return }
         space.divideFileSystem(free: device.growable, wanted: wanted, elsewhere: device.metadataSpace)
     }
 
     /// Grows the device before space runs out, so that no write waits for it.
     func growAhead() {
-        guard space.isGrowthDue, !fillHoles() else { return }
+        guard space.isGrowthDue, !filling.isActive, !beginFillingHoles() else { return }
         if let size = space.beginGrowth() { device.grow(to: size, tag: IOTag(.grow, 0)) }
     }
 
@@ -181,7 +183,7 @@ extension ObjectStore {
     /// Waits for growth until `needed` bytes are free; false when others have taken the space.
     private func gain(_ needed: UInt64) -> Bool {
         space.extend(toDeviceSize: device.size)
-        while space.freeBytes < needed, stopReason == nil, fillHoles() {}
+        while space.freeBytes < needed, stopReason == nil, fillHolesNow() {}
         while space.freeBytes < needed, let size = space.nextSize {
             do throws(DeviceError) {
                 try device.growNow(to: size)

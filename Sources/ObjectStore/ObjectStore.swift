@@ -85,6 +85,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
     var changes = KeyGenerations()
 
     var space: Space
+    var filling = HoleFilling()
 
     var objects: ObjectCache
     /// What `setCacheSize` was given last.
@@ -308,11 +309,11 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
             switch tag.kind {
             // An unprepared part of the journal is only slower. If it cannot be written, the write of a record there
             // will fail.
-            case .read, .load, .grow, .recall, .prepare: true
+            case .read, .load, .grow, .recall, .prepare, .punch, .fill: true
             default: false
             }
         if completion.result < 0, !mayFail {
-            let operation = tag.kind == .flush ? "flush" : "write"
+            let operation = tag.kind == .flush || tag.kind == .fillFlush ? "flush" : "write"
             stop(StoreError(.failed, "a \(operation) failed: \(String(cString: strerror(-Int32(completion.result))))"))
             return
         }
@@ -324,6 +325,8 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
         case .flush: completeFlush()
         case .superblock: completeSuperblock()
         case .grow: completeGrowth(completion.result)
+        case .punch: completePunch(of: UInt32(tag.number), completion.result)
+        case .fill, .fillFlush: completeFill(tag, completion.result)
         case .prepare: journal.endPreparing()
         case .recall: completeRecall(Int(tag.number), completion.result)
         }

@@ -236,7 +236,7 @@ struct Space {
         if isMetadataShort {
             // The metadata store must be able to continue, or nothing can. But operations that free space must be able
             // to continue too.
-            let missing = Int(missingForMetadata) / StoreLimits.holeSize + 1 - holes.pending.count
+            let missing = Int(missingForMetadata) / StoreLimits.holeSize + 1 - holes.pending.count - holes.punching
             let spare = units.free - Int(keptForRequests) / StoreLimits.unitSize
             most = max(most, min(missing, spare / StoreLimits.unitsPerHole))
         }
@@ -254,13 +254,14 @@ struct Space {
     /// Holes that have been chosen and not punched yet.
     var unpunchedHoles: Int { holes.count - holes.punched.count }
 
-    /// The next stretch to punch, if the commit point allows one. It counts as punched from now on. If the file system
-    /// cannot punch it, it keeps the space, and the units can be used again all the same.
+    /// The next stretch to punch, if the commit point allows one and the device has few of them.
     mutating func punchNext(markedUpTo mark: UInt64) -> UInt32? {
-        guard let hole = holes.next(markedUpTo: mark) else { return nil }
-        holes.punch(hole)
-        return hole
+        holes.punching < StoreLimits.holesPunchedAtOnce ? holes.next(markedUpTo: mark) : nil
     }
+
+    /// The device is done with the stretch. If the file system could not punch it, it keeps the space, and the units can
+    /// be used again all the same.
+    mutating func punched(_ hole: UInt32) { holes.punch(hole) }
 
     /// Claims the units of a hole that was found at open. False when one of them does not exist or is in use.
     mutating func claim(hole: UInt32) -> Bool {
@@ -271,20 +272,17 @@ struct Space {
 
     // MARK: Filling holes
 
-    /// The hole to allocate next, after `count` others in the same round; nil when the round is over.
-    /// Holes do not get the space that is left for the metadata store.
-    @inline(__always)
-    func holeToFill(after count: Int) -> UInt32? {
-        guard let hole = holes.punched.last else { return nil }
-        return count < min(StoreLimits.holesFilledAtOnce, Int(growable) / StoreLimits.holeSize) ? hole : nil
+    /// The holes to allocate next. They do not get the space that is left for the metadata store.
+    var holesToFill: [UInt32] {
+        holes.punched.suffix(min(StoreLimits.holesFilledAtOnce, Int(growable) / StoreLimits.holeSize)).reversed()
     }
-
-    /// The space of the hole from `holeToFill` is allocated, but not durably yet.
-    mutating func holeFilled() { holes.fillLast() }
 
     /// The space of the holes is allocated durably. Their units are free.
     mutating func reuse(_ filled: [UInt32]) {
         growable -= min(growable, UInt64(filled.count * StoreLimits.holeSize))
-        for hole in filled { units.release(stretch: hole) }
+        for hole in filled {
+            holes.fill(hole)
+            units.release(stretch: hole)
+        }
     }
 }

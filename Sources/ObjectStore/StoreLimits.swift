@@ -161,7 +161,7 @@ public enum StoreLimits {
     /// Units of a hole; holes chosen after one checkpoint, punched in one turn of the loop, and filled at once.
     package static let unitsPerHole = 16
     static let holesPerCheckpoint = 256
-    static let holesPerTurn = 4
+    static let holesPunchedAtOnce = 4
     static let holesFilledAtOnce = 16
     /// Bytes of a hole.
     static var holeSize: Int { unitsPerHole * unitSize }

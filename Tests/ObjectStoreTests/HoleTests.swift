@@ -62,6 +62,28 @@ import Wire
         withExtendedLifetime(directory) {}
     }
 
+    @Test func holesArePunchedAndFilledWithoutWaiting() throws {
+        var harness = try Harness(seed: baseSeed)
+        let ids = (0..<48).map { ObjectID(pool: PoolID(1), hash: $0, name: ObjectName("o\($0)")) }
+        let data = harness.workload.bytes(256 << 10)
+        func run(_ operations: [Transaction.Operation]) throws {
+            for operation in operations {
+                try harness.submit(Transaction([operation]))
+                try harness.settle()
+            }
+        }
+        try run(ids.map { .write($0, offset: 0, data: data) })
+        let (calls, size) = (harness.device.waitingCalls, harness.device.size)
+        try run(ids.map { .remove($0) })
+        for _ in 0..<4 {
+            harness.store.requestCheckpoint()
+            try run([.touch(ids[0])])
+        }
+        #expect(harness.store.counters.holes > 4)
+        try run(ids.prefix(40).map { .write($0, offset: 0, data: data) })
+        #expect(harness.device.waitingCalls == calls && harness.device.size == size)
+    }
+
     /// Runs until a token is committed, or for one turn.
     private func finish(_ store: DiskStore, through token: UInt64?) throws {
         let deadline = Date() + 60

@@ -47,6 +47,7 @@ int nacre_ring_writev(nacre_ring *ring, int fd, const struct iovec *from, unsign
 int nacre_ring_read(nacre_ring *ring, int fd, void *into, unsigned count, uint64_t offset, uint64_t tag);
 int nacre_ring_datasync(nacre_ring *ring, int fd, uint64_t tag);
 int nacre_ring_allocate(nacre_ring *ring, int fd, uint64_t offset, uint64_t length, uint64_t tag);
+int nacre_ring_punch(nacre_ring *ring, int fd, uint64_t offset, uint64_t length, uint64_t tag);
 
 /// Submits everything queued to the kernel in one system call; makes none when nothing is queued. Negative errno on
 /// failure.

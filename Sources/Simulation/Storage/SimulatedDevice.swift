@@ -26,6 +26,8 @@ public final class SimulatedDevice: BlockDevice {
         /// Covers the writes that had completed when it began.
         case flush(covering: Int)
         case grow(UInt64)
+        case punch(offset: UInt64, count: Int)
+        case fill(offset: UInt64, count: Int)
     }
 
     /// Bytes of a sector, which is written completely or not at all.
@@ -60,6 +62,8 @@ public final class SimulatedDevice: BlockDevice {
     public var isTaken = false
     /// Reads of these bytes fail with EIO, as with a bad sector.
     public var unreadable: Range<UInt64> = 0..<0
+    /// Blocking calls so far, of all kinds.
+    public private(set) var waitingCalls = 0
     /// Blocking reads so far.
     public private(set) var waitingReads = 0
     /// Numbers of blocking reads that fail with EIO whatever they read: the connection to the disk is interrupted for a
@@ -103,6 +107,10 @@ public final class SimulatedDevice: BlockDevice {
     /// Punches a hole immediately; afterwards, the range may contain anything.
     public func punchNow(at offset: UInt64, count: Int) throws(DeviceError) {
         try countCall()
+        try makeHole(at: offset, count: count)
+    }
+
+    private func makeHole(at offset: UInt64, count: Int) throws(DeviceError) {
         guard !punched.contains(offset..<offset + UInt64(count)) else { return }
         guard isFree(offset, count) else {
             precondition(mayHaveForgotten, "a hole at \(offset)+\(count) of \(size) bytes, where none can be")
@@ -117,6 +125,10 @@ public final class SimulatedDevice: BlockDevice {
     /// Allocates space immediately.
     public func fillNow(at offset: UInt64, count: Int) throws(DeviceError) {
         try countCall()
+        try fillHole(at: offset, count: count)
+    }
+
+    private func fillHole(at offset: UInt64, count: Int) throws(DeviceError) {
         guard let index = punched.firstIndex(of: offset..<offset + UInt64(count)) else { return }
         guard growable >= UInt64(count) && !isFull else { throw DeviceError(code: 28, "the simulated disk is full") }
         punched.remove(at: index)
@@ -152,6 +164,16 @@ public final class SimulatedDevice: BlockDevice {
 
     /// Queues a growth.
     public func grow(to size: UInt64, tag: IOTag) { queued.append((tag, .grow(size))) }
+
+    /// Queues the punching of a hole.
+    public func punch(at offset: UInt64, count: Int, tag: IOTag) {
+        queued.append((tag, .punch(offset: offset, count: count)))
+    }
+
+    /// Queues the allocation of a hole.
+    public func fill(at offset: UInt64, count: Int, tag: IOTag) {
+        queued.append((tag, .fill(offset: offset, count: count)))
+    }
 
     /// Passes queued operations to `step`.
     public func submit() {
@@ -204,6 +226,10 @@ public final class SimulatedDevice: BlockDevice {
             settle(covering)
         case .grow(let size):
             if size - punchedBytes <= capacity && !isFull && !isTaken { extend(to: size) } else { result = -28 }
+        case .punch(let offset, let count):
+            do { try makeHole(at: offset, count: count) } catch { result = -Int64(error.code) }
+        case .fill(let offset, let count):
+            do { try fillHole(at: offset, count: count) } catch { result = -Int64(error.code) }
         }
         finishedOperations += 1
         finished.append(IOCompletion(tag: tag, result: result))
@@ -216,7 +242,7 @@ public final class SimulatedDevice: BlockDevice {
 
     private func fails(_ operation: Operation) -> Bool {
         switch operation {
-        case .read, .grow: return false
+        case .read, .grow, .punch, .fill: return false
         case .write(let offset, let bytes, _) where unwritable.overlaps(offset..<offset + UInt64(bytes.count)):
             return true
         case .write, .flush:
@@ -303,6 +329,7 @@ public final class SimulatedDevice: BlockDevice {
     // MARK: - Blocking calls
 
     private func countCall() throws(DeviceError) {
+        waitingCalls += 1
         guard let left = callsUntilCrash else { return }
         guard left > 0 else { throw DeviceError(code: 125, "simulated crash") }
         callsUntilCrash = left - 1

@@ -38,6 +38,8 @@ enum FullJournal {
         }
         func flushNow() throws(DeviceError) { try device.flushNow() }
         func growNow(to size: UInt64) throws(DeviceError) { try device.growNow(to: size) }
+        func punch(at offset: UInt64, count: Int, tag: IOTag) { device.punch(at: offset, count: count, tag: tag) }
+        func fill(at offset: UInt64, count: Int, tag: IOTag) { device.fill(at: offset, count: count, tag: tag) }
         func punchNow(at offset: UInt64, count: Int) throws(DeviceError) {
             try device.punchNow(at: offset, count: count)
         }

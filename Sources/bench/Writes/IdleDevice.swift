@@ -40,6 +40,9 @@ final class IdleDevice: BlockDevice {
         done.append(IOCompletion(tag: tag, result: 0))
     }
 
+    func punch(at offset: UInt64, count: Int, tag: IOTag) { done.append(IOCompletion(tag: tag, result: 0)) }
+    func fill(at offset: UInt64, count: Int, tag: IOTag) { done.append(IOCompletion(tag: tag, result: 0)) }
+
     func submit() {}
 
     func poll(_ completions: inout [IOCompletion]) {
