@@ -174,7 +174,11 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
         if case .monitor(let message) = message, monitor.owns(session) {
             monitor.received(message, from: session)
         } else {
+            let before = store.counters.blockingReads
             core.received(disk.takesFlatWrites ? message : message.inGeneralForm, from: session)
+            if message.mustNotBlock, store.counters.blockingReads != before {
+                cluster.stops.append("\(identity.entity) waited for its disk in \(message)")
+            }
         }
     }
     func opened(_ session: SessionID, peer: PeerIdentity, resumed: Bool) {
@@ -263,6 +267,19 @@ final class SimulatedDisk {
 }
 
 extension Message {
+    /// True for the reads, writes and discards of images.
+    fileprivate var mustNotBlock: Bool {
+        switch self {
+        case .operation(let request) where request.steps.count == 1:
+            switch request.steps[0] {
+            case .read, .write, .zero, .truncate, .remove: true
+            default: false
+            }
+        case .group(let message): if case .flatWrite = message.body { true } else { false }
+        default: false
+        }
+    }
+
     fileprivate var inGeneralForm: Message {
         guard case .group(var message) = self, case .flatWrite(let write) = message.body else { return self }
         message.body = .replicate(
