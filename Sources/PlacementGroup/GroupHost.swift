@@ -10,6 +10,8 @@ import Wire
 public protocol GroupHost: GroupStore, GroupPeers, GroupClients, GroupBudget {
     /// This OSD.
     var osd: OSDID { get }
+    /// The epoch of its newest map.
+    var epoch: Epoch { get }
     /// A monotonic clock.
     var nowMilliseconds: UInt64 { get }
     /// The time of day on this machine, in nanoseconds since 1970. It is for people to read; no correctness depends on

@@ -119,6 +119,10 @@ extension PlacementGroup {
         case .request(let request, let client, var outputs, let step):
             switch outcome {
             case .data(let data):
+                // An earlier comparison found nothing, perhaps for a replica. The next failure must begin a new one.
+                if scrub.isUnreadable(request.object), damage.objects[request.object] == nil {
+                    scrub.retryReads(of: request.object)
+                }
                 outputs.append(data)
                 self.read(request, client, outputs: outputs, step: step + 1)
             case .failed: readFailed(of: draft(of: request).object, request, client)

@@ -169,7 +169,7 @@ extension PlacementGroup {
 
     // MARK: Reads that fail
 
-    /// A read of this copy failed, so the members' copies are compared. The read is repeated when this copy is good, or
+    /// A read of a copy failed, so the members' copies are compared. The read is repeated when this copy is good, or
     /// known to be beyond repair. False when the copies have already been compared.
     func inspect(_ object: ObjectID) -> Bool {
         guard isActivated, !scrub.isUnreadable(object) else { return false }

@@ -5,35 +5,49 @@ import Wire
 /// Reads that a client sends to the replica on its own host. The replica returns what the primary would have returned
 /// (invariant 8), or refuses at once with EAGAIN. The client then asks the primary.
 extension PlacementGroup {
-    /// A client's request with `isForReplica`. The OSD's map is at least as new as the client's.
-    package func readAsReplica(_ request: OperationRequest, from client: SessionID) {
-        guard phase == .replica(activated: true), info.isComplete, acting.contains(me), !isPausedForMerge,
-            request.isPlainRead, range.contains(request.object), !isFenced(request),
-            mayRead() || omits(.holdsLeases)
-        else { return refuse(request, client) }
+    /// A client's request with `isForReplica`. The OSD's map is at least as new as the client's. False if it is refused at
+    /// once.
+    @discardableResult
+    public func readAsReplica(_ request: OperationRequest, from client: SessionID) -> Bool {
+        if beginReplicaRead(request, client) { return true }
+        refuse(request, client)
+        return false
+    }
+
+    private func beginReplicaRead(_ request: OperationRequest, _ client: SessionID) -> Bool {
+        guard case .replica(activated: true) = phase, info.isComplete, acting.contains(me), !isPausedForMerge,
+            request.isPlainRead, case .read(let offset, let length) = request.steps[0], range.contains(request.object),
+            !isFenced(request), mayRead() || omits(.holdsLeases)
+        else { return false }
         let object = request.object
         let isConfirmed =
-            unconfirmed.isServing && (!unconfirmed.mayOverlap(request.span, of: object) || omits(.confirmed))
+            unconfirmed.knowsWrites(before: request.epoch, received: info.lastUpdate)
+            && (!unconfirmed.mayOverlap(request.span, of: object) || omits(.confirmed))
         if let primary, unconfirmed.beginAsking(afterRefusal: !isConfirmed) { send(.queryCommitted, to: primary) }
         guard isConfirmed, copy.missing[object] == nil || omits(.hasObject), damage.objects[object] == nil else {
-            return refuse(request, client)
+            return false
         }
-        guard load(.record(object), for: .replica(request, client)) else { return }
+        guard load(.record(object), for: .replica(request, client)) else { return true }
         // A removed object that still has clones has no size either.
-        guard let size = host.size(of: object), size > 0, case .read(let offset, let length) = request.steps[0] else {
-            return refuse(request, client)
-        }
+        guard let size = host.size(of: object), size > 0 else { return false }
         let number = newRead(PendingRead(purpose: .replica(request, client)))
         host.read(
             object, offset: offset, length: Int(min(UInt64(length), size - min(size, offset))), number: number,
             for: slot)
+        return true
     }
 
     /// The store has read the data. `isVoid` says that the object has changed in the meantime.
     func replicaReadCompleted(_ request: OperationRequest, _ client: SessionID, _ outcome: ReadOutcome, isVoid: Bool) {
-        guard case .data(let data) = outcome, !isVoid else { return refuse(request, client) }
-        host.occurred(.readFromReplica)
-        answer(request, client, outputs: [data])
+        guard !isVoid else { return refuse(request, client) }
+        switch outcome {
+        case .data(let data):
+            host.occurred(.readFromReplica)
+            answer(request, client, outputs: [data])
+        case .failed:
+            if let primary { send(.readFailed(request.object), to: primary) }
+            refuse(request, client)
+        }
     }
 
     private func refuse(_ request: OperationRequest, _ client: SessionID) {
@@ -41,9 +55,16 @@ extension PlacementGroup {
         answer(request, client, errno: Errno.tryAgain)
     }
 
-    /// The primary's side.
+    // MARK: The primary
+
     func confirmWrites(to osd: OSDID) {
-        if phase == .active { send(.committed(leastCommitted), to: osd) }
+        guard phase == .active else { return }
+        send(.committed(Confirmation(committed: leastCommitted, epoch: host.epoch, ordered: info.lastUpdate)), to: osd)
+    }
+
+    /// The copies are compared, and the bad one is replaced. An object that members lack is left to recovery.
+    func replicaFailedToRead(_ object: ObjectID) {
+        if phase == .active, range.contains(object), !isLacking(object) { _ = inspect(object) }
     }
 
     func omits(_ rule: ReplicaReadRule) -> Bool { host.tuning.omittedRule == rule }

@@ -374,7 +374,7 @@ public final class PlacementGroup<Host: GroupHost> {
         case .reserve: host.requestTurn(.beingFilled, for: slot)
         case .started(let epoch): if epoch == interval { noteStarted() }
         case .clean(let epoch): if epoch == interval { noteClean() }
-        case .committed(let version): unconfirmed.confirm(through: version)
+        case .committed(let confirmation): unconfirmed.confirm(confirmation)
         case .remove: startRemoval()
         default: break
         }
@@ -387,6 +387,7 @@ public final class PlacementGroup<Host: GroupHost> {
         case .scanned(let objects, let more): receivedScan(objects, more: more, from: from)
         case .backfillStored: backfillStored(by: from)
         case .queryCommitted: confirmWrites(to: from)
+        case .readFailed(let object): replicaFailedToRead(object)
         case .reserved(let isGranted): receivedReservation(isGranted, from: from)
         default: break
         }

@@ -22,7 +22,7 @@ struct UnconfirmedWrites {
     /// The newest write that was dropped from the list.
     private var unlisted = Version.zero
     /// Nil until the primary has confirmed anything in this interval, which it does only while the group serves.
-    private var confirmed: Version?
+    private var confirmation: Confirmation?
     private var isAsking = false
 
     mutating func add(_ version: Version, to object: ObjectID, span: ObjectSpan) {
@@ -30,18 +30,21 @@ struct UnconfirmedWrites {
         listed.append(Write(version: version, hash: object.hash, span: span))
     }
 
-    /// Every member has committed everything up to the version.
-    mutating func confirm(through version: Version) {
-        (confirmed, isAsking) = (version, false)
-        while let first = listed.first, first.version <= version { listed.removeFirst() }
+    mutating func confirm(_ new: Confirmation) {
+        (confirmation, isAsking) = (new, false)
+        while let first = listed.first, first.version <= new.committed { listed.removeFirst() }
     }
 
-    /// True once the primary has shown that the group serves.
-    var isServing: Bool { confirmed != nil }
+    /// True if the group serves, and the replica has received all writes that were ordered before the primary had the
+    /// epoch. Among them are the last writes of the clients that the epoch blocklists.
+    func knowsWrites(before epoch: Epoch, received: Version) -> Bool {
+        confirmation.map { $0.epoch >= epoch && $0.ordered <= received } ?? false
+    }
 
     /// True if an unconfirmed write may have changed these blocks.
     func mayOverlap(_ span: ObjectSpan, of object: ObjectID) -> Bool {
-        unlisted > confirmed ?? .zero || listed.contains { $0.hash == object.hash && $0.span.overlaps(span) }
+        unlisted > confirmation?.committed ?? .zero
+            || listed.contains { $0.hash == object.hash && $0.span.overlaps(span) }
     }
 
     /// True if the primary should be asked now: a read was refused, or the list will soon overflow.

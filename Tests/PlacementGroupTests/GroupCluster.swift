@@ -235,8 +235,11 @@ final class TestHost: GroupHost {
     func receive(_ request: OperationRequest, from client: SessionID) {
         guard isServing, request.epoch <= epoch else { return earlyRequests.append((request, client)) }
         let group = groups[Int(request.group.seed)]
-        if request.isForReplica { return group.readAsReplica(request, from: client) }
-        if group.isPrimary { group.request(request, from: client) }
+        if request.isForReplica {
+            group.readAsReplica(request, from: client)
+        } else if group.isPrimary {
+            group.request(request, from: client)
+        }
     }
 
     func completeRead(at index: Int) {

@@ -107,13 +107,37 @@ import Wire
         #expect(script.read(1) == "old" && read(script.objects[1]) == "other")
     }
 
-    @Test func missingObjectsErrorsAndOtherRequestsAreLeftToThePrimary() {
+    @Test func missingObjectsAndOtherRequestsAreLeftToThePrimary() {
         #expect(read(script.objects[1]) == nil)
-        script.host(1).failingReads = 1
-        #expect(read() == nil)
         #expect(result(of: begin([.stat])) == nil)
         #expect(result(of: begin([.writeFull(data: Bytes("new"))])) == nil)
         #expect(read() == "old")
+    }
+
+    @Test func failedReadHasTheCopyRepaired() {
+        script.host(1).store.rot(script.objects[0], .data)
+        #expect(read() == nil)
+        #expect(
+            script.cluster.branches[.readRepaired] == 1
+                && script.host(1).recoveredObjects + script.host(0).recoveredObjects == 1)
+    }
+
+    /// The new owner of an image must not read around the last write of the owner that it has blocklisted.
+    @Test func readUnderANewEpochWaitsForTheWritesBeforeIt() {
+        script.held = [[0, 1]]
+        script.send(script.request([.writeFull(data: Bytes("late"))], client: 71))
+        script.cluster.newEpoch { $0.blocklist = [71] }
+        script.drain()
+        #expect(read() == nil)
+        // The write is lost with the session, and the confirmation arrives before it is sent again.
+        script.cluster.links[1].removeFirst()
+        script.held = []
+        script.drain()
+        #expect(script.read(1) == "old" && read() == nil)
+        script.reset(0, 1)
+        script.drain()
+        #expect(read() == nil)
+        #expect(read() == "late")
     }
 
     @Test func blocklistedClientIsRefused() {

@@ -31,7 +31,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
     public internal(set) var map: OSDMap?
     /// The map's epoch. This and the following values are needed for every message, and reading them from the map would
     /// copy it.
-    var epoch = Epoch.none
+    public internal(set) var epoch = Epoch.none
     /// Whether the map shows this run of the OSD up.
     var isUpInMap = false
     /// The work that the map suspends.
@@ -270,12 +270,14 @@ public final class OSDCore<Environment: OSDEnvironment> {
             request.epoch >= group.intervals.current.first
         else { return misdirect(request, session) }
         fence.note(request.id.client, on: session)
+        // The primary counts a read that is refused here. No other read is answered before this method returns.
+        if request.isForReplica, !group.readAsReplica(request, from: session) { return }
         turns.clientOperations += 1
         if let isWrite = pace.count(request.steps, in: request.group.pool) {
             requests.began(request.id.number, on: session, isWrite: isWrite, environment.nowMicroseconds)
             if milliseconds > 0 { requests.came(milliseconds * 1000, ago: request.id.number, on: session) }
         }
-        request.isForReplica ? group.readAsReplica(request, from: session) : group.request(request, from: session)
+        if !request.isForReplica { group.request(request, from: session) }
     }
 
     private func misdirect(_ request: OperationRequest, _ session: SessionID) {

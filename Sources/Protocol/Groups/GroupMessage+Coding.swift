@@ -7,7 +7,7 @@ extension GroupMessage {
         case replicate = 1, replicated, queryInfo, info, queryLog, log, activate, activated, pull, push, pushed
         case cannotPush, scan, scanned, backfillProgress, backfilled, backfillStored, reserve, reserved, started, clean
         case remove, scrub
-        case replicateTogether = 64, partStored, noRoom, pullOnlyCopy, queryCommitted, committed, flatWrite
+        case replicateTogether = 64, partStored, noRoom, pullOnlyCopy, queryCommitted, committed, readFailed, flatWrite
     }
 
     public func encode(into writer: inout ByteWriter) {
@@ -33,9 +33,14 @@ extension GroupMessage {
             version.encode(into: &writer)
             writer.writeBool(isFull)
         case .queryCommitted: tag(.queryCommitted, &writer)
-        case .committed(let version):
+        case .committed(let confirmation):
             tag(.committed, &writer)
-            version.encode(into: &writer)
+            confirmation.committed.encode(into: &writer)
+            writer.writeU32(confirmation.epoch.rawValue)
+            confirmation.ordered.encode(into: &writer)
+        case .readFailed(let object):
+            tag(.readFailed, &writer)
+            object.encode(into: &writer)
         case .queryInfo: tag(.queryInfo, &writer)
         case .info(let info, let leases):
             tag(.info, &writer)
@@ -132,7 +137,10 @@ extension GroupMessage {
         case .flatWrite: return .flatWrite(try FlatWrite(from: &reader, in: group))
         case .replicated: return .replicated(try Version(from: &reader), isFull: try reader.readBool())
         case .queryCommitted: return .queryCommitted
-        case .committed: return .committed(try Version(from: &reader))
+        case .committed:
+            let (committed, epoch) = (try Version(from: &reader), Epoch(try reader.readU32()))
+            return .committed(Confirmation(committed: committed, epoch: epoch, ordered: try Version(from: &reader)))
+        case .readFailed: return .readFailed(try ObjectID(from: &reader))
         case .queryInfo: return .queryInfo
         case .info:
             let info = try GroupInfo(from: &reader)

@@ -1,0 +1,44 @@
+"""Gateways read from the copy on their own host."""
+
+import pytest
+from harness.disks import MIB
+from harness.processes import wait_until
+
+SIZE = 32 * MIB
+URI = "nbd://127.0.0.1/rbd/vm"
+
+
+def qemu_io(host, command):
+    output = host.run("qemu-io", "-f", "raw", "-c", command, URI)
+    assert "failed" not in output
+
+
+def bytes_received(host, byte):
+    """Reads and verifies the whole image. Returns how many bytes the host has received from the network meanwhile."""
+    counter = ("cat", "/sys/class/net/eth0/statistics/rx_bytes")
+    before = int(host.run(*counter))
+    qemu_io(host, f"read -P {byte} 0 {SIZE}")
+    return int(host.run(*counter)) - before
+
+
+@pytest.mark.timed
+def test_reads_stay_on_their_host_and_see_the_last_write(hosts):
+    hosts.start()
+    first, second, third = hosts
+    first.nacre("rbd", "create", "--size", f"{SIZE}B", "--object-size", "256K", "vm")
+    for byte, (writer, reader) in enumerate(((first, second), (second, third), (third, second)), 1):
+        qemu_io(writer, f"write -P {byte} 0 {SIZE}")
+        # The first reads go to the primaries, while the replicas ask what is committed.
+        bytes_received(reader, byte)
+        assert bytes_received(reader, byte) < SIZE / 8
+
+    first.nacre("config", "set", "client", "local_reads", "false")
+    wait_until("reads go to the primaries", lambda: bytes_received(second, 3) > SIZE / 2)
+    first.nacre("config", "rm", "client", "local_reads")
+
+    # This host misses a write, and must not return its old copy afterwards.
+    second.disconnect()
+    qemu_io(third, f"write -P 4 0 {SIZE}")
+    second.reconnect()
+    wait_until("the host has a quorum again", lambda: second.nacre.succeeds("status"))
+    bytes_received(second, 4)
