@@ -36,7 +36,12 @@ import Wire
         let bodies: [GroupMessage.Body] =
             [
                 .replicate(entry: entry, operations: transaction, trimTo: v(1)), .replicated(v(2), isFull: true),
-                .queryInfo,
+                .queryInfo, .queryCommitted, .readFailed(object),
+                .committed(Confirmation(committed: v(1), epoch: Epoch(9), ordered: v(2))),
+                .flatWrite(
+                    FlatWrite(
+                        entry, stored: KeyValue(Bytes("l"), .encoding { entry.encode(into: &$0) }), in: group,
+                        info: Bytes("info"), snapSet: Bytes("set"), offset: 4096, data: Bytes("data"))),
                 .info(info, leases: [LeasePromise(primary: OSDID(1), remaining: 5)]), .queryLog(since: v(1)),
                 .log(info, entries: [entry], missing: missing),
                 .activate(
