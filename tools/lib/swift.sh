@@ -12,12 +12,12 @@ build_release() { swift_build "${build_flags[@]}" "$@"; }
 # The suites and tests with the trait `whenOptimised`, one on each line: MODULE NAME. Those of a few modules take too long to
 # compile for `tools/test --all`, and are listed only with NACRE_SOAK.
 optimised_tests() {
-  grep -rPzo --include='*.swift' '\.whenOptimised[^{]*?\b(struct|func) \K\w+' Tests/*Tests | tr '\0' '\n' |
-    sed -E 's|^Tests/(\w+)Tests/.*:|\1 |' | if [[ ${NACRE_SOAK:-} ]]; then cat; else grep -vE '^(CRUSH|Console|NBD) '; fi
+  grep -rPzo --include='*.swift' '\.whenOptimised[^{]*?\b(struct|func) \K\w+' Tests/*/*Tests | tr '\0' '\n' |
+    sed -E 's|^Tests/\w+/(\w+)Tests/.*:|\1 |' | if [[ ${NACRE_SOAK:-} ]]; then cat; else grep -vE '^(CRUSH|Console|NBD) '; fi
 }
 
 # Limits the package to what the tests need of the release build: the programs, and the modules with optimised tests.
 limit_to_release_targets() {
-  NACRE_ROOMS="nacre simulate torment $(optimised_tests | cut -d ' ' -f 1 | sort -u | xargs)"
-  export NACRE_ROOMS
+  NACRE_MODULES="nacre simulate torment $(optimised_tests | cut -d ' ' -f 1 | sort -u | xargs)"
+  export NACRE_MODULES
 }

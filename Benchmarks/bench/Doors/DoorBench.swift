@@ -1,5 +1,6 @@
 import CSharedMemory
 import CSupport
+import CUring
 import Glibc
 import NBD
 import NIOCore

@@ -179,9 +179,7 @@ void nacre_event_loop_has_task(void) { has_task = 1; }
 // The last call polled in vain before it returned to the event loop, so the next one need not poll again.
 static __thread int has_looked;
 
-// Replaces the C library's function, in which SwiftNIO's event loop would sleep: the event loop cannot be told to poll
-// first.
-int epoll_wait(int descriptor, struct epoll_event *events, int limit, int timeout) {
+int nacre_epoll_wait(int descriptor, struct epoll_event *events, int limit, int timeout) {
     if (timeout >= 0) return take_direct(events, epoll_pwait(descriptor, events, limit, timeout, NULL), limit);
     has_task = 0;
     for (int rounds = 0;;) {

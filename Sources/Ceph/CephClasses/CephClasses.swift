@@ -1,5 +1,5 @@
 import Authentication
-import PlacementGroup
+import ObjectClass
 import Protocol
 import Wire
 
@@ -9,7 +9,7 @@ public enum CephClasses {
     /// What the names begin with.
     private static let prefix = "ceph."
 
-    /// All object classes, with those of our own clients.
+    /// These classes, together with the standard ones.
     public static let all: ObjectClasses = {
         var classes = ObjectClasses.standard
         CephSteps.register(in: &classes)

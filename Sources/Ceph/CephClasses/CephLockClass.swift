@@ -1,5 +1,5 @@
 import CephWire
-import PlacementGroup
+import ObjectClass
 import Protocol
 import Wire
 

@@ -1,6 +1,6 @@
 import CephWire
 import ImageFormat
-import PlacementGroup
+import ObjectClass
 import Protocol
 import Storage
 import Wire

@@ -1,5 +1,5 @@
 import ImageFormat
-import PlacementGroup
+import ObjectClass
 import Protocol
 import Storage
 import Wire

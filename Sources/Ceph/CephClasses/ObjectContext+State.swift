@@ -1,4 +1,4 @@
-import PlacementGroup
+import ObjectClass
 import Protocol
 import Wire
 

@@ -1,4 +1,5 @@
 import ClusterMap
+import ObjectClass
 import Protocol
 import Storage
 import Wire

@@ -1,5 +1,5 @@
 import ArgumentParser
-import ClusterAdministration
+import MonitorCommands
 
 /// All commands that use a cluster. The program adds those that run daemons.
 package enum CommandTree {

@@ -1,4 +1,4 @@
-import ClusterAdministration
+import MonitorCommands
 import ClusterMap
 import Glibc
 import Protocol

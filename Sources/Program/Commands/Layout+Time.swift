@@ -1,9 +1,9 @@
-import ClusterAdministration
+import MonitorCommands
 import Glibc
 import RBD
 
-typealias Layout = ClusterAdministration.Layout
-typealias Alignment = ClusterAdministration.Alignment
+typealias Layout = MonitorCommands.Layout
+typealias Alignment = MonitorCommands.Alignment
 
 /// Times in the formats that administrators know.
 extension Layout {

@@ -1,4 +1,4 @@
-import ClusterAdministration
+import MonitorCommands
 import Wire
 
 /// How a command shows its result.

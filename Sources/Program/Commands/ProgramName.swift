@@ -1,4 +1,4 @@
-import ClusterAdministration
+import MonitorCommands
 import Glibc
 
 /// The name by which the program was called. If that is the name of one of Ceph's programs, through a link, the program

@@ -1,4 +1,4 @@
-import ClusterAdministration
+import MonitorCommands
 import Glibc
 import RADOS
 import S3

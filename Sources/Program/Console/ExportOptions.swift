@@ -1,6 +1,6 @@
 import ArgumentParser
 import Commands
-import Gateway
+import NBDGateway
 import RBD
 
 /// The images that an NBD server exports, and their names.

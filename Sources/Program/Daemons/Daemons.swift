@@ -1,3 +1,4 @@
+import BuiltInClasses
 import CSupport
 import ClusterMap
 import Commands
@@ -7,6 +8,7 @@ import Monitor
 import NIOCore
 import NIOPosix
 import OSD
+import ObjectClass
 import RADOS
 import Wire
 
@@ -135,6 +137,7 @@ extension RunningDaemon {
             DaemonLog.logger("osd").warning("\(Environment.noFlushVariable) is set: a power cut will lose data")
         }
         configuration.withoutRing = Environment.goesWithoutRing
+        configuration.classes = .builtIn
         configuration.makeLookups = { [monitors = configuration.monitors] osd, key in
             OSDLookups(for: osd, monitors: monitors, key: key)
         }

@@ -1,4 +1,4 @@
-import Gateway
+import NBDGateway
 import NBD
 import NIOCore
 import Protocol

@@ -1,7 +1,7 @@
 import ClusterMap
 import Commands
 import ExportServers
-import Gateway
+import NBDGateway
 import Glibc
 import Logging
 import NBD

@@ -4,7 +4,7 @@ import Testing
 /// What `udev/nacre-device-name` calls images under `/dev/nacre`.
 @Suite struct DeviceNameTests {
     private static let script = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
-        .deletingLastPathComponent().appendingPathComponent("udev/nacre-device-name").path
+        .deletingLastPathComponent().deletingLastPathComponent().appendingPathComponent("udev/nacre-device-name").path
 
     /// Images whose names are taken as they are, and have had these links since there were any.
     private static let plain = [

@@ -2,6 +2,7 @@ import CephClasses
 import CephWire
 import ImageFormat
 import OSD
+import ObjectClass
 import Protocol
 import Simulation
 import Storage

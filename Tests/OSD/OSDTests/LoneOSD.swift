@@ -1,7 +1,9 @@
 import Authentication
+import BuiltInClasses
 import CRUSH
 import ClusterMap
 import OSD
+import ObjectClass
 import ObjectStore
 import PlacementGroup
 import Protocol
@@ -330,6 +332,7 @@ final class LoneOSD: OSDEnvironment {
     // MARK: OSDEnvironment
 
     var wallNanoseconds: UInt64 { 1_000_000_000_000_000_000 + nowMilliseconds * 1_000_000 }
+    var classes: ObjectClasses { .builtIn }
     var times: LifeTimes { LifeTimes() }
     var tuning: GroupTuning { GroupTuning() }
 

@@ -1,3 +1,4 @@
+import ObjectClass
 import PlacementGroup
 import Protocol
 import Testing

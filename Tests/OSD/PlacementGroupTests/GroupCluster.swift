@@ -1,4 +1,6 @@
+import BuiltInClasses
 import ClusterMap
+import ObjectClass
 import PlacementGroup
 import Protocol
 import Storage
@@ -29,7 +31,7 @@ final class TestHost: GroupHost {
 
     var nowMilliseconds: UInt64 { cluster.now }
     var wallNanoseconds: UInt64 { (1_700_000_000 + cluster.clockError) * 1_000_000_000 + cluster.now * 1_000_000 }
-    var classes = ObjectClasses.standard
+    var classes = ObjectClasses.builtIn
     /// Runs of clients that are blocklisted by this OSD's map.
     var blocklist: Set<UInt64> { cluster.epochs[Int(epoch.rawValue)].blocklist }
     var hasBlocklist: Bool { !blocklist.isEmpty }

@@ -1,4 +1,4 @@
-import ClusterAdministration
+import MonitorCommands
 import Commands
 import Synchronization
 import Testing

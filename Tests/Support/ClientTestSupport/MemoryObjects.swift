@@ -1,5 +1,7 @@
+import BuiltInClasses
 import ClusterMap
 import Glibc
+import ObjectClass
 import PlacementGroup
 import Protocol
 import RADOS
@@ -93,7 +95,7 @@ public struct MemoryObjects: Sendable {
             if case .call(let call) = step {
                 let context = MemoryContext(object, client: client, clientName: name, at: wallNanoseconds)
                 do throws(ClassFailure) {
-                    outputs.append(try ObjectClasses.standard.run(call, on: context))
+                    outputs.append(try ObjectClasses.builtIn.run(call, on: context))
                 } catch {
                     guard case .errno(let errno) = error else { preconditionFailure("everything is in memory") }
                     return (errno, [])

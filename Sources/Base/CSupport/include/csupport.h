@@ -10,7 +10,6 @@
 #include "program.h"
 #include "administrator.h"
 #include "spinning.h"
-#include "uring.h"
 
 #ifdef __cplusplus
 extern "C" {

@@ -29,6 +29,12 @@ int nacre_spinning_was_away(nacre_spinning *self, uint64_t nanoseconds, uint64_t
 /// Polling has ended: with an event, or in vain.
 void nacre_spinning_ended(nacre_spinning *self, int found);
 
+struct epoll_event;
+
+/// Like `epoll_wait`, with the polling and the direct reading that the functions below ask for. They have no effect in a
+/// program without the module `CEventLoop`, where SwiftNIO's event loop does everything.
+int nacre_epoll_wait(int descriptor, struct epoll_event *events, int limit, int timeout);
+
 /// From now on, when the calling thread waits for events with `epoll_wait`, it polls for this long before it sleeps; 0
 /// ends that.
 void nacre_look_before_sleeping(uint32_t microseconds);

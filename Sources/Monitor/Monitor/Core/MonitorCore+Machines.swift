@@ -1,6 +1,6 @@
 import CRUSH
 import ClusterMap
-import ClusterWatch
+import ClusterState
 import Wire
 
 extension MonitorCore {

@@ -1,5 +1,5 @@
 import ClusterMap
-import ClusterWatch
+import ClusterState
 import Protocol
 import Wire
 

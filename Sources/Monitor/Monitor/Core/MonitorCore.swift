@@ -1,6 +1,6 @@
 import Authentication
 import ClusterMap
-import ClusterWatch
+import ClusterState
 import Glibc
 import Protocol
 import Wire

@@ -1,5 +1,5 @@
 import Authentication
-import ClusterWatch
+import ClusterState
 import Protocol
 import Wire
 

@@ -1,4 +1,4 @@
-import ClusterWatch
+import ClusterState
 import Protocol
 import Wire
 

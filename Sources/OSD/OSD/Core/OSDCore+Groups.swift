@@ -1,4 +1,4 @@
-import CephClasses
+import ObjectClass
 import ObjectStore
 import PlacementGroup
 import Protocol
@@ -15,7 +15,7 @@ extension OSDCore: GroupHost {
 
     public var wallNanoseconds: UInt64 { environment.wallNanoseconds }
 
-    public var classes: ObjectClasses { CephClasses.all }
+    public var classes: ObjectClasses { environment.classes }
 
     public func isBlocklisted(_ client: UInt64) -> Bool { blocklist[client] != nil || fence.blocks(client) }
 

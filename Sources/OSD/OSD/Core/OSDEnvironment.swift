@@ -1,5 +1,6 @@
 import ClusterMap
 import KeyValueStore
+import ObjectClass
 import ObjectStore
 import PlacementGroup
 import Protocol
@@ -12,6 +13,8 @@ public protocol OSDEnvironment: AnyObject {
     associatedtype Keys: KeyValueStore
 
     var store: ObjectStore<Device, Keys> { get }
+    /// The object classes that requests can call.
+    var classes: ObjectClasses { get }
     /// The times that control when the OSD acts.
     var times: LifeTimes { get }
     /// How much a group keeps and does at a time.
@@ -57,6 +60,8 @@ public protocol OSDEnvironment: AnyObject {
 extension OSDEnvironment {
     /// For environments whose clock has no smaller unit.
     public var nowMicroseconds: UInt64 { nowMilliseconds * 1000 }
+    /// For environments that run no service.
+    public var classes: ObjectClasses { .standard }
     /// For simulations.
     public var hostMemory: UInt64? { nil }
     /// For environments that Ceph's clients do not reach.

@@ -7,6 +7,7 @@ import Messenger
 import MonitorClient
 import NIOCore
 import NIOPosix
+import ObjectClass
 import ObjectStore
 import Protocol
 import SecureTransport
@@ -53,6 +54,8 @@ public struct OSDConfiguration: Sendable {
     public var unsafeNoFlush = false
     /// Does not use io_uring, as if the system did not allow it.
     public var withoutRing = false
+    /// The object classes that requests can call.
+    public var classes = ObjectClasses.standard
     /// Makes the client through which the OSD with this number reads other objects. The function reads the OSD's key.
     package var makeLookups: (@Sendable (OSDID, @escaping @Sendable () -> Keyring.Entry?) -> any CephLookups)?
 

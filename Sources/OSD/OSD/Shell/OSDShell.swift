@@ -8,6 +8,7 @@ import Logging
 import Messenger
 import MonitorClient
 import NIOCore
+import ObjectClass
 import ObjectStore
 import PlacementGroup
 import Protocol
@@ -30,6 +31,7 @@ final class OSDShell {
     private(set) var messenger: Messenger<OSDShell>!
     private(set) var monitor: MonitorClient<OSDShell>!
     private(set) var core: OSDCore<OSDShell>!
+    private(set) var classes = ObjectClasses.standard
     /// Nil while Ceph's clients are not let in.
     private var ceph: CephFront?
     /// Reads other objects for Ceph's clients.
@@ -61,6 +63,7 @@ final class OSDShell {
     /// Listens, then begins to look for a monitor. Returns the address where it listens.
     func start(incarnation: UInt64, _ configuration: OSDConfiguration) -> EventLoopFuture<Endpoint> {
         let identity = store.identity
+        classes = configuration.classes
         lookups = configuration.makeLookups?(identity.osd) { [keyring] in
             try? keyring.entry(of: .osd(identity.osd.rawValue))
         }

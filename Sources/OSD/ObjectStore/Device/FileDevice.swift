@@ -1,4 +1,4 @@
-import CSupport
+import CUring
 import Glibc
 import KeyValueStore
 

@@ -1,4 +1,5 @@
 import CSupport
+import CUring
 import Glibc
 
 /// What the store requires of the file system: allocated space accepts every later write, however full the file system

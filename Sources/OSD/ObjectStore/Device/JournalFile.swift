@@ -1,4 +1,4 @@
-import CSupport
+import CUring
 import Glibc
 
 /// The ring of the journal as a file of its own, on a faster device. The block file has a hole in its place, so all

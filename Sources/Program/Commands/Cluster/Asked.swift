@@ -1,5 +1,5 @@
 import ArgumentParser
-import ClusterAdministration
+import MonitorCommands
 
 /// A command that a monitor answers, as a part of the command line.
 struct Asked<Command: ClusterCommand>: AsyncParsableCommand {

@@ -1,7 +1,7 @@
 import ArgumentParser
 import ClusterMap
 @preconcurrency import Glibc
-import ClusterAdministration
+import MonitorCommands
 import Wire
 
 /// `nacre osd balance`.

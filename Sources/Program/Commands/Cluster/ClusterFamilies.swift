@@ -1,5 +1,5 @@
 import ArgumentParser
-import ClusterAdministration
+import MonitorCommands
 
 /// `nacre osd blocklist …`.
 struct BlocklistCommand: AsyncParsableCommand {

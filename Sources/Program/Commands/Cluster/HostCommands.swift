@@ -1,6 +1,6 @@
 import ArgumentParser
 import Authentication
-import ClusterAdministration
+import MonitorCommands
 import Glibc
 import RADOS
 import Wire

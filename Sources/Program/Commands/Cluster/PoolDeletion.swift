@@ -1,5 +1,5 @@
 import Authentication
-import ClusterAdministration
+import MonitorCommands
 import ClusterMap
 import Glibc
 import RADOS

@@ -1,4 +1,4 @@
-import ClusterAdministration
+import MonitorCommands
 import StoreCheck
 
 /// How to repair a store, for each finding and in total.

@@ -1,5 +1,5 @@
 import ArgumentParser
-import ClusterAdministration
+import MonitorCommands
 
 /// Words that come before other words, and are no command by themselves.
 protocol FamilyWords: Sendable {

@@ -1,5 +1,5 @@
 import ArgumentParser
-import ClusterAdministration
+import MonitorCommands
 import Wire
 
 /// `nacre -w`.

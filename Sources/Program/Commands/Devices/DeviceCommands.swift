@@ -1,6 +1,6 @@
 import ArgumentParser
 @preconcurrency import Glibc
-import ClusterAdministration
+import MonitorCommands
 import KernelMapping
 import RBD
 import Wire

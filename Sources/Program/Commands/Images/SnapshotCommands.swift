@@ -1,5 +1,5 @@
 import ArgumentParser
-import ClusterAdministration
+import MonitorCommands
 import Glibc
 import RADOS
 import RBD

@@ -1,5 +1,5 @@
 import ClusterMap
-import Gateway
+import NBDGateway
 import Monitor
 import Protocol
 import RADOS

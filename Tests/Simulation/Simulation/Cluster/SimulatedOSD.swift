@@ -1,8 +1,10 @@
+import BuiltInClasses
 import CephSession
 import ClusterMap
 import Messenger
 import MonitorClient
 import OSD
+import ObjectClass
 import ObjectStore
 import PlacementGroup
 import Protocol
@@ -146,6 +148,7 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
         messenger.kill()
         ceph.kill()
     }
+    var classes: ObjectClasses { .builtIn }
     var times: LifeTimes { LifeTimes() }
     var tuning: GroupTuning {
         var tuning = GroupTuning()

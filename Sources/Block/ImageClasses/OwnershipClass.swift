@@ -1,0 +1,52 @@
+import ObjectClass
+import Protocol
+import Wire
+
+/// The object class `own`: which blocks of a clone's data object are its own, see `OwnBlocks`.
+///
+/// The data of a clone's parent never changes. So a writer that copies parent blocks into the clone may be late: a
+/// block that another writer has already made the clone's own stays as it is. Nothing else is needed to coordinate
+/// several writers.
+package enum OwnershipClass {
+    package static func register(in classes: inout ObjectClasses) {
+        classes.register(BlockOwnership.className, "take", changes: true) { context, input throws(ClassFailure) in
+            let (range, fillings): (Range<UInt64>, [BlockOwnership.Filling])
+            do { (range, fillings) = try BlockOwnership.taken(by: input) } catch { throw .errno(Errno.invalid) }
+            let before = try own(context)
+            guard !before.isWhole else { return .empty }
+            var after = before
+            for filling in fillings {
+                let end = filling.offset + UInt64(filling.data.count)
+                // Blocks that are not own yet have never been written to, so zeros need not be written.
+                for run in after.runs(in: filling.offset..<end) where !run.isOwn {
+                    let start = Int(run.range.lowerBound - filling.offset)
+                    let data = filling.data[start..<start + run.range.count]
+                    if !data.isAllZero { try context.perform(.write(offset: run.range.lowerBound, data: data)) }
+                }
+                after.insert(filling.offset..<end)
+            }
+            after.insert(range)
+            if after != before {
+                try context.perform(.setAttribute(name: OwnBlocks.attribute, value: after.attribute))
+            }
+            return .empty
+        }
+        classes.register(BlockOwnership.className, "get", changes: false) { context, _ throws(ClassFailure) in
+            try context.perform(.assertExists)
+            let own = try own(context)
+            return .encoding { own.encode(into: &$0) }
+        }
+    }
+
+    private static func own(_ context: any ObjectContext) throws(ClassFailure) -> OwnBlocks {
+        let stored: Bytes
+        do throws(ClassFailure) {
+            stored = try context.perform(.getAttribute(name: OwnBlocks.attribute))
+        } catch .errno(Errno.noEntry) {
+            return .none
+        } catch .errno(Errno.noData) {
+            return .whole
+        }
+        do { return try OwnBlocks(attribute: stored) } catch { throw .errno(Errno.inputOutput) }
+    }
+}

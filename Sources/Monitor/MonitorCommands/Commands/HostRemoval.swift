@@ -1,0 +1,247 @@
+import Authentication
+import CRUSH
+import ClusterMap
+import Glibc
+import Wire
+
+/// `host rm`. `HostRemoval` describes its steps.
+extension HostCommands {
+    /// Executes the next step of a removal.
+    static func remove(
+        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
+    ) throws(CommandFailure) -> CommandResult {
+        let name = try arguments.required("host")
+        guard let removal = draft.records.removal else { return try begin(&draft, view, arguments) }
+        guard removal.host == name else {
+            throw CommandFailure(
+                EBUSY, "host \(removal.host) is being removed: `nacre host rm \(removal.host)` finishes that first")
+        }
+        return removal.isRenewed ? finish(removal, &draft, view) : try renew(removal, &draft, view)
+    }
+
+    // MARK: The host loses everything it has
+
+    private static func begin(
+        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
+    ) throws(CommandFailure) -> CommandResult {
+        let host = try view.existingHost(arguments)
+        let isForced = arguments.flag("yes-i-really-mean-it")
+        if !isForced {
+            try checkNamesakes(host, view)
+            try checkDrained(host, view)
+        }
+        let deciding = view.quorum.filter(\.isMember)
+        let others = deciding.filter { !host.monitors.contains($0) }
+        guard !others.isEmpty || deciding.isEmpty else {
+            throw CommandFailure(EBUSY, "host \(host.name) has the only monitor that decides: `mon add` another first")
+        }
+        if draft.records.requiresProof {
+            try checkOthers(than: host, view)
+            if !isForced { try checkKeys(besides: host, view) }
+        } else if let osd = host.osds.first(where: { view.map.isUp($0) }) {
+            throw CommandFailure(
+                EBUSY, "\(osd) is up, and no keys keep it away: stop the daemons of host \(host.name) first")
+        }
+        if others.count < deciding.count { try leaveDeciding(others, &draft, view) }
+        for osd in host.osds {
+            if draft.settled.contains(osd) { throw .later }
+            guard var record = draft.map.osds[osd] else { continue }
+            if record.isUp {
+                record.markDown(in: draft.epoch, isDead: false)
+                draft.settle(osd, record)
+            }
+            // Without its key, the daemon is not admitted again.
+            draft.remove(.osd(osd.rawValue))
+        }
+        for name in Set(host.monitors.map(\.monitor.name) + waitingMonitor(of: host, view)).sorted() {
+            draft.setRecord(MonitorRecords.volunteer(name), to: nil)
+            if let monitor = EntityName.monitor(name) { draft.remove(monitor) }
+        }
+        if let gateway = host.gateway { draft.remove(gateway) }
+        for entity in draft.records.entities where entity.name.isInvited { draft.remove(entity.name) }
+        draft.setRecord(HostRemoval.key, to: HostRemoval(host.name, since: view.clocks.upperBound).record)
+        return CommandResult(HostRemovalReport(host: host.name, waiting: ["its daemons to be shut out"]))
+    }
+
+    /// The host's monitor if it is waiting for a vote. It may be offline.
+    private static func waitingMonitor(of host: HostTable.Host, _ view: ClusterView) -> [String] {
+        view.records.volunteerNames.filter { $0 == host.name }
+    }
+
+    /// Makes these the voting monitors, without the host's. An even number tolerates no more failures than one less, so
+    /// then the last of them waits until another monitor joins.
+    private static func leaveDeciding(
+        _ others: [QuorumMember], _ draft: inout MapDraft, _ view: ClusterView
+    ) throws(CommandFailure) {
+        var others = others
+        if others.count.isMultiple(of: 2),
+            let spare = others.lastIndex(where: { $0.monitor.name != view.identity.name })
+        {
+            let monitor = others.remove(at: spare).monitor
+            draft.setRecord(MonitorRecords.volunteer(monitor.name), to: Bytes("\(monitor.endpoint)"))
+        }
+        try MonCommands.set(others, &draft)
+    }
+
+    private static func checkDrained(_ host: HostTable.Host, _ view: ClusterView) throws(CommandFailure) {
+        let used = host.osds.filter { view.map.osds[$0]?.upFrom != Epoch.none }
+        if let osd = used.first(where: { view.map.osds[$0]?.isIn == true }) {
+            throw CommandFailure(EBUSY, "\(osd) of host \(host.name) has data: `nacre host drain \(host.name)` first")
+        }
+        if !used.isEmpty { try OSDSafety.guardRemoval(of: Set(used), view) }
+    }
+
+    /// Refuses an ambiguous name. Two machines with the same name appear as one host, but only one of them is meant.
+    /// And one machine may have OSDs in two hosts of the CRUSH map.
+    private static func checkNamesakes(_ host: HostTable.Host, _ view: ClusterView) throws(CommandFailure) {
+        for (osd, record) in view.map.osdsInOrder where record.machine == host.name && !host.osds.contains(osd) {
+            throw CommandFailure(
+                EBUSY,
+                "\(osd) is on this machine, too, in another host of the CRUSH map: `nacre osd purge \(osd.rawValue)` first"
+            )
+        }
+        let places = Set(host.osds.compactMap { osd in view.map.isUp(osd) ? view.map.osds[osd]?.endpoint?.host : nil })
+        guard places.count > 1 else { return }
+        throw CommandFailure(
+            EBUSY,
+            "host \(host.name) is \(places.count) machines, at \(places.sorted().joined(separator: ", ")): give each a name of its own first"
+        )
+    }
+
+    /// Refuses while a daemon is offline that would return with an old key. It would be shut out, or anyone with the
+    /// disks of the removed host could connect in its place.
+    private static func checkOthers(than host: HostTable.Host, _ view: ClusterView) throws(CommandFailure) {
+        func refuse(_ what: String, _ instead: String) -> CommandFailure {
+            CommandFailure(
+                EAGAIN,
+                "\(what), and would miss its new key: start it first. If it is gone for good, `nacre \(instead)`")
+        }
+        for member in view.quorum where member.isMember && !host.monitors.contains(member) {
+            let name = member.monitor.name
+            guard member.isReady else { throw refuse("mon.\(name) is not here", "mon rm \(name)") }
+            guard member.level.map({ $0 >= .second }) ?? false else {
+                throw CommandFailure(
+                    EAGAIN, "mon.\(name) runs an older release, which cannot renew keys: upgrade it first")
+            }
+        }
+        let deciding = Set(view.quorum.filter(\.isReady).map(\.monitor.name) + waitingMonitor(of: host, view))
+        for name in view.records.volunteerNames
+        where !deciding.contains(name) && EntityName.monitor(name).flatMap({ view.records.entity($0) }) != nil {
+            throw refuse("mon.\(name) is not here", "auth rm mon.\(name)")
+        }
+        let withKey = view.osdsWithKey()
+        for (osd, _) in view.map.osdsInOrder where !host.osds.contains(osd) {
+            guard withKey.contains(osd), view.watch.reports[osd]?.statistics.changesKey == true else {
+                throw refuse("\(osd) is not here", "osd purge \(osd.rawValue)")
+            }
+        }
+        let here = view.entitiesHere()
+        for entity in view.records.entities.map(\.name) where entity != host.gateway && view.records.takesKeys(entity) {
+            guard here.contains(entity.text) else { throw refuse("\(entity) is not here", "auth rm \(entity)") }
+        }
+    }
+
+    /// Refuses while gateways of other hosts use keys that will change, and would not learn the new ones.
+    private static func checkKeys(besides host: HostTable.Host, _ view: ClusterView) throws(CommandFailure) {
+        let end = ", or copy the new key there afterwards and give --yes-i-really-mean-it now"
+        for (name, gateway) in view.records.gateways
+        where gateway.entity == EntityName.administrator.text && gateway.silentSince == 0 && name != host.name {
+            throw CommandFailure(
+                EBUSY,
+                "gateway \(Text.short(name)) has the key of client.admin, which gets another: start it with a key of its own"
+                    + end)
+        }
+        for entity in view.records.entities.map(\.name)
+        where entity.text.hasPrefix(HostTable.gatewayPrefix) && entity != host.gateway
+            && !view.records.takesKeys(entity)
+        {
+            throw CommandFailure(
+                EBUSY, "the host of \(entity) runs an older release, which takes no new keys: upgrade it first" + end)
+        }
+    }
+
+    // MARK: Others get new keys
+
+    private static func renew(
+        _ removal: HostRemoval, _ draft: inout MapDraft, _ view: ClusterView
+    ) throws(CommandFailure) -> CommandResult {
+        var removal = removal
+        let hasProof = draft.records.requiresProof
+        // A monitor that others still talk to would be told the new keys.
+        let strangers = view.quorum.filter { !draft.records.mayDecide($0.monitor.name) }.map {
+            "mon.\($0.monitor.name) to be shut out"
+        }
+        guard !hasProof || strangers.isEmpty else {
+            return CommandResult(HostRemovalReport(host: removal.host, waiting: strangers))
+        }
+        try removeBucket(removal.host, &draft)
+        removal.isRenewed = true
+        draft.setRecord(HostRemoval.key, to: removal.record)
+        guard hasProof else { return finish(removal, &draft, view) }
+        var administrator: EntityReport?
+        for var entity in draft.records.entities {
+            if entity.name == .administrator {
+                entity.secret = view.newSecret(for: entity.name)
+                draft.set(entity)
+                administrator = EntityReport(entity)
+            } else if isLeftOver(entity.name, draft, view) {
+                draft.remove(entity.name)
+            } else if entity.name.isOfDaemon || draft.records.takesKeys(entity.name) {
+                draft.renew(entity, view.newSecret(for: entity.name))
+            }
+        }
+        draft.setRecord(MonitorRecords.serviceTurns, to: Bytes("\(ServiceKeys.count)"))
+        return CommandResult(
+            HostRemovalReport(
+                host: removal.host, waiting: ["the others to take their new keys"], administrator: administrator))
+    }
+
+    /// Removes the host from the hierarchy, and its OSDs from the map.
+    private static func removeBucket(_ name: String, _ draft: inout MapDraft) throws(CommandFailure) {
+        guard let bucket = draft.map.crush.bucket(named: name) else { return }
+        let osds = draft.map.crush.osds(in: bucket)
+        for osd in osds {
+            if draft.settled.contains(osd) { throw .later }
+            if draft.map.isUp(osd) { throw CommandFailure(EBUSY, "\(osd) is up again: stop its daemon first") }
+        }
+        var crush = draft.map.crush
+        do throws(CRUSHError) {
+            for osd in osds { try crush.remove(osd) }
+            crush.removeEmptyDisks(among: bucket.items.compactMap { crush.bucket($0.id) })
+            // An administrator has put anything else that is in the bucket, so it stays.
+            if crush.bucket(named: name)?.items.isEmpty == true { try crush.removeBucket(named: name) }
+        } catch {
+            throw CommandFailure(EBUSY, "host \(name) cannot leave the CRUSH map: \(error)")
+        }
+        for osd in osds where draft.map.osds[osd] != nil { draft.remove(osd) }
+        draft.setCRUSH(crush)
+    }
+
+    /// True for the key of a daemon that does not exist any more.
+    private static func isLeftOver(_ name: EntityName, _ draft: MapDraft, _ view: ClusterView) -> Bool {
+        if let osd = MonitorRecords.osd(ofKey: MonitorRecords.key(of: name)) { return draft.map.osds[osd] == nil }
+        guard name.text.hasPrefix(HostTable.monitorPrefix) else { return false }
+        let monitor = String(name.text.dropFirst(HostTable.monitorPrefix.count))
+        return monitor != view.identity.name && !view.quorum.contains { $0.monitor.name == monitor }
+            && !draft.records.volunteerNames.contains(monitor)
+    }
+
+    // MARK: The end
+
+    private static func finish(
+        _ removal: HostRemoval, _ draft: inout MapDraft, _ view: ClusterView
+    ) -> CommandResult {
+        var waiting = draft.records.withFormerKeys.map { "\($0) to take its new key" }
+        if draft.records[MonitorRecords.serviceTurns] != nil { waiting.append("old tickets to end") }
+        var report = HostRemovalReport(host: removal.host, waiting: waiting)
+        if waiting.isEmpty {
+            report.clients = draft.records.entities.filter { entity in
+                entity.name.text.hasPrefix("client.") && entity.name != .administrator && !entity.name.isInvited
+                    && !draft.records.takesKeys(entity.name)
+                    && UInt64(entity.secret?.made.seconds ?? 0) <= removal.since
+            }.map(\.name.text)
+            draft.setRecord(HostRemoval.key, to: nil)
+        }
+        return CommandResult(report)
+    }
+}

@@ -1,0 +1,84 @@
+import Authentication
+import ClusterMap
+import Glibc
+import Protocol
+import Wire
+
+/// How another host joins: it gets a key that is valid for one hour and permits only one thing, fetching the
+/// administrator's key. A host that has joined removes the invitation. A host that failed on the way can try again.
+enum InvitationCommands {
+    struct Invite: ClusterCommand {
+        typealias Answer = InvitationReport
+        static let entry = CommandEntry(
+            "auth invite", "Show the command with which another host joins the cluster, within an hour.",
+            .change(invite))
+        var isSecret: Bool { true }
+    }
+
+    static func invite(
+        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
+    ) throws(CommandFailure) -> CommandResult {
+        guard draft.records.requiresProof else {
+            throw CommandFailure(
+                EINVAL, "authentication is not enabled, so no other host may join: `nacre auth enable`")
+        }
+        let place = view.identity.endpoint
+        guard !place.isLoopback else {
+            throw CommandFailure(
+                EINVAL,
+                "other hosts cannot reach the monitor at \(place): start it with an address of this host's network")
+        }
+        let now = view.clocks.lowerBound
+        draft.forgetGuests(at: now)
+        let secret = view.newSecret()
+        let number = view.unguessable(4).array.map { String($0 >> 4, radix: 16) + String($0 & 15, radix: 16) }.joined()
+        guard let name = EntityName(Invitation.prefix + number) else {
+            preconditionFailure("a guest cannot be called \(number)")
+        }
+        try draft.make(
+            Keyring.Entry(
+                name: name, secret: secret, capabilities: ["mon": "allow command \"auth join\" with entity=\(name)"]))
+        let places = view.map.monitors.map(\.endpoint)
+        let invitation = Invitation(monitors: places.isEmpty ? [place] : places, guest: name, secret: secret)
+        return CommandResult(InvitationReport(token: invitation.token, seconds: Invitation.seconds))
+    }
+
+    /// Gives an invited host the administrator's key, which makes it part of the cluster.
+    static func join(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        let guest = try view.records.existing(arguments.entity())
+        guard guest.name.isInvited, guest.isStillInvited(at: view.clocks.lowerBound) else {
+            throw CommandFailure(
+                ETIMEDOUT, "the invitation has ended: `nacre auth invite` on a host of the cluster gives another")
+        }
+        return CommandResult(EntityReport(try view.records.existing(.administrator)))
+    }
+
+    /// Returns what the monitor of a newly joined host needs to start. It gets a vote automatically as soon as there
+    /// are enough monitors. Several machines may have the same name, and the address where the monitor listens tells
+    /// them apart. So the monitor may get another name, and its key is for that name.
+    static func volunteer(
+        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
+    ) throws(CommandFailure) -> CommandResult {
+        let wanted = try arguments.required("name")
+        let others = view.quorum.filter(\.isReady)
+        guard arguments.flag("always") || others.count < ClusterView.enoughMonitors else {
+            throw CommandFailure(EEXIST, "there are \(others.count) monitors, which is enough")
+        }
+        // Older programs do not send the address. Without it, a host that returns is identified by its name.
+        let address = arguments.optional("address")
+        func isTaken(_ name: String) -> Bool {
+            if let waiting = draft.records[MonitorRecords.volunteer(name)], waiting != Bytes(address ?? "") {
+                return true
+            }
+            return view.quorum.contains { other in
+                other.monitor.name == name && address.map { $0 != "\(other.monitor.endpoint)" } ?? other.isReady
+            }
+        }
+        var (name, number) = (wanted, 2)
+        while isTaken(name) { (name, number) = ("\(wanted)-\(number)", number + 1) }
+        let request = CommandRequest(number: 0, words: ["auth", "monitor"], arguments: ["name": name])
+        let primer = try MonCommands.prime(&draft, view, CommandArguments(request))
+        draft.setRecord(MonitorRecords.volunteer(name), to: Bytes(address ?? ""))
+        return primer
+    }
+}

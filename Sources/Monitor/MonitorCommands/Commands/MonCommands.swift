@@ -1,0 +1,204 @@
+import ArgumentParser
+import Authentication
+import ClusterMap
+import Consensus
+import Glibc
+import Protocol
+import Wire
+
+/// `mon dump`, `mon add`, `mon rm`, `quorum_status`: the voting monitors.
+enum MonCommands {
+    struct Dump: ClusterCommand {
+        typealias Answer = QuorumReport
+        static let entry = CommandEntry(
+            "mon dump", "Show the voting monitors, and those that could get a vote.",
+            script: ScriptForm(.programsAndCeph, ScriptStatus.monitorDump), .read(dump))
+        @Argument(help: "The epoch to show. Only the newest is there.") var epoch: UInt64?
+        var arguments: [String: String] { epoch.map { ["epoch": "\($0)"] } ?? [:] }
+    }
+
+    struct ShowQuorum: ClusterCommand {
+        typealias Answer = QuorumStatus
+        static let entry = CommandEntry(
+            "quorum_status", "Show the monitors of the quorum, and the leader.",
+            script: ScriptForm(.all, ScriptStatus.quorum), .read(status))
+    }
+
+    static func status(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        let all = view.quorumReport
+        return CommandResult(
+            QuorumStatus(
+                quorum: all.quorum, quorumNames: all.quorumNames, quorumLeaderName: all.quorumLeaderName, monmap: all))
+    }
+
+    static func dump(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        try checkEpoch(view, arguments)
+        return CommandResult(view.quorumReport)
+    }
+
+    /// Refuses to show an epoch that is still to come. Earlier ones had the same monitors, or nearly.
+    static func checkEpoch(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) {
+        let newest = UInt64(view.map.epoch.rawValue)
+        guard try arguments.number("epoch", in: 0...UInt64.max) ?? newest <= newest else {
+            throw CommandFailure(ENOENT, "the newest epoch is \(newest)")
+        }
+    }
+
+    /// Returns what a monitor needs to join the others.
+    static func prime(
+        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
+    ) throws(CommandFailure) -> CommandResult {
+        let name = try arguments.required("name")
+        guard let entity = EntityName.monitor(name), name.utf8.count <= MonitorBounds.name else {
+            throw CommandFailure(
+                EINVAL, "'\(Text.short(name))' is no name of a monitor: give 1 to \(MonitorBounds.name) letters")
+        }
+        var key: Keyring.Entry?
+        if draft.records.serviceKeys != nil {
+            key =
+                draft.records.entity(entity)
+                ?? Keyring.Entry(
+                    name: entity, secret: view.newSecret(), capabilities: AccessCommands.monitorCapabilities)
+            if let key, draft.records.entity(entity) == nil { try draft.make(key) }
+        }
+        let first: OSDMap
+        do throws(WireError) { first = try OSDMap(decoding: view.firstMap()) } catch {
+            throw CommandFailure(EIO, "the first map cannot be read: \(error)")
+        }
+        var result = CommandResult("")
+        result.output = MonitorPrimer(firstMap: first, key: key).encoded
+        return result
+    }
+
+    struct Add: ClusterCommand {
+        static let entry = CommandEntry(
+            "mon add", "Give monitors a vote. All that are named get it in one step.",
+            discussion: "Start them with `nacre mon --join` first. A monitor with a known name replaces the old one.",
+            .change(add))
+        @Argument(help: "Their names.") var names: [String]
+        var arguments: [String: String] { ["names": names.joined(separator: " ")] }
+    }
+
+    struct Remove: ClusterCommand {
+        static let entry = CommandEntry(
+            "mon rm", "Remove the votes of monitors. All that are named lose them in one step.", aliases: ["remove"],
+            .change(remove))
+        @Argument(help: "Their names.") var names: [String]
+        var arguments: [String: String] { ["names": names.joined(separator: " ")] }
+    }
+
+    static func add(
+        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
+    ) throws(CommandFailure) -> CommandResult {
+        let names = try arguments.monitors()
+        var deciding = view.quorum.filter(\.isMember)
+        for name in names {
+            let new = view.quorum.last { $0.monitor.name == name && !$0.isMember && $0.isReady }
+            if deciding.contains(where: { $0.monitor.name == name && $0.isReady }) {
+                guard new == nil else {
+                    throw CommandFailure(
+                        EEXIST, "a monitor '\(Text.short(name))' decides already: start the new one with another --name"
+                    )
+                }
+                continue
+            }
+            guard let new else {
+                let others = view.quorum.filter { !$0.isMember && $0.isReady }.map(\.monitor.name)
+                throw CommandFailure(
+                    ENOENT,
+                    "no monitor '\(Text.short(name))' is here with all epochs: "
+                        + (others.isEmpty
+                            ? "start it with `nacre mon --name \(Text.short(name)) --join HOST:PORT` first"
+                            : "there are \(others.joined(separator: ", "))"))
+            }
+            deciding.removeAll { $0.monitor.name == name }
+            deciding.append(new)
+        }
+        let isChange = try set(deciding, &draft)
+        return CommandResult(answer(names, isChange ? "added" : "decide already:", deciding))
+    }
+
+    static func remove(
+        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
+    ) throws(CommandFailure) -> CommandResult {
+        let names = try arguments.monitors()
+        var deciding = view.quorum.filter(\.isMember)
+        for name in names {
+            guard deciding.contains(where: { $0.monitor.name == name }) else {
+                throw CommandFailure(ENOENT, "no monitor '\(Text.short(name))' decides: `mon dump` names those that do")
+            }
+            deciding.removeAll { $0.monitor.name == name }
+        }
+        guard !deciding.isEmpty else {
+            throw CommandFailure(EBUSY, "nobody else would decide: `mon add` another first")
+        }
+        try set(deciding, &draft)
+        return CommandResult(answer(names, "removed", deciding))
+    }
+
+    private static func answer(_ names: [String], _ what: String, _ deciding: [QuorumMember]) -> String {
+        let now = deciding.count == 1 ? "one monitor decides" : "\(deciding.count) monitors decide"
+        return "\(what) \(names.map { "mon.\($0)" }.joined(separator: ", ")): \(now)"
+    }
+
+    /// Sets the voting monitors. False when they are the same as before.
+    @discardableResult
+    static func set(_ deciding: [QuorumMember], _ draft: inout MapDraft) throws(CommandFailure) -> Bool {
+        if draft.increment.monitors != nil { throw .later }
+        let monitors = deciding.map(\.monitor).sorted { $0.number < $1.number }
+        guard !monitors.isEmpty, MonitorRecord.isSound(monitors) else {
+            throw CommandFailure(
+                EINVAL, "\(deciding.count) monitors: 1 to \(ConsensusLimits.members) can decide, best an odd number")
+        }
+        let missing = deciding.filter { !$0.isReady }
+        guard (deciding.count - missing.count) * 2 > deciding.count else {
+            throw CommandFailure(
+                EBUSY,
+                "too few of these monitors are here to decide anything: start "
+                    + missing.map(\.monitor.name).joined(separator: ", "))
+        }
+        // A monitor that has always been alone is not in the map.
+        guard monitors != draft.map.monitors, monitors.count > 1 || !draft.map.monitors.isEmpty else { return false }
+        draft.set(monitors)
+        return true
+    }
+}
+
+extension CommandArguments {
+    /// The names of monitors.
+    fileprivate func monitors() throws(CommandFailure) -> [String] {
+        var found: [String] = []
+        for word in try required("names").split(separator: " ") {
+            let name = String(word.hasPrefix("mon.") ? word.dropFirst(4) : word)
+            guard !name.contains(":") else {
+                throw CommandFailure(
+                    EINVAL, "'\(Text.short(name))' is no name: monitors say themselves where they are, give names alone"
+                )
+            }
+            if !found.contains(name) { found.append(name) }
+        }
+        return found
+    }
+}
+
+extension ClusterView {
+    /// The monitors, with and without a vote.
+    var quorumReport: QuorumReport {
+        let deciding = monitors.mons.map { mon in
+            QuorumReport.Member(
+                rank: mon.rank ?? 0, name: mon.name, addr: mon.addr, publicAddr: mon.addr, decides: true,
+                isHere: mon.isHere ?? true)
+        }
+        let others = quorum.filter { !$0.isMember }.map { member in
+            let place = member.monitor.endpoint.description
+            return QuorumReport.Member(
+                rank: -1, name: member.monitor.name, addr: place, publicAddr: place, decides: false,
+                isHere: member.isReady)
+        }
+        let here = deciding.filter(\.isHere)
+        return QuorumReport(
+            epoch: map.epoch.rawValue, fsid: map.cluster.description,
+            quorumLeaderName: monitors.mons.first { $0.leads == true }?.name ?? identity.name,
+            quorumNames: here.map(\.name), quorum: here.map(\.rank), mons: deciding, candidates: others)
+    }
+}

@@ -1,0 +1,164 @@
+import ClusterMap
+import ClusterState
+import Protocol
+import Wire
+
+/// What `pg dump` tells programs of groups, pools and OSDs, with all the fields that Ceph has.
+extension ScriptGroups {
+    /// With more groups than this, fields are left out whose value is the same for all: an answer has a limit.
+    private static let most = 15_000
+
+    // MARK: Groups
+
+    static func fields(of states: [GroupState], _ view: ClusterView) -> [JSONFields] {
+        let now = CephFields.time(view.wallSeconds), isWhole = states.count <= most
+        return states.map { state in
+            let fields = fields(of: state, view, now: now, isWhole: isWhole)
+            return isWhole ? fields.with(CephFields.group) : fields
+        }
+    }
+
+    /// Primaries report every few seconds, and what their last report says holds until now.
+    private static func fields(
+        of state: GroupState, _ view: ClusterView, now: String, isWhole: Bool
+    ) -> JSONFields {
+        let placement = state.group.placement, said = state.said ?? []
+        func time(if holds: Bool) -> String { holds && state.said != nil ? now : CephFields.never }
+        let isActive = said.contains(.active), isClean = said.contains(.clean)
+        let epoch = placement.primary.flatMap { view.watch.reports[$0]?.statistics.epoch.rawValue } ?? 0
+        let scrub = state.statistics?.lastScrub ?? 0, deepScrub = state.statistics?.lastDeepScrub ?? 0
+        return [
+            "pgid": state.id.description, "version": state.lastUpdate?.description ?? "0'0", "reported_epoch": epoch,
+            "state": state.name, "last_fresh": time(if: true), "last_active": time(if: isActive),
+            "last_peered": time(if: isActive || said.contains(.peered)), "last_clean": time(if: isClean),
+            "last_unstale": time(if: true), "last_undegraded": time(if: !state.isDegraded),
+            "last_fullsized": time(if: !said.contains(.undersized)),
+            "mapping_epoch": state.statistics?.interval.rawValue ?? 0,
+            "created": view.map.pools[state.id.pool]?.created.rawValue ?? 0, "last_epoch_clean": isClean ? epoch : 0,
+            "last_scrub_stamp": CephFields.time(scrub), "last_deep_scrub_stamp": CephFields.time(deepScrub),
+            "last_clean_scrub_stamp": CephFields.time(state.statistics?.scrubErrors == 0 ? scrub : 0),
+            "stat_sum": state.statistics.map { contents(of: $0, isWhole: isWhole) } ?? [:],
+            "up": placement.up.map(\.rawValue), "acting": placement.acting.map(\.rawValue),
+            "blocked_by": state.waitingFor.map(\.rawValue), "up_primary": placement.upPrimary?.rawValue ?? -1,
+            "acting_primary": placement.primary?.rawValue ?? -1, "waiting_for": state.waitingFor.map(\.rawValue),
+            "reason": state.reason,
+        ]
+    }
+
+    private static func contents(of said: GroupStatistics, isWhole: Bool) -> JSONFields {
+        let own: JSONFields = [
+            "num_objects_inconsistent": said.inconsistent, "num_scrub_errors": said.scrubErrors,
+            "last_scrub_stamp": said.lastScrub, "last_deep_scrub_stamp": said.lastDeepScrub,
+        ]
+        let all = sum(said.counts).with(own)
+        return isWhole ? all.with(CephFields.contentsOfGroup) : all
+    }
+
+    private static func sum(_ counts: GroupStatistics.Counts) -> JSONFields {
+        [
+            "num_bytes": counts.bytes, "num_objects": counts.objects, "num_object_copies": counts.copies,
+            "num_objects_degraded": counts.degraded, "num_objects_misplaced": counts.misplaced,
+            "num_objects_unfound": counts.unfound,
+        ]
+    }
+
+    /// The requests of clients since the OSDs started.
+    private static func requests(_ traffic: OSDPerformance.ClientTraffic) -> JSONFields {
+        [
+            "num_read": traffic.reads, "num_read_kb": traffic.readBytes >> 10, "num_write": traffic.writes,
+            "num_write_kb": traffic.writtenBytes >> 10,
+        ]
+    }
+
+    // MARK: Pools
+
+    static func pools(_ view: ClusterView) -> [JSONFields] {
+        view.map.poolsInOrder.map { pool in
+            let states = view.states(of: pool)
+            let data = DataCounts(states)
+            let errors: JSONFields = ["num_scrub_errors": data.scrubErrors]
+            return [
+                "poolid": pool.id.rawValue, "num_pg": pool.groupCount,
+                "stat_sum": sum(data.counts).with(requests(view.traffic(of: pool.id))).with(errors)
+                    .with(CephFields.contentsOfOne),
+                "store_stats": CephFields.poolSpace.with(stored(data.counts, in: pool)), "log_size": 0,
+                "ondisk_log_size": 0, "up": states.reduce(0) { $0 + $1.group.placement.up.count },
+                "acting": states.reduce(0) { $0 + $1.group.placement.acting.count }, "num_store_stats": 0,
+            ]
+        }
+    }
+
+    /// What all copies take.
+    private static func stored(_ counts: GroupStatistics.Counts, in pool: Pool) -> JSONFields {
+        let bytes = counts.bytes &* UInt64(pool.size)
+        return ["allocated": bytes, "data_stored": bytes]
+    }
+
+    // MARK: OSDs
+
+    static func osds(_ view: ClusterView) -> [JSONFields] {
+        let held = view.heldGroups
+        return view.map.osdsInOrder.compactMap { id, record in
+            guard let said = view.watch.reports[id]?.statistics else { return nil }
+            let late = UInt64(said.performance?.commitMilliseconds ?? 0)
+            let own: JSONFields = [
+                "osd": id.rawValue, "up_from": record.upFrom.rawValue, "num_pgs": held[id, default: 0], "num_osds": 1,
+                "num_per_pool_osds": 1, "num_per_pool_omap_osds": 1,
+                "perf_stat": [
+                    "commit_latency_ms": late, "apply_latency_ms": late, "commit_latency_ns": late * 1_000_000,
+                    "apply_latency_ns": late * 1_000_000,
+                ] as JSONFields,
+            ]
+            var fields = own.with(space(said.capacity, said.used)).with(CephFields.statistics)
+            fields["num_shards_repaired"] = view.records.repairs(of: id).total
+            return fields
+        }
+    }
+
+    private static func space(_ size: UInt64, _ said: UInt64) -> JSONFields {
+        let used = min(said, size)
+        let store: JSONFields = [
+            "total": size, "available": size - used, "allocated": used, "data_stored": used,
+        ]
+        return [
+            "kb": size >> 10, "kb_used": used >> 10, "kb_used_data": used >> 10, "kb_avail": (size - used) >> 10,
+            "statfs": store.with(CephFields.space),
+        ]
+    }
+
+    // MARK: Sums
+
+    static func sums(_ view: ClusterView) -> [(String, any JSONPart)] {
+        let (states, data, space) = (view.allStates, view.dataCounts, view.groupCounts)
+        let reports = view.watch.reports.values.map(\.statistics)
+        let traffic = reports.reduce(into: OSDPerformance.ClientTraffic()) {
+            if let more = $1.performance?.traffic { $0.add(more) }
+        }
+        let others: JSONFields = [
+            "num_scrub_errors": data.scrubErrors,
+            "num_objects_recovered": reports.reduce(0) { $0 &+ $1.recoveredObjects },
+            "num_bytes_recovered": reports.reduce(0) { $0 &+ $1.recoveredBytes },
+        ]
+        let acting = states.reduce(0) { $0 + $1.group.placement.acting.count }
+        let ofGroups: JSONFields = [
+            "stat_sum": sum(data.counts).with(requests(traffic)).with(others).with(CephFields.contents),
+            "store_stats": CephFields.poolSpace.with(["allocated": 0, "data_stored": 0]), "log_size": 0,
+            "ondisk_log_size": 0, "up": states.reduce(0) { $0 + $1.group.placement.up.count }, "acting": acting,
+            "num_store_stats": 0,
+        ]
+        let ofOSDs: JSONFields = [
+            "up_from": 0, "num_pgs": acting, "num_osds": reports.count, "num_per_pool_osds": reports.count,
+            "num_per_pool_omap_osds": reports.count,
+            "perf_stat": [
+                "commit_latency_ms": 0, "apply_latency_ms": 0, "commit_latency_ns": 0, "apply_latency_ns": 0,
+            ] as JSONFields,
+        ]
+        return [
+            ("pg_stats_sum", ofGroups),
+            (
+                "osd_stats_sum",
+                ofOSDs.with(Self.space(space.bytesTotal, space.bytesUsed)).with(CephFields.statistics)
+            ),
+        ]
+    }
+}

@@ -1,0 +1,78 @@
+import ClusterMap
+import ObjectClass
+import Protocol
+import Storage
+import Wire
+
+extension PlacementGroup {
+    /// Runs a method; returns the draft as the method leaves it.
+    func call(_ call: ClassCall, in execution: Execution) -> (outcome: StepOutcome, draft: ObjectDraft) {
+        guard let method = host.classes.method(call) else {
+            return (.failed(errno: Errno.notSupported), execution.draft)
+        }
+        guard call.changes || !method.changes, execution.fetched.count <= GroupLimits.classReads else {
+            return (.failed(errno: Errno.invalid), execution.draft)
+        }
+        let context = DraftContext(group: self, execution: execution, mayChange: method.changes)
+        do throws(ClassFailure) {
+            let output = try method.body(context, call.input)
+            guard output.count <= OperationLimits.classData else {
+                return (.failed(errno: Errno.tooLarge), execution.draft)
+            }
+            return (.done(output), context.execution.draft)
+        } catch {
+            switch error {
+            case .errno(let errno): return (.failed(errno: errno), execution.draft)
+            case .reads(let offset, let length): return (.reads(offset: offset, length: length), execution.draft)
+            }
+        }
+    }
+}
+
+/// A draft, as a method of an object class sees it.
+private final class DraftContext<Host: GroupHost>: ObjectContext {
+    let group: PlacementGroup<Host>
+    var execution: Execution
+    let mayChange: Bool
+
+    init(group: PlacementGroup<Host>, execution: Execution, mayChange: Bool) {
+        self.group = group
+        self.execution = execution
+        self.mayChange = mayChange
+    }
+
+    var client: UInt64 { execution.request.id.client }
+    var clientName: String { group.host.name(of: execution.client) ?? "unknown" }
+    var wallNanoseconds: UInt64 { group.host.wallNanoseconds }
+    var level: FormatLevel { group.host.flags.level }
+
+    func anyVersionHas(attribute name: Name) -> Bool {
+        let head = execution.draft.object.head
+        let versions = [head] + group.snapSet(of: head).clones.map { head.at($0) }
+        return versions.contains { group.host.attribute(name, of: $0) != nil }
+    }
+
+    func perform(_ step: ObjectOperation) throws(ClassFailure) -> Bytes {
+        switch step {
+        case .call, .watch, .unwatch, .notify, .acknowledge, .listObjects: throw .errno(Errno.invalid)
+        default: break
+        }
+        guard mayChange || !step.isWrite else { throw .errno(Errno.invalid) }
+        switch step.isWrite ? group.applyStep(step, in: &execution) : group.evaluate(step, in: execution) {
+        case .done(let output): return output
+        case .failed(let errno): throw .errno(errno)
+        case .reads(let offset, let length): throw .reads(offset: offset, length: length)
+        }
+    }
+
+    func extents(offset: UInt64, length: UInt64) throws(ClassFailure) -> [Range<UInt64>] {
+        let draft = execution.draft
+        guard draft.exists else { throw .errno(Errno.noEntry) }
+        if draft.operations.isEmpty {
+            return group.host.extents(of: draft.object, offset: offset, length: length)
+        }
+        // Data that is not stored yet has no holes.
+        let end = min(offset + length, group.size(in: draft))
+        return offset < end ? [offset..<end] : []
+    }
+}

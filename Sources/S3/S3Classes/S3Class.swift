@@ -1,0 +1,201 @@
+import ObjectClass
+import Protocol
+import S3Format
+import Storage
+import Wire
+
+/// The object class `s3`: changes the rows of a leaf, see `LeafRequest`. It keeps together what must never come apart: the entry of an
+/// object, what else it has in the leaf, the garbage that it leaves, and the sums.
+package enum S3Class {
+    package static func register(in classes: inout ObjectClasses) {
+        classes.register(LeafRequest.className, LeafRequest.method, changes: true) {
+            context, input throws(ClassFailure) in
+            let request = try decode { () throws(WireError) in try LeafRequest(decoding: input) }
+            var draft = try LeafDraft(context, request)
+            for change in request.changes { try draft.apply(change) }
+            return try draft.finish()
+        }
+        classes.register(LeafRequest.className, LeafReshape.method, changes: true) {
+            context, input throws(ClassFailure) in
+            let change = try decode { () throws(WireError) in try LeafReshape(decoding: input) }
+            guard try LeafDraft.range(context) == change.old else { throw .errno(Errno.canceled) }
+            try context.perform(.setAttribute(name: LeafRange.attribute, value: change.new.encoded))
+            if let end = change.new.end, change.old.end.map({ end < $0 }) ?? true {
+                for row in LeafRow.ofNames { try context.perform(.removeOmapRange(from: row.key(end), to: row.end)) }
+            }
+            var sums = try LeafDraft.sums(context)
+            sums.add(change.arriving)
+            sums.subtract(change.leaving)
+            return try context.perform(.setOmap(entries: [KeyValue(LeafRow.sums.prefix, sums.encoded)]))
+        }
+        classes.register(LeafRequest.className, LeafRequest.removeMethod, changes: true) {
+            context, input throws(ClassFailure) in
+            let range = try LeafDraft.range(context)
+            let bucket = try decode { () throws(WireError) in
+                var reader = ByteReader(input)
+                return try UniqueID(from: &reader)
+            }
+            guard range.bucket == bucket else { throw .errno(Errno.stale) }
+            guard range.start.isEmpty, range.end == nil, range.moving == nil,
+                try isEmpty(context, [.entry, .upload])
+            else { throw .errno(Errno.notEmpty) }
+            guard try isEmpty(context, [.garbage]) else { throw .errno(Errno.busy) }
+            return try context.perform(.remove)
+        }
+    }
+
+    private static func isEmpty(_ context: any ObjectContext, _ kinds: [LeafRow]) throws(ClassFailure) -> Bool {
+        for kind in kinds {
+            let output = try context.perform(.listOmap(after: .empty, prefix: kind.prefix, limit: 1))
+            let count = try decode { () throws(WireError) in
+                var reader = ByteReader(output)
+                return try reader.readU32()
+            }
+            if count > 0 { return false }
+        }
+        return true
+    }
+
+    fileprivate static func decode<Value>(_ body: () throws(WireError) -> Value) throws(ClassFailure) -> Value {
+        do { return try body() } catch { throw .errno(Errno.invalid) }
+    }
+}
+
+/// A leaf as the changes of a request so far leave it.
+private struct LeafDraft {
+    private let context: any ObjectContext
+    private let now: UInt64
+    private let range: LeafRange
+    /// What the leaf has under the keys that the changes are about.
+    private var rows: [Bytes: Bytes]
+    private var sums: LeafSums
+    private var new: [Bytes: Bytes] = [:]
+    private var gone: Set<Bytes> = []
+    private var garbage: [Garbage] = []
+
+    static func range(_ context: any ObjectContext) throws(ClassFailure) -> LeafRange {
+        let value = try context.perform(.getAttribute(name: LeafRange.attribute))
+        return try S3Class.decode { () throws(WireError) in try LeafRange(decoding: value) }
+    }
+
+    static func sums(_ context: any ObjectContext) throws(ClassFailure) -> LeafSums {
+        let output = try context.perform(.getOmap(keys: [LeafRow.sums.prefix]))
+        return try S3Class.decode { () throws(WireError) in
+            var reader = ByteReader(output)
+            let found = try reader.readArray(atMost: 1) { r throws(WireError) in try KeyValue(from: &r) }
+            return try found.first.map { row throws(WireError) in try LeafSums(decoding: row.value) } ?? LeafSums()
+        }
+    }
+
+    init(_ context: any ObjectContext, _ request: LeafRequest) throws(ClassFailure) {
+        range = try Self.range(context)
+        guard range.bucket == request.bucket else { throw .errno(Errno.stale) }
+        let time = context.wallNanoseconds / 1_000_000
+        guard request.now <= time + LeafRequest.clockSkew, time <= request.now + LeafRequest.life else {
+            throw .errno(Errno.timedOut)
+        }
+        self.context = context
+        now = request.now
+        let output = try context.perform(.getOmap(keys: [LeafRow.sums.prefix] + request.changes.flatMap(\.readKeys)))
+        rows = try S3Class.decode { () throws(WireError) in
+            var reader = ByteReader(output)
+            let found = try reader.readArray(atMost: 2 * S3FormatLimits.changes + 1) { r throws(WireError) in
+                try KeyValue(from: &r)
+            }
+            return Dictionary(found.map { ($0.key, $0.value) }) { $1 }
+        }
+        sums =
+            try rows[LeafRow.sums.prefix].map { value throws(ClassFailure) in
+                try S3Class.decode { () throws(WireError) in try LeafSums(decoding: value) }
+            } ?? LeafSums()
+    }
+
+    mutating func apply(_ change: LeafChange) throws(ClassFailure) {
+        if let name = change.name {
+            guard range.contains(name) else { throw .errno(Errno.range) }
+            guard !range.isMoving(name) else { throw .errno(Errno.busy) }
+        }
+        switch change {
+        case .put(let name, var entry, let details, let content, let upload):
+            if let upload {
+                let key = UploadEntry.key(name, upload)
+                guard rows[key] != nil else { throw .errno(Errno.noData) }
+                remove(key)
+            }
+            guard content.count == (entry.place == .leaf ? Int(clamping: entry.size) : 0) else {
+                throw .errno(Errno.invalid)
+            }
+            entry.detailBytes = UInt32(details.count)
+            try takeOut(name, replacedBy: entry)
+            set(LeafRow.entry.key(name), entry.encoded)
+            if !details.isEmpty { set(LeafRow.details.key(name), details) }
+            if !content.isEmpty { set(LeafRow.content.key(name), content) }
+            sums.add(entry, name)
+        case .remove(let name): try takeOut(name, replacedBy: nil)
+        case .begin(let name, let upload): set(UploadEntry.key(name, upload.number), upload.value)
+        case .abandon(let name, let upload):
+            let key = UploadEntry.key(name, upload)
+            guard rows[key] != nil else { return }
+            remove(key)
+            leave(Garbage(due: now, place: .upload(upload, attempt: 0), size: 0))
+        case .forget(let keys):
+            guard keys.allSatisfy({ $0.count > 0 && $0[0] == LeafRow.garbage.rawValue }) else {
+                throw .errno(Errno.invalid)
+            }
+            keys.forEach { remove($0) }
+        }
+    }
+
+    /// An object is no more what it was. Its content becomes garbage, unless the new entry has it.
+    private mutating func takeOut(_ name: Bytes, replacedBy new: ObjectEntry?) throws(ClassFailure) {
+        let key = LeafRow.entry.key(name)
+        guard let value = rows[key] else { return }
+        let old = try S3Class.decode { () throws(WireError) in try ObjectEntry(decoding: value) }
+        sums.subtract(old, name)
+        remove(key)
+        if old.detailBytes > 0 { remove(LeafRow.details.key(name)) }
+        if old.hasContentRow { remove(LeafRow.content.key(name)) }
+        if old.place != new?.place, let garbage = Garbage(of: old, at: now) { leave(garbage) }
+    }
+
+    private mutating func leave(_ garbage: Garbage) {
+        set(garbage.row.key, garbage.row.value)
+        self.garbage.append(garbage)
+    }
+
+    private mutating func set(_ key: Bytes, _ value: Bytes) {
+        rows[key] = value
+        new[key] = value
+        gone.remove(key)
+    }
+
+    private mutating func remove(_ key: Bytes) {
+        rows[key] = nil
+        new[key] = nil
+        gone.insert(key)
+    }
+
+    /// Has the object changed, and gives what is to be removed elsewhere.
+    mutating func finish() throws(ClassFailure) -> Bytes {
+        guard !new.isEmpty || !gone.isEmpty else { return LeafOutcome(sums, []).encoded }
+        new[LeafRow.sums.prefix] = sums.encoded
+        if !gone.isEmpty { try context.perform(.removeOmap(keys: gone.sorted())) }
+        let entries = new.map { KeyValue($0.key, $0.value) }.sorted { $0.key < $1.key }
+        try context.perform(.setOmap(entries: entries))
+        return LeafOutcome(sums, garbage).encoded
+    }
+}
+
+extension LeafChange {
+    /// The rows that decide what the change comes to.
+    fileprivate var readKeys: [Bytes] {
+        switch self {
+        case .put(let name, _, _, _, let upload):
+            [LeafRow.entry.key(name)] + (upload.map { [UploadEntry.key(name, $0)] } ?? [])
+        case .remove(let name): [LeafRow.entry.key(name)]
+        case .begin: []
+        case .abandon(let name, let upload): [UploadEntry.key(name, upload)]
+        case .forget: []
+        }
+    }
+}
