@@ -10,7 +10,7 @@ struct Bench {
         }
         let arguments = Array(CommandLine.arguments.dropFirst())
         switch arguments.first {
-        case "doors": DoorBench.run(Array(arguments.dropFirst()))
+        case "doors": TransportBench.run(Array(arguments.dropFirst()))
         case "growth": GrowthBench.run(Array(arguments.dropFirst()))
         case "images": ImageBench.run(Array(arguments.dropFirst()))
         case "map": MapBench.run()

@@ -65,7 +65,7 @@ struct ImageClient: Sendable {
             try await images.create(names[0], size: .mebibytes(256))
             try await images.clone("first", of: "golden", to: names[1], in: images)
             let opened = [
-                try await OpenedImage.open(names[0], in: pool), try await OpenedImage.open(names[1], in: pool),
+                try await AsyncImage.open(names[0], in: pool), try await AsyncImage.open(names[1], in: pool),
             ]
             // The first change takes ownership of an image.
             for image in opened { try await write(image, at: 255 << 20) }
@@ -87,9 +87,9 @@ struct ImageClient: Sendable {
             try await images.createSnapshot("s", of: parent)
             try await images.clone("s", of: parent, to: child, in: images)
             // Each clone has some data of its own.
-            try await OpenedImage.with(child, in: pool) { try await write($0, at: UInt64(level) << 22) }
+            try await AsyncImage.with(child, in: pool) { try await write($0, at: UInt64(level) << 22) }
         }
-        let opened = [try await OpenedImage.open("deep0", in: pool), try await OpenedImage.open("deep16", in: pool)]
+        let opened = [try await AsyncImage.open("deep0", in: pool), try await AsyncImage.open("deep16", in: pool)]
         var rates: [[Double]] = [[], []]
         for image in opened {
             for offset in stride(from: UInt64(0), to: 256 << 20, by: 1 << 20) {
@@ -123,7 +123,7 @@ struct ImageClient: Sendable {
         try await images.createSnapshot("s", of: "changed")
         try await writeAll("changed", objects, order: 22)
         try await images.create("others", size: .mebibytes(256))
-        try await OpenedImage.with("others", in: pool) { image in
+        try await AsyncImage.with("others", in: pool) { image in
             try await write(image, at: 0)
             let quiet = try await latencies(image) { try? await Task.sleep(for: .seconds(5)) }
             let seconds = Counter()
@@ -159,7 +159,7 @@ struct ImageClient: Sendable {
 
     /// Writes a block at each multiple of a power of two.
     private func writeAll(_ name: Name, _ count: UInt64, order: UInt64) async throws {
-        try await OpenedImage.writing(to: name, in: pool) { writer in
+        try await AsyncImage.writing(to: name, in: pool) { writer in
             let block = Bytes(repeating: 7, count: 4096)
             for number in 0..<count { try await writer.write(offset: number << order, block) }
         }
@@ -167,13 +167,13 @@ struct ImageClient: Sendable {
 
     private func fill(_ name: Name, mebibytes: UInt64) async throws {
         try await images.create(name, size: .mebibytes(mebibytes))
-        try await OpenedImage.writing(to: name, in: pool) { writer in
+        try await AsyncImage.writing(to: name, in: pool) { writer in
             let block = Bytes((0..<1 << 20).map { UInt8(truncatingIfNeeded: $0 &* 2_654_435_761 >> 7) | 1 })
             for number in 0..<mebibytes { try await writer.write(offset: number << 20, block) }
         }
     }
 
-    private func write(_ image: OpenedImage, at offset: UInt64) async throws {
+    private func write(_ image: AsyncImage, at offset: UInt64) async throws {
         let block = Bytes(repeating: 9, count: 4096)
         if case .failed(let errno) = await image.begin(.write(offset: offset, data: block)).outcome {
             throw RBDError(errno: errno, "\(image.label) cannot be written to")
@@ -182,7 +182,7 @@ struct ImageClient: Sendable {
 
     /// The latencies of writes, four at a time, while `body` runs.
     private func latencies(
-        _ image: OpenedImage, _ body: @Sendable () async throws -> Void
+        _ image: AsyncImage, _ body: @Sendable () async throws -> Void
     ) async throws -> [Double] {
         let samples = Samples()
         let writers = Task {

@@ -45,8 +45,8 @@ final class BenchOSD: OSDEnvironment {
 
     // MARK: OSDEnvironment
 
-    var times: LifeTimes { LifeTimes() }
-    var tuning: GroupTuning { GroupTuning() }
+    var times: FailureTimeouts { FailureTimeouts() }
+    var tuning: PGTuning { PGTuning() }
     var nowMilliseconds: UInt64 { nanoseconds() / 1_000_000 }
     var wallNanoseconds: UInt64 { nanoseconds() }
 
@@ -68,6 +68,6 @@ final class BenchOSD: OSDEnvironment {
     func stop(because reason: String) { Bench.fail("\(id) stopped: \(reason)") }
     func note(_ text: String) {}
     func warn(_ text: String) {}
-    func endPause(_ number: UInt32, for group: GroupSlot, afterMilliseconds: UInt64) {}
+    func endPause(_ number: UInt32, for group: PGSlot, afterMilliseconds: UInt64) {}
     func occurred(_ branch: RareBranch) {}
 }

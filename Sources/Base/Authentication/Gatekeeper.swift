@@ -22,7 +22,7 @@ public struct Credential: Sendable {
 }
 
 /// The authenticated identity of a peer, and what it may do.
-public struct ProvenPeer: Hashable, Sendable {
+public struct AuthenticatedPeer: Hashable, Sendable {
     /// Its entity, such as `client.vms` or `osd.3`.
     public var entity: String
     public var capabilities: Capabilities
@@ -42,12 +42,12 @@ public struct Admission: Sendable {
     /// The secret that the peer must prove to have.
     public var secret: Secret
     /// The identity that the peer then has.
-    public var peer: ProvenPeer
+    public var peer: AuthenticatedPeer
     /// The only number under which the peer may appear, if it is one of Ceph's clients and its ticket says so.
     public var clientNumber: UInt64?
 
     /// An admission with these values.
-    public init(secret: Secret, peer: ProvenPeer) {
+    public init(secret: Secret, peer: AuthenticatedPeer) {
         self.secret = secret
         self.peer = peer
     }
@@ -65,10 +65,10 @@ public protocol Gatekeeper: AnyObject, SendableMetatype {
     /// True when peers of this host may connect without authentication, which is so until authentication is enabled.
     var admitsUnproven: Bool { get }
     /// False when the credential of a connected peer has expired: the peer has to reconnect, and show a newer one.
-    func isStillValid(_ peer: ProvenPeer) -> Bool
+    func isStillValid(_ peer: AuthenticatedPeer) -> Bool
 }
 
 extension Gatekeeper {
     public func credential(for service: Service, at address: String) -> Credential? { credential(for: service) }
-    public func isStillValid(_ peer: ProvenPeer) -> Bool { true }
+    public func isStillValid(_ peer: AuthenticatedPeer) -> Bool { true }
 }

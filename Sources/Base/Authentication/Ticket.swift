@@ -53,7 +53,7 @@ public struct Ticket: Hashable, Sendable {
 
     /// The owner of the ticket, for a service.
     public func admission(to service: Service) -> Admission {
-        let peer = ProvenPeer(entity: entity.text, capabilities: Capabilities([service: capability]))
+        let peer = AuthenticatedPeer(entity: entity.text, capabilities: Capabilities([service: capability]))
         var admission = Admission(secret: secret, peer: peer)
         admission.clientNumber = clientNumber
         return admission

@@ -15,7 +15,7 @@ extension Ticket {
             writer.writeU8(service.rawValue)
             writer.writeU64(key.generation)
         }
-        let sealed = Sealing.seal(encoded, header: header, key: key.secret.bytes, nonce: nonce)
+        let sealed = AESGCM.seal(encoded, header: header, key: key.secret.bytes, nonce: nonce)
         return Bytes.encoding(capacity: header.count + nonce.count + sealed.count) { writer in
             writer.writeRaw(header)
             writer.writeRaw(nonce)
@@ -35,8 +35,8 @@ extension Ticket {
         var reader = ByteReader(label)
         guard (try? reader.readU8()) == Self.form, (try? reader.readU8()) == service.rawValue,
             let generation = try? reader.readU64(), let key = keys[generation],
-            let nonce = try? reader.readRaw(Sealing.nonceSize), let sealed = try? reader.readRaw(reader.remaining),
-            let plain = Sealing.open(
+            let nonce = try? reader.readRaw(AESGCM.nonceSize), let sealed = try? reader.readRaw(reader.remaining),
+            let plain = AESGCM.open(
                 sealed, header: label[0..<Self.headerSize], key: key.secret.bytes, nonce: nonce),
             let ticket = try? Ticket(decoding: plain)
         else { return nil }

@@ -36,7 +36,7 @@ final class ExportLimits: @unchecked Sendable {
     }
 
     /// The limits of an image that was just opened. If they cannot be read, the image is closed again.
-    static func of(_ image: OpenImage<ExportReply>) async throws -> ExportLimits {
+    static func of(_ image: ImageSession<ExportReply>) async throws -> ExportLimits {
         let read: @Sendable () async throws -> RateLimits = { [weak image] in
             guard let image else { throw RBDError(errno: ENOENT, "the image is closed") }
             // It may have been moved since. The settings of a pool are outside all namespaces.

@@ -42,7 +42,7 @@ package enum ImageContext: Hashable, Sendable {
         }
     }
 
-    var question: ImageQuestion {
+    var question: ImageQuery {
         switch self {
         case .allocation: .hasData
         case .depth: .depth

@@ -62,7 +62,7 @@ public final class ImageDirectory: ExportDirectory {
                 let spec = found.spec
                 let (loop, pool) = await loops.open(in: found.pool)
                 do {
-                    let image = try await OpenImage<ExportReply>.open(
+                    let image = try await ImageSession<ExportReply>.open(
                         found.name, at: spec.snapshot, in: pool, for: user,
                         report: { news in
                             report(news.line(about: spec))

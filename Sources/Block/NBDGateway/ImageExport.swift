@@ -66,9 +66,9 @@ package enum ExportReply: ImageReply {
 
 /// Passes answers on to an export's image. Not generic, so that this path is compiled for NBD's replies.
 final class ExportReceiver: ReplyReceiver {
-    private let image: OpenImage<ExportReply>
+    private let image: ImageSession<ExportReply>
 
-    init(_ image: OpenImage<ExportReply>) { self.image = image }
+    init(_ image: ImageSession<ExportReply>) { self.image = image }
 
     func received(_ reply: OperationReply, token: UInt64) { image.received(reply, token: token) }
 }
@@ -85,7 +85,7 @@ final class ExportReceiver: ReplyReceiver {
 public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
     let spec: ImageSpec
     let key: FoundImage.Key
-    let image: OpenImage<ExportReply>
+    let image: ImageSession<ExportReply>
     let isReadOnly: Bool
     /// A client's connection was lost, and none has come since: the client may be about to return.
     private let isMissingClient = Atomic(false)
@@ -105,7 +105,7 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
 
     /// `closed` is called when the image is closed.
     init(
-        spec: ImageSpec, key: FoundImage.Key, image: OpenImage<ExportReply>, isReadOnly: Bool,
+        spec: ImageSpec, key: FoundImage.Key, image: ImageSession<ExportReply>, isReadOnly: Bool,
         isAlone: Bool, limits: ExportLimits, until end: ServerEnd, use: LoopUse,
         closed: @escaping @Sendable () async -> Void
     ) {

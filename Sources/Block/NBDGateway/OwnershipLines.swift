@@ -1,6 +1,6 @@
 import RBD
 
-extension OwnershipNews {
+extension OwnershipEvent {
     /// One line for the gateway's log: what has happened to an export, and what to do.
     func line(about spec: ImageSpec) -> String {
         switch self {

@@ -179,7 +179,7 @@ enum CephLockClass {
 extension ObjectLock.Holder {
     /// By which Ceph's clients know the holder: its number and address, or what stands for those of our own.
     var entity: CephEntity {
-        CephEntity(.client, Int64(bitPattern: CephRun.client(named: name)?.number ?? client))
+        CephEntity(.client, Int64(bitPattern: CephInstance.client(named: name)?.number ?? client))
     }
-    var address: CephAddress { CephRun.client(named: name)?.address ?? CephRun.address(ofOurs: client) }
+    var address: CephAddress { CephInstance.client(named: name)?.address ?? CephInstance.address(ofOurs: client) }
 }

@@ -29,7 +29,7 @@ extension OSDMap {
         public var removedOSDs: [OSDID] = []
         public var crush: CRUSHMap?
         /// Groups whose exceptions change: an empty list, or `OSDID.none` for a primary, removes the entry.
-        public var exceptions = GroupExceptions()
+        public var exceptions = PGExceptions()
         /// Client instances that are blocklisted, with the second in which that ends; 0 removes the entry.
         public var blocklist: [UInt64: UInt64] = [:]
         /// The same for addresses.
@@ -83,7 +83,7 @@ extension OSDMap {
                     try OSDMap.osdNumber(from: &r)
                 }
                 increment.crush = try r.readOptional { r throws(WireError) in try CRUSHMap(from: &r) }
-                if version >= 2 { increment.exceptions = try GroupExceptions(from: &r) }
+                if version >= 2 { increment.exceptions = try PGExceptions(from: &r) }
                 if version >= 3 { increment.blocklist = try OSDMap.blocklist(from: &r) }
                 increment.resultChecksum = try r.readU32()
                 guard version < 6 else {

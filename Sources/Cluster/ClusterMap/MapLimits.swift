@@ -10,7 +10,7 @@ public enum MapLimits {
     public static let pools = 4096
     /// OSDs of a cluster.
     public static let osds = 16384
-    /// Groups of a cluster that one kind of exception (`GroupExceptions`) may name.
+    /// Groups of a cluster that one kind of exception (`PGExceptions`) may name.
     public static let exceptions = 1 << 20
     /// Runs of removed snapshots of a pool.
     public static let snapRuns = 32768

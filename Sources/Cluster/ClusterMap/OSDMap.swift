@@ -15,7 +15,7 @@ public struct OSDMap: Sendable {
     public var crush: CRUSHMap { didSet { crushSum = KnownSum() } }
     private var crushSum = KnownSum()
     /// Groups that are not, or not only, where CRUSH places them.
-    public var exceptions: GroupExceptions
+    public var exceptions: PGExceptions
     /// Client instances whose requests are refused, with the second of the monitors' clock in which that ends.
     public var blocklist: [UInt64: UInt64] = [:]
     /// The same for all clients at an address. Empty below `FormatLevel` 3.
@@ -33,7 +33,7 @@ public struct OSDMap: Sendable {
         pools = [:]
         nextPool = PoolID(1)
         osds = OSDTable()
-        exceptions = GroupExceptions()
+        exceptions = PGExceptions()
     }
 
     public func pool(named name: Name) -> Pool? { pools.values.first { $0.name == name } }
@@ -75,7 +75,7 @@ public struct OSDMap: Sendable {
                 guard map.osds[id] == nil else { throw WireError("\(id) stands twice in the map") }
                 map.osds[id] = record
             }
-            if version >= 2 { map.exceptions = try GroupExceptions(from: &r) }
+            if version >= 2 { map.exceptions = try PGExceptions(from: &r) }
             if version >= 3 { map.blocklist = try Self.blocklist(from: &r) }
             if version >= 4 { map.flags = MapFlags(rawValue: try r.readU32()) }
             if version >= 5 { map.monitors = try MonitorRecord.list(from: &r) }

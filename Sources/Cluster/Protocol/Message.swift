@@ -4,7 +4,7 @@ import Wire
 public enum Message: Sendable {
     case operation(OperationRequest)
     case operationReply(OperationReply)
-    case group(GroupMessage)
+    case group(PGMessage)
     indirect case monitor(MonitorMessage)
     case heartbeat(Heartbeat)
     indirect case watchEvent(WatchEvent)
@@ -50,7 +50,7 @@ public enum Message: Sendable {
             request.isForReplica = kind == .replicaRead
             self = .operation(request)
         case .operationReply: self = .operationReply(try OperationReply(from: &reader))
-        case .group: self = .group(try GroupMessage(from: &reader))
+        case .group: self = .group(try PGMessage(from: &reader))
         case .monitor: self = .monitor(try MonitorMessage(from: &reader))
         case .heartbeat: self = .heartbeat(try Heartbeat(from: &reader))
         case .watchEvent: self = .watchEvent(try WatchEvent(from: &reader))

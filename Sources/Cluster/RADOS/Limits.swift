@@ -36,7 +36,7 @@ public enum ClientLimits {
         precondition(
             requestsInFlight >= administrativeRequests, "an administrative call must fit into what is in flight")
         precondition(
-            requestsInFlight + urgentRequests < GroupLimits.logEntriesKept,
+            requestsInFlight + urgentRequests < PGLimits.logEntriesKept,
             "a group must remember all that is sent again")
         precondition(requestsWaiting >= requestsInFlight, "what waits its turn must hold a full window")
     }

@@ -27,7 +27,7 @@ public struct ConsensusWrite: Sendable {
     /// What to write.
     public let record: Record
     /// To be written with it: see `ConsensusState`.
-    public let words: [MemberID: GivenWord]
+    public let words: [MemberID: PromiseWatermark]
     /// Only `ConsensusCore.stored` can access these messages.
     let then: [Outgoing]
 

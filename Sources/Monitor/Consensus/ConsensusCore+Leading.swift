@@ -64,7 +64,7 @@ extension ConsensusCore {
     mutating func stopLeading() {
         guard leading != nil else { return }
         // Its leases are still valid.
-        if let end = support(for: times.lease), end > now { pledge = Pledge(until: end, leader: me, run: run) }
+        if let end = support(for: times.lease), end > now { pledge = LeaderLease(until: end, leader: me, run: run) }
         leading = nil
     }
 

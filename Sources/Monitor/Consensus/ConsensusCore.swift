@@ -4,7 +4,7 @@ import Wire
 /// up.
 ///
 /// Events come with the time of the member's monotonic clock, and each call returns what is to be done. The members
-/// choose a leader by how well they hear each other (`Hearing`). This only determines when a member tries to lead:
+/// choose a leader by how well they hear each other (`Connectivity`). This only determines when a member tries to lead:
 /// promises and ballots alone make decisions safe. `docs/internals/monitors.md` has the invariants.
 public struct ConsensusCore: Sendable {
     /// This member.
@@ -16,13 +16,13 @@ public struct ConsensusCore: Sendable {
     let run: UInt64
     let times: ConsensusTimes
     var now: UInt64
-    var hearing: Hearing
-    var pledge: Pledge
+    var hearing: Connectivity
+    var pledge: LeaderLease
     /// The ballot of the leader that this member follows.
     var following: Ballot?
     var leading: Leadership?
     /// What is certainly on this member's disk.
-    var word: GivenWord
+    var word: PromiseWatermark
     /// Members that have heard of this run, and members that remember more of this member than it does, with the time
     /// since when.
     var confirmed: Set<MemberID> = []
@@ -35,7 +35,7 @@ public struct ConsensusCore: Sendable {
     var actions: [ConsensusAction] = []
 
     /// For a time, this member votes for no leader but this one.
-    struct Pledge {
+    struct LeaderLease {
         var until: UInt64
         /// Nil after a start, when this member votes for no leader at all: it has forgotten earlier pledges.
         var leader: MemberID?
@@ -53,10 +53,10 @@ public struct ConsensusCore: Sendable {
         self.state = state
         self.times = times
         self.now = now
-        hearing = Hearing(me: me, times: times)
+        hearing = Connectivity(me: me, times: times)
         word = state.word
         // A member that decides alone never had another one to pledge to.
-        pledge = Pledge(until: state.members == Members(alone: me) ? now : now + times.pledge)
+        pledge = LeaderLease(until: state.members == Members(alone: me) ? now : now + times.pledge)
     }
 
     // MARK: Events
@@ -236,7 +236,7 @@ public struct ConsensusCore: Sendable {
 
     // MARK: Heartbeats
 
-    private mutating func hear(_ beat: Beat, from member: MemberID) {
+    private mutating func hear(_ beat: QuorumHeartbeat, from member: MemberID) {
         guard hearing.record(beat, from: member, state.members, now: now) else { return }
         remember(beat, from: member)
         if let leading, beat.follows == leading.ballot, let echo = beat.echo, echo.run == run, echo.time <= now {
@@ -250,7 +250,7 @@ public struct ConsensusCore: Sendable {
         if let following, following != before { self.beat() }
     }
 
-    private mutating func follow(_ beat: Beat, from leader: MemberID) {
+    private mutating func follow(_ beat: QuorumHeartbeat, from leader: MemberID) {
         guard let ballot = beat.leads else {
             if following?.member == leader { following = nil }
             return
@@ -259,7 +259,7 @@ public struct ConsensusCore: Sendable {
         guard raise(to: ballot, of: leader, beat.sent.run) else { return }
         if isNew { persist(.promise(ballot), then: [.init(message: myPromise, to: leader)]) }
         following = ballot
-        pledge = Pledge(until: now + times.pledge, leader: leader, run: beat.sent.run)
+        pledge = LeaderLease(until: now + times.pledge, leader: leader, run: beat.sent.run)
         // In one ballot, there is only one value for an epoch.
         if let accepted = state.accepted, accepted.ballot == ballot, accepted.epoch <= beat.committed {
             commit(accepted.entry)
@@ -272,7 +272,8 @@ public struct ConsensusCore: Sendable {
         let heard = hearing.heard(now: now)
         for member in hearing.audience(state.members) {
             let echo = hearing[member]?.beat.sent
-            var beat = Beat(sent: Stamp(run: run, time: now), committed: state.committed, promised: state.promised)
+            var beat = QuorumHeartbeat(
+                sent: Stamp(run: run, time: now), committed: state.committed, promised: state.promised)
             beat.echo = echo
             beat.leads = hasMajority ? leading?.ballot : nil
             beat.follows = following

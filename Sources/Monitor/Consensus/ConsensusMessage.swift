@@ -4,7 +4,7 @@ import Wire
 /// again.
 public enum ConsensusMessage: Hashable, Sendable {
     /// "I am here": which members the sender hears, how well, and which one it follows.
-    case beat(Beat)
+    case beat(QuorumHeartbeat)
     /// "I want to lead": asks for a promise to accept nothing of lower ballots.
     case collect(Ballot, run: UInt64)
     /// The promise, with what was accepted before it.
@@ -30,7 +30,7 @@ public struct Stamp: Hashable, Sendable {
 }
 
 /// A heartbeat. One exchange shows how well two members hear each other, and renews the follower's pledge.
-public struct Beat: Hashable, Sendable {
+public struct QuorumHeartbeat: Hashable, Sendable {
     /// When it was sent.
     public var sent: Stamp
     /// `sent` of the newest heartbeat from the receiver.
@@ -52,8 +52,8 @@ public struct Beat: Hashable, Sendable {
     public var hears: [Heard] = []
     /// What is on the sender's disk, and what it remembers of the receiver's. Releases before 0.2 neither send nor read
     /// this.
-    public var word: GivenWord?
-    public var yours: GivenWord?
+    public var word: PromiseWatermark?
+    public var yours: PromiseWatermark?
 
     /// How well a member is heard.
     public struct Heard: Hashable, Sendable {
@@ -143,7 +143,7 @@ extension ConsensusMessage {
 
     private init(from reader: inout ByteReader) throws(WireError) {
         switch try reader.readU8() {
-        case 1: self = .beat(try Beat(from: &reader))
+        case 1: self = .beat(try QuorumHeartbeat(from: &reader))
         case 2: self = .collect(try Ballot(from: &reader), run: try reader.readU64())
         case 3:
             self = .promise(
@@ -176,7 +176,7 @@ extension Stamp {
     }
 }
 
-extension Beat {
+extension QuorumHeartbeat {
     fileprivate init(from reader: inout ByteReader) throws(WireError) {
         sent = try Stamp(from: &reader)
         echo = try reader.readOptional { r throws(WireError) in try Stamp(from: &r) }
@@ -193,8 +193,8 @@ extension Beat {
             Heard(member: MemberID(try r.readU32()), score: try r.readU16())
         }
         guard reader.remaining > 0 else { return }
-        word = try reader.readOptional { r throws(WireError) in try GivenWord(from: &r) }
-        yours = try reader.readOptional { r throws(WireError) in try GivenWord(from: &r) }
+        word = try reader.readOptional { r throws(WireError) in try PromiseWatermark(from: &r) }
+        yours = try reader.readOptional { r throws(WireError) in try PromiseWatermark(from: &r) }
     }
 
     fileprivate func encode(into writer: inout ByteWriter) {

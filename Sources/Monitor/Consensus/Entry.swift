@@ -42,7 +42,7 @@ public struct ConsensusState: Hashable, Sendable {
     /// The members that decide the next epoch; nil for a member that knows nothing yet and learns from others.
     public var members: Members?
     /// What the other members have said about their disks. It does no harm if this is less than they said last.
-    public var words: [MemberID: GivenWord] = [:]
+    public var words: [MemberID: PromiseWatermark] = [:]
 
     /// A state with these values.
     public init(

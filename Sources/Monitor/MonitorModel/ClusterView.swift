@@ -7,8 +7,8 @@ import Wire
 package struct ClusterView {
     package let identity: MonitorIdentity
     package let map: OSDMap
-    package let groups: GroupTable
-    package let watch: OSDWatch
+    package let groups: PGTable
+    package let watch: OSDTracker
     /// The time of day, in seconds since 1970.
     package let wallSeconds: UInt64
     /// Records that only monitors see.
@@ -28,7 +28,7 @@ package struct ClusterView {
     /// Lines of the cluster log that are in no epoch yet.
     package let lines: [LogLine]
     /// The reports of gateways.
-    package let gateways: GatewayWatch
+    package let gateways: GatewayTracker
     /// The newest report of each pool's schedules.
     package let schedules: [PoolID: ScheduleReport]
     /// The monitor's monotonic clock.
@@ -45,11 +45,11 @@ package struct ClusterView {
 
     /// A view with these values.
     package init(
-        identity: MonitorIdentity, map: OSDMap, groups: GroupTable, watch: OSDWatch, wallSeconds: UInt64,
+        identity: MonitorIdentity, map: OSDMap, groups: PGTable, watch: OSDTracker, wallSeconds: UInt64,
         records: MonitorRecords, unguessable: @escaping (Int) -> Bytes, osdsWithKey: @escaping () -> Set<OSDID>,
         peerLevels: @escaping () -> (osds: [OSDID: FormatLevel], clients: [String: FormatLevel]),
         entitiesHere: @escaping () -> Set<String>, quorum: [QuorumMember], firstMap: @escaping () -> Bytes,
-        lines: [LogLine], gateways: GatewayWatch, rivals: [OSDID: Endpoint], started: [String: String], began: UInt64,
+        lines: [LogLine], gateways: GatewayTracker, rivals: [OSDID: Endpoint], started: [String: String], began: UInt64,
         turnSilence: UInt64, schedules: [PoolID: ScheduleReport], nowMilliseconds: UInt64
     ) {
         self.identity = identity
@@ -75,8 +75,8 @@ package struct ClusterView {
     }
 
     /// The groups of a pool in order.
-    package func states(of pool: Pool) -> [GroupState] { GroupStates(map, groups, watch).states(of: pool) }
+    package func states(of pool: Pool) -> [PGState] { PGStates(map, groups, watch).states(of: pool) }
 
     /// All groups in order.
-    package var allStates: [GroupState] { GroupStates(map, groups, watch).all }
+    package var allStates: [PGState] { PGStates(map, groups, watch).all }
 }

@@ -86,7 +86,7 @@ package struct MapDraft {
     }
 
     /// Changes exceptions of groups. An empty list, or `OSDID.none` for a primary, removes the entry.
-    package mutating func set(_ changes: GroupExceptions) {
+    package mutating func set(_ changes: PGExceptions) {
         map.exceptions.apply(changes)
         increment.exceptions.gather(changes)
     }

@@ -139,7 +139,7 @@ extension ObjectStore {
         guard !found.isEmpty else { return }
         try forEach(StoreKeys.objectTag) { key, value throws(WireError) in
             guard let blocks = found[try ObjectRecord(value).number] else { return }
-            unvouched.append(UnvouchedObject(object: try StoreKeys.objectID(key), blocks: blocks))
+            unvouched.append(DamagedObject(object: try StoreKeys.objectID(key), blocks: blocks))
         }
     }
 

@@ -37,7 +37,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
     /// Blocks that could not be restored because the journal was damaged or the block file was truncated, in the order
     /// of the objects. This start found them, or an earlier one after which `forgetUnvouched` was not called. Reads of
     /// these blocks fail until they are overwritten completely. Everything else is as it was committed.
-    public internal(set) var unvouched: [UnvouchedObject] = []
+    public internal(set) var unvouched: [DamagedObject] = []
     /// The keys that record these losses in the metadata store.
     var lossKeys: [Bytes] = []
 
@@ -93,7 +93,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
     var loads = Loads()
     /// The pages of the map that the current transaction has changed, and the shared places that are in no page yet.
     var changedPages: [UInt32] = []
-    var changedShares: [UnitPlace] = []
+    var changedShares: [UnitExtent] = []
     var conversion = Conversion()
     var coalescing = Coalescing()
     /// Whether the current transaction overwrites whole units in place.
@@ -115,7 +115,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
     var readsQueued = 0
     /// Calls of `secondPassed` since the last read began.
     var secondsSinceRead = 2
-    var deviceWatch = DeviceWatch()
+    var deviceWatch = DeviceTracker()
     var refusals = ReadRefusals()
 
     var completions: [Completion] = []
@@ -351,7 +351,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
 }
 
 /// An object that has lost the newest content of some of its blocks.
-public struct UnvouchedObject: Hashable, Sendable {
+public struct DamagedObject: Hashable, Sendable {
     /// The object.
     public var object: ObjectID
     /// Numbers of the blocks of 4 KiB in it, in order.

@@ -9,9 +9,9 @@ import Wire
 /// outside.
 struct LocalCopy {
     /// The state of the copy. Its last update, log tail and count of missing objects match the log and `missing`.
-    private(set) var info: GroupInfo
+    private(set) var info: PGInfo
     /// The newest operations, and the requests that made them.
-    private(set) var log = GroupLog()
+    private(set) var log = PGLog()
     /// The objects that the copy does not have in the version that the log names.
     private(set) var missing: MissingSet = [:]
     /// Everything up to here is durable.
@@ -22,25 +22,25 @@ struct LocalCopy {
     private var group: PGID { info.group }
 
     /// The copy of a member that has nothing yet.
-    init(of group: PGID, cutAt epoch: Epoch) { info = GroupInfo(group: group, cutAt: epoch) }
+    init(of group: PGID, cutAt epoch: Epoch) { info = PGInfo(group: group, cutAt: epoch) }
 
     /// The copy as it is stored; nil when there is none.
     ///
     /// - Parameter keys: the group's keys in a range, in order.
     init?(stored keys: (_ from: Bytes, _ to: Bytes) -> [KeyValue]) throws(WireError) {
-        guard let first = keys(GroupKeys.info, GroupKeys.logStart).first else { return nil }
+        guard let first = keys(PGKeys.info, PGKeys.logStart).first else { return nil }
         var reader = ByteReader(first.value)
-        info = try GroupInfo(from: &reader)
-        log = GroupLog(tail: info.logTail)
-        for pair in keys(GroupKeys.requestsStart, GroupKeys.requestsEnd) {
-            let records = try GroupKeys.requests(from: pair.value)
-            log.remember(GroupLog.Batch(upTo: try GroupKeys.version(pair.key), requests: records))
+        info = try PGInfo(from: &reader)
+        log = PGLog(tail: info.logTail)
+        for pair in keys(PGKeys.requestsStart, PGKeys.requestsEnd) {
+            let records = try PGKeys.requests(from: pair.value)
+            log.remember(PGLog.Batch(upTo: try PGKeys.version(pair.key), requests: records))
         }
-        for pair in keys(GroupKeys.logStart, GroupKeys.logEnd) {
+        for pair in keys(PGKeys.logStart, PGKeys.logEnd) {
             var reader = ByteReader(pair.value)
             log.append(try LogEntry(from: &reader))
         }
-        for pair in keys(GroupKeys.missingStart, GroupKeys.missingEnd) {
+        for pair in keys(PGKeys.missingStart, PGKeys.missingEnd) {
             var reader = ByteReader(pair.value)
             let lacking = try MissingObject(from: &reader)
             missing[lacking.object] = lacking
@@ -67,7 +67,7 @@ struct LocalCopy {
     }
 
     /// Stores the info as it is.
-    var keepingInfo: Transaction.Operation { .setGroupKeys(group, entries: [GroupKeys.entry(info)]) }
+    var keepingInfo: Transaction.Operation { .setGroupKeys(group, entries: [PGKeys.entry(info)]) }
 
     /// Everything up to a version is durable.
     mutating func committed(through version: Version) { committedThrough = version }
@@ -85,7 +85,7 @@ struct LocalCopy {
             if let before = transaction.logEntry {
                 transaction.operations.append(.setGroupKeys(group, entries: [before.entry]))
             }
-            transaction.logEntry = (group, GroupKeys.entry(entry))
+            transaction.logEntry = (group, PGKeys.entry(entry))
         }
     }
 
@@ -100,17 +100,17 @@ struct LocalCopy {
         let (added, dropped) = log.trim(to: version, requestsKept: requestsKept)
         info.logTail = log.tail
         var steps: [Transaction.Operation] = [
-            .removeGroupKeys(group, from: GroupKeys.logStart, to: GroupKeys.logAfter(version))
+            .removeGroupKeys(group, from: PGKeys.logStart, to: PGKeys.logAfter(version))
         ]
-        steps += dropped.map { GroupKeys.removal(of: GroupKeys.requests($0), in: group) }
-        if let added { steps.append(.setGroupKeys(group, entries: [GroupKeys.entry(added)])) }
+        steps += dropped.map { PGKeys.removal(of: PGKeys.requests($0), in: group) }
+        if let added { steps.append(.setGroupKeys(group, entries: [PGKeys.entry(added)])) }
         return steps
     }
 
     /// Adds requests that were ordered before the log begins.
-    mutating func remember(_ batch: GroupLog.Batch) -> Transaction.Operation {
+    mutating func remember(_ batch: PGLog.Batch) -> Transaction.Operation {
         log.remember(batch)
-        return .setGroupKeys(group, entries: [GroupKeys.entry(batch)])
+        return .setGroupKeys(group, entries: [PGKeys.entry(batch)])
     }
 
     /// Adopts the history that the primary found; the caller has to store the info, too.
@@ -119,30 +119,30 @@ struct LocalCopy {
         var keys: [KeyValue] = []
         if activation.info.lastBackfill == .nothing {
             // The copy will be compared object by object, so its old log is meaningless.
-            log = GroupLog(tail: activation.info.logTail)
-            steps.append(.removeGroupKeys(group, from: GroupKeys.logStart, to: GroupKeys.logEnd))
-            steps.append(.removeGroupKeys(group, from: GroupKeys.requestsStart, to: GroupKeys.requestsEnd))
+            log = PGLog(tail: activation.info.logTail)
+            steps.append(.removeGroupKeys(group, from: PGKeys.logStart, to: PGKeys.logEnd))
+            steps.append(.removeGroupKeys(group, from: PGKeys.requestsStart, to: PGKeys.requestsEnd))
             if !activation.requests.isEmpty {
-                let batch = GroupLog.Batch(upTo: log.tail, requests: activation.requests)
+                let batch = PGLog.Batch(upTo: log.tail, requests: activation.requests)
                 log.remember(batch)
-                keys.append(GroupKeys.entry(batch))
+                keys.append(PGKeys.entry(batch))
             }
         } else {
             precondition(
                 activation.rewindTo >= log.tail, "group \(group): rewind to \(activation.rewindTo) behind \(log.tail)")
             log.rewind(to: activation.rewindTo)
             steps.append(
-                .removeGroupKeys(group, from: GroupKeys.logAfter(activation.rewindTo), to: GroupKeys.logEnd))
+                .removeGroupKeys(group, from: PGKeys.logAfter(activation.rewindTo), to: PGKeys.logEnd))
         }
         for entry in activation.entries where entry.version > log.head { log.append(entry) }
-        steps.append(.removeGroupKeys(group, from: GroupKeys.missingStart, to: GroupKeys.missingEnd))
+        steps.append(.removeGroupKeys(group, from: PGKeys.missingStart, to: PGKeys.missingEnd))
         info = activation.info
         info.logTail = log.tail
         precondition(log.head == info.lastUpdate, "group \(group): activated \(info), log ends at \(log.head)")
         setMissing(Dictionary(activation.missing.map { ($0.object, $0) }, uniquingKeysWith: { $1 }))
         arriving.removeAll()
         committedThrough = min(committedThrough, info.lastUpdate)
-        keys += activation.entries.map { GroupKeys.entry($0) } + activation.missing.map { GroupKeys.entry($0) }
+        keys += activation.entries.map { PGKeys.entry($0) } + activation.missing.map { PGKeys.entry($0) }
         steps.append(.setGroupKeys(group, entries: keys))
         return steps
     }
@@ -162,7 +162,7 @@ struct LocalCopy {
     /// From now on the copy lacks the object, or lacks another version of it.
     mutating func lack(_ lacking: MissingObject) -> Transaction.Operation {
         note(lacking)
-        return .setGroupKeys(group, entries: [GroupKeys.entry(lacking), GroupKeys.entry(info)])
+        return .setGroupKeys(group, entries: [PGKeys.entry(lacking), PGKeys.entry(info)])
     }
 
     /// The entry came without its data, so the copy lacks the object in that version. The caller has to store the info,
@@ -171,7 +171,7 @@ struct LocalCopy {
         let have = missing[entry.object]?.have ?? entry.prior
         let lacking = MissingObject(object: entry.object, need: entry.version, have: have)
         note(lacking)
-        return .setGroupKeys(group, entries: [GroupKeys.entry(lacking)])
+        return .setGroupKeys(group, entries: [PGKeys.entry(lacking)])
     }
 
     /// The copy has the correct version of the object, or should no longer have the object.
@@ -179,7 +179,7 @@ struct LocalCopy {
         arriving.remove(object)
         guard missing.removeValue(forKey: object) != nil else { return [] }
         info.missingCount = UInt32(missing.count)
-        return [GroupKeys.removal(of: GroupKeys.missing(object), in: group), keepingInfo]
+        return [PGKeys.removal(of: PGKeys.missing(object), in: group), keepingInfo]
     }
 
     /// The first part of an object is stored. The stored data is not yet any version of the object, so from now on the
@@ -200,7 +200,7 @@ struct LocalCopy {
     mutating func fill(to position: BackfillPosition, lacking: [MissingObject]) -> Transaction.Operation {
         info.lastBackfill = position
         for object in lacking { note(object) }
-        return .setGroupKeys(group, entries: lacking.map { GroupKeys.entry($0) } + [GroupKeys.entry(info)])
+        return .setGroupKeys(group, entries: lacking.map { PGKeys.entry($0) } + [PGKeys.entry(info)])
     }
 
     // MARK: What all members know
@@ -230,8 +230,8 @@ struct LocalCopy {
         next.info.historyLastEpochClean = info.historyLastEpochClean
         self = next
         return [
-            .removeGroupKeys(group, from: GroupKeys.logStart, to: GroupKeys.snapsStart),
-            .removeGroupKeys(group, from: GroupKeys.trimmedStart, to: GroupKeys.trimmedEnd),
+            .removeGroupKeys(group, from: PGKeys.logStart, to: PGKeys.snapsStart),
+            .removeGroupKeys(group, from: PGKeys.trimmedStart, to: PGKeys.trimmedEnd),
             keepingInfo,
         ]
     }
@@ -257,8 +257,8 @@ struct LocalCopy {
     ///
     /// - Parameter parts: all copies that make up the merged group; nil when it has to be compared object by object.
     mutating func join(_ parts: [LocalCopy]?, at version: Version) {
-        log = GroupLog(tail: version)
-        if info.isEmpty { info = GroupInfo(group: group, cutAt: version.epoch) }
+        log = PGLog(tail: version)
+        if info.isEmpty { info = PGInfo(group: group, cutAt: version.epoch) }
         info.cutAt = version.epoch
         (info.lastUpdate, info.logTail) = (version, version)
         info.lastBackfill = parts == nil ? .nothing : .complete

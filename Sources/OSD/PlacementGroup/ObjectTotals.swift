@@ -83,7 +83,7 @@ extension PlacementGroup {
     func continueCounting() {
         guard isActivated, !totals.isDone else { return }
         let hasClones = !host.groupKeys(
-            id, from: GroupKeys.snapsStart, to: GroupKeys.snapsEnd, limit: 1
+            id, from: PGKeys.snapsStart, to: PGKeys.snapsEnd, limit: 1
         ).isEmpty
         if hasClones {
             countVersions()

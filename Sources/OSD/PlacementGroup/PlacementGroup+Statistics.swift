@@ -13,7 +13,7 @@ extension PlacementGroup {
     package func hasStored(_ version: Version) -> Bool { version <= copy.committedThrough || version.epoch != interval }
 
     /// What the primary reports to the monitor about the group.
-    public var statistics: GroupStatistics {
+    public var statistics: PGStatistics {
         var (state, waitingFor) = condition
         if acting.count < Int(intervals.current.size) { state.formUnion([.undersized, .degraded]) }
         if acting != up { state.insert(.remapped) }
@@ -24,7 +24,7 @@ extension PlacementGroup {
             state.insert(.scrubbing)
             if scrub.run?.kind.isDeep == true { state.insert(.deep) }
         }
-        var result = GroupStatistics(group: id, state: state, waitingFor: waitingFor, lastUpdate: info.lastUpdate)
+        var result = PGStatistics(group: id, state: state, waitingFor: waitingFor, lastUpdate: info.lastUpdate)
         result.interval = interval
         result.trimmed = snapsTrimmed
         result.counts = counts
@@ -36,8 +36,8 @@ extension PlacementGroup {
     }
 
     /// The state of the group, and the OSDs that it waits for.
-    private var condition: (GroupStatistics.State, waitingFor: [OSDID]) {
-        var state: GroupStatistics.State = []
+    private var condition: (PGStatistics.State, waitingFor: [OSDID]) {
+        var state: PGStatistics.State = []
         switch phase {
         case .blocked(let osds):
             return ([osds.isEmpty ? .incomplete : .down], osds)
@@ -59,8 +59,8 @@ extension PlacementGroup {
     }
 
     /// Numbers of objects and copies; zeros until the group is activated.
-    private var counts: GroupStatistics.Counts {
-        var counts = GroupStatistics.Counts()
+    private var counts: PGStatistics.Counts {
+        var counts = PGStatistics.Counts()
         guard isActivated else { return counts }
         let (objects, bytes) = totals.told
         (counts.objects, counts.bytes, counts.sharedBytes) = (objects, bytes.own, bytes.shared)

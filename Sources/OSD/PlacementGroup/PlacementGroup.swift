@@ -11,9 +11,9 @@ import Wire
 /// its log entry and info. The client gets its reply after all have committed. With every new interval the members
 /// first agree on one history (peering), and every member stores that agreement (activation). Only then does the group
 /// serve. Members recover what they lack alongside client I/O (recovery, backfill).
-public final class PlacementGroup<Host: GroupHost> {
+public final class PlacementGroup<Host: PGHost> {
     public let id: PGID
-    public let slot: GroupSlot
+    public let slot: PGSlot
     /// The host owns this object. Unsafe, because a counted reference would cost an atomic operation at every effect.
     unowned(unsafe) let host: Host
     /// The objects that belong to the group.
@@ -24,16 +24,16 @@ public final class PlacementGroup<Host: GroupHost> {
     var copy: LocalCopy
 
     /// The group's progress towards service.
-    public private(set) var phase = GroupPhase.stray
+    public private(set) var phase = PGPhase.stray
     /// The purpose of each transaction that the store has not committed yet, oldest first.
     var commits: Deque<CommitPurpose> = []
     /// False while the OSD goes through the maps of the past.
     public private(set) var hasBegun = false
     /// Peering queries that wait until all transactions handed to the store are durable: a member reports only what is
     /// on its disk.
-    var deferred: [(from: OSDID, message: GroupMessage)] = []
+    var deferred: [(from: OSDID, message: PGMessage)] = []
     /// Messages that wait behind a write for which the store loads something. That write is the first.
-    var backlog: Deque<(from: OSDID, message: GroupMessage)> = []
+    var backlog: Deque<(from: OSDID, message: PGMessage)> = []
     /// On a replica: the writes that its reads must not see yet.
     var unconfirmed = UnconfirmedWrites()
 
@@ -46,7 +46,7 @@ public final class PlacementGroup<Host: GroupHost> {
     /// The objects that are being sent to members, and paused work.
     var transfers = Transfers()
     /// Unfound objects that an administrator gives up.
-    var givingUp: GivingUp?
+    var givingUp: UnfoundResolution?
     /// Writes that some member has not committed, in version order.
     var writes: Deque<PendingWrite> = []
     /// How far the log had come at certain times, to tell the age of those writes.
@@ -82,7 +82,7 @@ public final class PlacementGroup<Host: GroupHost> {
     var isRemoving = false
 
     /// Loads the group from the store; everything else begins with the first call of `begin`.
-    public init(id: PGID, slot: GroupSlot, pool: Pool, intervals: IntervalHistory, host: Host) {
+    public init(id: PGID, slot: PGSlot, pool: Pool, intervals: IntervalHistory, host: Host) {
         self.id = id
         self.slot = slot
         self.host = host
@@ -99,8 +99,8 @@ public final class PlacementGroup<Host: GroupHost> {
         do {
             guard let stored = try LocalCopy(stored: { host.groupKeys(id, from: $0, to: $1) }) else { return }
             copy = stored
-            for pair in host.groupKeys(id, from: GroupKeys.trimmedStart, to: GroupKeys.trimmedEnd) {
-                trimming.trimmed.insert(try GroupKeys.trimmedRun(pair))
+            for pair in host.groupKeys(id, from: PGKeys.trimmedStart, to: PGKeys.trimmedEnd) {
+                trimming.trimmed.insert(try PGKeys.trimmedRun(pair))
             }
             damage = try KnownDamage(of: id, stored: { host.groupKeys(id, from: $0, to: $1) })
         } catch {
@@ -114,11 +114,11 @@ public final class PlacementGroup<Host: GroupHost> {
 
     /// The newest epoch that the stored copy of a group refers to, which may not be in any map; none without a copy.
     public static func newestEpoch(of group: PGID, in host: Host) -> Epoch {
-        let stored = host.groupKeys(group, from: GroupKeys.info, to: GroupKeys.logStart, limit: 1)
+        let stored = host.groupKeys(group, from: PGKeys.info, to: PGKeys.logStart, limit: 1)
         guard let value = stored.first?.value else { return .none }
         do {
             var reader = ByteReader(value)
-            let info = try GroupInfo(from: &reader)
+            let info = try PGInfo(from: &reader)
             return max(info.cutAt, info.lastEpochStarted)
         } catch {
             preconditionFailure("group \(group) cannot be read from the store: \(error)")
@@ -145,8 +145,8 @@ public final class PlacementGroup<Host: GroupHost> {
         case note
     }
 
-    public var info: GroupInfo { copy.info }
-    public var log: GroupLog { copy.log }
+    public var info: PGInfo { copy.info }
+    public var log: PGLog { copy.log }
     /// What this copy lacks.
     public var missing: MissingSet { copy.missing }
 
@@ -178,9 +178,9 @@ public final class PlacementGroup<Host: GroupHost> {
     /// A copy from an earlier release does not record which objects it covers: this stores it.
     private func noteRange() {
         guard !info.isEmpty,
-            host.groupKeys(id, from: ObjectRange.groupKey, to: GroupKeys.info, limit: 1).isEmpty
+            host.groupKeys(id, from: ObjectRange.groupKey, to: PGKeys.info, limit: 1).isEmpty
         else { return }
-        commit(Transaction([.setGroupKeys(id, entries: [GroupKeys.entry(range)])]), .note)
+        commit(Transaction([.setGroupKeys(id, entries: [PGKeys.entry(range)])]), .note)
     }
 
     /// Advances to the next epoch. The caller must give every epoch that moves the group, in order; before `begin`,
@@ -231,7 +231,7 @@ public final class PlacementGroup<Host: GroupHost> {
     public func lose(_ epochs: ClosedRange<Epoch>, among osds: [OSDID]) -> Bool {
         if info.historyLastEpochClean <= epochs.upperBound { intervals.lose(epochs, among: osds) }
         guard !info.isEmpty, epochs.contains(info.cutAt) else { return true }
-        let said = host.groupKeys(id, from: ObjectRange.groupKey, to: GroupKeys.info, limit: 1)
+        let said = host.groupKeys(id, from: ObjectRange.groupKey, to: PGKeys.info, limit: 1)
         return said.allSatisfy { $0.value == range.encoded }
     }
 
@@ -324,14 +324,14 @@ public final class PlacementGroup<Host: GroupHost> {
 
     /// A message from another member. The OSD has made sure that its own map is at least as new as the sender's
     /// interval.
-    public func received(_ message: GroupMessage, from: OSDID) {
+    public func received(_ message: PGMessage, from: OSDID) {
         precondition(message.group == id, "message for group \(message.group) given to \(id)")
         guard message.interval == interval else { return }
         guard backlog.isEmpty, isLoaded(for: message) else { return backlog.append((from, message)) }
         handle(message, from: from)
     }
 
-    func handle(_ message: GroupMessage, from: OSDID) {
+    func handle(_ message: PGMessage, from: OSDID) {
         switch message.body {
         case .replicate(let entry, let operations, let trimTo):
             replicate(CollectionOfOne(entry), operations, trimTo: trimTo, from: from)
@@ -366,7 +366,7 @@ public final class PlacementGroup<Host: GroupHost> {
     }
 
     /// Requests of a primary to its members.
-    private func receivedOrder(_ body: GroupMessage.Body, from: OSDID) {
+    private func receivedOrder(_ body: PGMessage.Body, from: OSDID) {
         switch body {
         case .scan(let after, let limit): answerScan(after: after, limit: limit, to: from)
         case .backfillProgress(let object, let lacking): noteProgress(object, lacking: lacking)
@@ -381,7 +381,7 @@ public final class PlacementGroup<Host: GroupHost> {
     }
 
     /// Reports of members to the primary.
-    private func receivedWord(_ body: GroupMessage.Body, from: OSDID) {
+    private func receivedWord(_ body: PGMessage.Body, from: OSDID) {
         guard isPrimary else { return }
         switch body {
         case .scanned(let objects, let more): receivedScan(objects, more: more, from: from)
@@ -416,14 +416,14 @@ public final class PlacementGroup<Host: GroupHost> {
 
     // MARK: Helpers
 
-    func enter(_ next: GroupPhase) {
+    func enter(_ next: PGPhase) {
         precondition(phase.mayBecome(next), "group \(id) goes from \(phase) to \(next)")
         phase = next
     }
 
-    func send(_ body: GroupMessage.Body, to osd: OSDID) {
+    func send(_ body: PGMessage.Body, to osd: OSDID) {
         precondition(osd != me, "group \(id) sends to itself")
-        host.send(GroupMessage(group: id, interval: interval, body: body), to: osd)
+        host.send(PGMessage(group: id, interval: interval, body: body), to: osd)
     }
 
     func commit(_ transaction: Transaction, _ purpose: CommitPurpose) {

@@ -88,14 +88,14 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
     private var blockHolders = NumberTable<UInt64>()
     /// The value in `holders` for such a unit.
     private static var several: UInt64 { .max }
-    private var ownership = GroupOwnership([])
+    private var ownership = PGOwnership([])
     /// Reference counts of shared units, as the store has counted them and as seen here.
-    private var counted: [UnitPlace: UInt32] = [:]
-    private var seen: [UnitPlace: UInt32] = [:]
+    private var counted: [UnitExtent: UInt32] = [:]
+    private var seen: [UnitExtent: UInt32] = [:]
     /// Which places the map of units covers, and those that it lists and no unit's record has named yet.
     private var conversion = Conversion()
     private var unseenUnits: [Bool] = []
-    private var unseenParts: Set<UnitPlace> = []
+    private var unseenParts: Set<UnitExtent> = []
     /// Stretches of units that are holes in the file.
     private var holes: Set<UInt32> = []
     /// Blocks that are in the journal.
@@ -255,7 +255,7 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
             if group != groups.last { groups.append(group) }
         }
         contents.groups = groups.count
-        ownership = GroupOwnership(groups)
+        ownership = PGOwnership(groups)
     }
 
     // MARK: - Units
@@ -285,7 +285,7 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
 
     /// Reports places that the map lists, but no object has.
     private mutating func checkMap() {
-        let units = unseenUnits.indices.filter { unseenUnits[$0] }.map { UnitPlace(unit: UInt32($0)) }
+        let units = unseenUnits.indices.filter { unseenUnits[$0] }.map { UnitExtent(unit: UInt32($0)) }
         for place in units + unseenParts.sorted(by: { ($0.unit, $0.first) < ($1.unit, $1.first) }) {
             found(.orphan, nil, "the map of units lists \(place), which no object has")
         }
@@ -344,7 +344,7 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
     }
 
     /// Checks one place of a unit. False if it cannot be read.
-    private mutating func isUsable(_ place: UnitPlace, _ number: UInt64, _ index: Int) -> Bool {
+    private mutating func isUsable(_ place: UnitExtent, _ number: UInt64, _ index: Int) -> Bool {
         let owner = owners[number]?.id
         // A unit that several objects share is counted once.
         if holder(of: place.unit) == 0 { contents.units += 1 }
@@ -376,7 +376,7 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
     private func holder(of unit: UInt32) -> UInt64 { Int(unit) < holders.count ? holders[Int(unit)] : 0 }
 
     /// Records that the object has the place. Returns an object that already has some of it.
-    private mutating func hold(_ place: UnitPlace, _ number: UInt64) -> UInt64? {
+    private mutating func hold(_ place: UnitExtent, _ number: UInt64) -> UInt64? {
         let holder = holders[Int(place.unit)]
         guard place.isPart else {
             holders[Int(place.unit)] = number
@@ -392,7 +392,7 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
         return other
     }
 
-    private func offset(of place: UnitPlace) -> UInt64 {
+    private func offset(of place: UnitExtent) -> UInt64 {
         superblock.dataStart + UInt64(Int(place.unit) * StoreLimits.unitSize + Int(place.first) * StoreLimits.blockSize)
     }
 

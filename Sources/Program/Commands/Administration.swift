@@ -36,7 +36,7 @@ public struct Administration: Sendable {
             entry.asked.split(separator: " ").map(String.init), arguments, try files.read(Command.inputKind))
         // Monitors of earlier releases know only one form.
         let special =
-            form == nil && Command.Answer.self != ScriptAnswer.self ? nil : try? ScriptAnswer(json: reply.output)
+            form == nil && Command.Answer.self != CephReport.self ? nil : try? CephReport(json: reply.output)
         let names = XMLNames(program.isOfCeph ? entry.root : "report")
         guard reply.errno == 0 else {
             if let special { try files.write(output.text(special, as: names), output) }

@@ -11,7 +11,7 @@ public struct Calling: Sendable {
     /// The name by which the program was called.
     public private(set) var program = ProgramName.nacre
     /// The cluster that is used if the command line names none.
-    public private(set) var cluster = ClusterWords()
+    public private(set) var cluster = ClusterArguments()
     /// The identity that is used if the command line names none.
     public private(set) var identity = KeyChoice.Words()
 
@@ -34,9 +34,9 @@ public struct Calling: Sendable {
         }
         self.program = program
         if let monitors = environment("NACRE_MON") {
-            cluster = ClusterWords(monitors: monitors).or(cluster)
+            cluster = ClusterArguments(monitors: monitors).or(cluster)
         } else if let file = environment("NACRE_CONF") {
-            cluster = ClusterWords(file: file)
+            cluster = ClusterArguments(file: file)
         }
         if let keyring = environment("NACRE_KEYRING") {
             (identity.keyring, identity.keyfile, identity.key) = (keyring, nil, nil)
@@ -44,7 +44,7 @@ public struct Calling: Sendable {
     }
 
     /// The cluster and the identity that a command line refers to.
-    func choices(typed arguments: [String]) -> (cluster: ClusterWords, identity: KeyChoice.Words) {
+    func choices(typed arguments: [String]) -> (cluster: ClusterArguments, identity: KeyChoice.Words) {
         var typed = Calling()
         _ = try? typed.extractOptions(from: Array(arguments.prefix { $0 != "--" }))
         return (typed.cluster.or(cluster), typed.identity.or(identity))

@@ -39,7 +39,7 @@ public struct CephSettings: Sendable {
     private var values: [String: String] = [:]
     /// The cluster's file, which can also contain settings. It is read only when one is needed. A command that cannot
     /// read it fails when it looks for the monitors.
-    private var cluster: ClusterWords?
+    private var cluster: ClusterArguments?
 
     private func value(_ name: String) -> String? {
         if let typed = values[name.replacing("_", with: "-")] { return typed }

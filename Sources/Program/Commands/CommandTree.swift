@@ -14,7 +14,7 @@ package enum CommandTree {
 
     /// The last ones in lists of commands.
     package static let others: [any ParsableCommand.Type] =
-        [UpgradeCommand.self, TurnCommand.self] + ClusterCommands.below("") + ScriptFamilies.all
+        [UpgradeCommand.self, TurnCommand.self] + ClusterCommands.below("") + CephCommandGroups.all
 
     /// The commands of `nacre osd`.
     package static let osd: [any ParsableCommand.Type] =

@@ -8,7 +8,7 @@ extension ClusterConnection {
     /// Asks the monitors of a cluster for what a new monitor with this name needs to join them.
     public static func primer(
         forMonitor name: String, of monitors: [Endpoint], key: KeyChoice
-    ) async throws(CommandError) -> MonitorPrimer {
+    ) async throws(CommandError) -> BootstrapState {
         try await primer("monitor", ["name": name], monitors, key)
     }
 
@@ -17,7 +17,7 @@ extension ClusterConnection {
     /// monitors, unless `always` is set.
     public static func primer(
         forVolunteer name: String, at place: Endpoint, always: Bool, of monitors: [Endpoint], key: KeyChoice
-    ) async throws(CommandError) -> MonitorPrimer? {
+    ) async throws(CommandError) -> BootstrapState? {
         do throws(CommandError) {
             let arguments = ["name": name, "address": "\(place)", "always": "\(always)"]
             return try await primer("volunteer", arguments, monitors, key)
@@ -29,7 +29,7 @@ extension ClusterConnection {
 
     private static func primer(
         _ word: String, _ arguments: [String: String], _ monitors: [Endpoint], _ key: KeyChoice
-    ) async throws(CommandError) -> MonitorPrimer {
+    ) async throws(CommandError) -> BootstrapState {
         let cluster = try await open(monitors: monitors, key: key, timeoutSeconds: 30)
         let reply: Result<CommandReply, CommandError>
         do throws(CommandError) {
@@ -38,7 +38,7 @@ extension ClusterConnection {
         await cluster.close()
         let answer = try reply.get()
         guard answer.errno == 0 else { throw CommandError(errno: answer.errno, answer.message) }
-        do throws(WireError) { return try MonitorPrimer(decoding: answer.output) } catch {
+        do throws(WireError) { return try BootstrapState(decoding: answer.output) } catch {
             throw CommandError(errno: EPROTO, "\(error): are this program and the monitor of the same version?")
         }
     }

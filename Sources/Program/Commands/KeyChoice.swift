@@ -121,9 +121,9 @@ public enum KeyFiles {
     public static let usualFile = "\(directory)/keyring"
     /// The files that may have the key of an entity, the most likely first.
     static func usual(_ name: EntityName, cluster: String?, in directory: String) -> [String] {
-        let usual = ClusterWords.usualNames[0]
+        let usual = ClusterArguments.usualNames[0]
         // Scripts call any cluster `ceph`.
-        let names = cluster.map { $0 == ClusterWords.usualNames[1] ? [$0, usual] : [$0] } ?? [usual]
+        let names = cluster.map { $0 == ClusterArguments.usualNames[1] ? [$0, usual] : [$0] } ?? [usual]
         return names.flatMap { ["\($0).\(name)", $0] }.map { "\(directory)/\($0).keyring" } + ["\(directory)/keyring"]
     }
 

@@ -71,7 +71,7 @@ public struct Membership: Hashable, Sendable {
     public init?(in directory: String) throws(CommandError) {
         let path = "\(directory)/\(Self.clusterFile)"
         guard access(path, F_OK) == 0 else { return nil }
-        monitors = try MonitorAddresses.chosen(ClusterWords(file: path))
+        monitors = try MonitorAddresses.chosen(ClusterArguments(file: path))
         let file = try ClusterFile(path, for: EntityName.administrator.text)
         cluster = file.value(of: Key.cluster).flatMap { UniqueID($0) }
         osds = file.value(of: Key.osds).flatMap { Int($0) }

@@ -4,7 +4,7 @@ import Glibc
 import Wire
 
 /// The options that choose a cluster; nil if one is not given.
-public struct ClusterWords: Sendable {
+public struct ClusterArguments: Sendable {
     /// Addresses of monitors.
     public var monitors: String?
     /// A file that has them.
@@ -33,7 +33,7 @@ public struct ClusterWords: Sendable {
     }
 
     /// These options, or those of the environment if they choose no cluster.
-    func or(_ ambient: ClusterWords) -> ClusterWords {
+    func or(_ ambient: ClusterArguments) -> ClusterArguments {
         guard !isEmpty() else { return ambient }
         var words = self
         words.ambientFile = ambient.file ?? ambient.ambientFile
@@ -71,13 +71,13 @@ public enum MonitorAddresses {
 
     /// The file of the default cluster.
     public static func usualFile(in directory: String = Self.directory) -> String {
-        "\(directory)/\(ClusterWords.usualNames[0]).conf"
+        "\(directory)/\(ClusterArguments.usualNames[0]).conf"
     }
 
     /// The given addresses, or those in the cluster's file. If a file is named and does not exist, that is an error
     /// even if addresses are given, because the user meant another cluster.
     public static func chosen(
-        _ words: ClusterWords, in directory: String = Self.directory
+        _ words: ClusterArguments, in directory: String = Self.directory
     ) throws(CommandError) -> [Endpoint] {
         let path = try words.path(in: directory)
         let named = try path.map { path throws(CommandError) in

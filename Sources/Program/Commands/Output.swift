@@ -55,7 +55,7 @@ public struct Output: Sendable {
     package func show(text: String) { if !text.isEmpty { write(text) } }
 
     /// The text of an answer that has its own forms.
-    package func text(_ answer: ScriptAnswer, as names: XMLNames) -> String {
+    package func text(_ answer: CephReport, as names: XMLNames) -> String {
         let text =
             switch format {
             case .plain: answer.text

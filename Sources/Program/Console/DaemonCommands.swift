@@ -76,13 +76,13 @@ struct MetricsOptions: ParsableArguments {
         help: ArgumentHelp(
             """
             The address where Prometheus finds the metrics, at /metrics; none switches them off. Default: port \
-            \(MetricsDoor.port), or \(MetricsDoor.gatewayPort) for `nacre nbd`, on loopback, unless \
+            \(MetricsServer.port), or \(MetricsServer.gatewayPort) for `nacre nbd`, on loopback, unless \
             `nacre config set global metrics_listen` opens it.
             """, valueName: "host:port"))
     var metricsListen: String?
 
-    func door(port: UInt16 = MetricsDoor.port) throws(CommandError) -> MetricsDoor {
-        MetricsDoor(try MetricsDoor.Place(metricsListen, port: port))
+    func door(port: UInt16 = MetricsServer.port) throws(CommandError) -> MetricsServer {
+        MetricsServer(try MetricsServer.Place(metricsListen, port: port))
     }
 }
 
@@ -219,7 +219,7 @@ struct UpCommand: AsyncParsableCommand {
         up.journalSize = try journal.bytes
         up.key = identity.key(of: nil)
         up.token = join
-        if let mon { up.others = try MonitorAddresses.chosen(ClusterWords(monitors: mon)) }
+        if let mon { up.others = try MonitorAddresses.chosen(ClusterArguments(monitors: mon)) }
         up.hasMonitor = !noMon
         up.disks = osdDisk
         up.osdsPerDisk = osdsPerDisk
@@ -300,7 +300,7 @@ struct MonitorCommand: AsyncParsableCommand {
             configuration.announced = door.announced
             configuration.name = name
             configuration.lostEpoch = acceptLostEpochs.map { Epoch($0) }
-            if let join { configuration.join = try MonitorAddresses.chosen(ClusterWords(monitors: join)) }
+            if let join { configuration.join = try MonitorAddresses.chosen(ClusterArguments(monitors: join)) }
             var words = KeyChoice.Words()
             words.keyring = keyring
             let key = join == nil ? .none : KeyChoice(words.or(Calling.current.identity))
@@ -489,7 +489,7 @@ struct NBDCommand: AsyncParsableCommand {
         }
         try encryption.apply(to: &configuration)
         let start = try daemon(configuration)
-        let door = try metrics.door(port: MetricsDoor.gatewayPort)
+        let door = try metrics.door(port: MetricsServer.gatewayPort)
         try await ProcessRunner.run(metrics: door, announce: announce) { serving in serving(try await start()) }
     }
 

@@ -20,12 +20,12 @@ package enum Program {
             var arguments = Array(typed.dropFirst())
             calling = try Calling(
                 program, environment: { getenv($0).map { String(cString: $0) } }, arguments: &arguments)
-            if program == .ceph { arguments = CephWords.normal(arguments) }
+            if program == .ceph { arguments = CephArguments.normal(arguments) }
             if program == .rados, arguments.isEmpty {
                 throw CommandError(errno: 1, "-h or --help for usage", isUsage: true)
             }
             try await Calling.$current.withValue(calling) { [arguments] in
-                if program == .ceph, CephWords.hasNoCommand(arguments), isatty(STDIN_FILENO) == 0 {
+                if program == .ceph, CephArguments.hasNoCommand(arguments), isatty(STDIN_FILENO) == 0 {
                     try await runLines(with: arguments, of: typed.first)
                 } else {
                     try await run(arguments, of: typed.first)
@@ -58,7 +58,7 @@ package enum Program {
         var last: CommandError?
         while let line = readLine() {
             do {
-                let words = CephWords.normal(try CephWords.split(line))
+                let words = CephArguments.normal(try CephArguments.split(line))
                 if words.isEmpty { continue }
                 if ["quit", "exit", "q"].contains(words[0]) { break }
                 try await run(options + words, of: path)
@@ -105,7 +105,7 @@ package enum Program {
         var named: [String]?
         // What a command itself reports takes precedence over its parts.
         func look(at value: Any) throws {
-            if let found = value as? any NamesThings {
+            if let found = value as? any NamesTargets {
                 named = try (named ?? []) + found.things
             } else {
                 for child in Mirror(reflecting: value).children { try look(at: child.value) }

@@ -48,7 +48,7 @@ struct S3Command: AsyncParsableCommand {
                 """)
         @Flag(help: "Also remove what was replaced or removed within the last hour. Downloads of it are cut off.")
         var includeAll = false
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         func run() async throws { try await asking.s3 { try await $0.sweep(isAll: includeAll) } }
     }
 
@@ -63,7 +63,7 @@ struct S3Command: AsyncParsableCommand {
             @Argument(help: "The user's name.") var name: Name
             @Option(help: "The name of the user in lists. Default: the name.") var displayName: String?
             @OptionGroup var key: S3KeyOptions
-            @OptionGroup var asking: AskingOptions
+            @OptionGroup var asking: ClientOptions
             func run() async throws {
                 try await asking.s3 {
                     try await $0.createUser(
@@ -76,7 +76,7 @@ struct S3Command: AsyncParsableCommand {
         struct List: AsyncParsableCommand {
             static let configuration = CommandConfiguration(
                 commandName: "ls", abstract: "Show the names of all users.", aliases: ["list"])
-            @OptionGroup var asking: AskingOptions
+            @OptionGroup var asking: ClientOptions
             func run() async throws { try await asking.s3 { try await $0.listUsers() } }
         }
 
@@ -84,7 +84,7 @@ struct S3Command: AsyncParsableCommand {
             static let configuration = CommandConfiguration(
                 commandName: "info", abstract: "Show a user's keys, limits and buckets with their sizes.")
             @Argument(help: "The user's name.") var name: Name
-            @OptionGroup var asking: AskingOptions
+            @OptionGroup var asking: ClientOptions
             func run() async throws { try await asking.s3 { try await $0.showUser(name) } }
         }
 
@@ -100,7 +100,7 @@ struct S3Command: AsyncParsableCommand {
                 help: ArgumentHelp(
                     "The size of all objects, with suffix K, M, G or T. 0 removes the limit.", valueName: "size"))
             var maxSize: String?
-            @OptionGroup var asking: AskingOptions
+            @OptionGroup var asking: ClientOptions
 
             func run() async throws {
                 guard maxObjects != nil || maxSize != nil else {
@@ -115,7 +115,7 @@ struct S3Command: AsyncParsableCommand {
             static let configuration = CommandConfiguration(
                 commandName: "rm", abstract: "Remove a user who has no buckets, with the keys.", aliases: ["remove"])
             @Argument(help: "The user's name.") var name: Name
-            @OptionGroup var asking: AskingOptions
+            @OptionGroup var asking: ClientOptions
             func run() async throws { try await asking.s3 { try await $0.removeUser(name) } }
         }
     }
@@ -130,7 +130,7 @@ struct S3Command: AsyncParsableCommand {
                 commandName: "create", abstract: "Give a user one more key.")
             @Argument(help: "The user's name.") var name: Name
             @OptionGroup var key: S3KeyOptions
-            @OptionGroup var asking: AskingOptions
+            @OptionGroup var asking: ClientOptions
             func run() async throws {
                 try await asking.s3 {
                     try await $0.createKey(
@@ -145,7 +145,7 @@ struct S3Command: AsyncParsableCommand {
                 aliases: ["remove"])
             @Argument(help: "The user's name.") var name: Name
             @Argument(help: "The access key.") var accessKey: String
-            @OptionGroup var asking: AskingOptions
+            @OptionGroup var asking: ClientOptions
             func run() async throws { try await asking.s3 { try await $0.removeKey(accessKey, of: name) } }
         }
     }
@@ -190,7 +190,7 @@ struct S3KeyOptions: ParsableArguments {
     var endpoint = "http://127.0.0.1:\(S3Administration.port)"
 }
 
-extension AskingOptions {
+extension ClientOptions {
     /// Works on users of S3.
     fileprivate func s3(_ body: (S3Administration) async throws -> Void) async throws {
         let output = output

@@ -82,7 +82,7 @@ public struct NBDConfiguration: Sendable {
     private func warnOfSerials(_ logger: Logger) {
         var exports: [[UInt8]: String] = [:]
         for (path, export) in machines {
-            let serial = Array(DiskTerms.serial(of: serials[path] ?? export))
+            let serial = Array(DiskProperties.serial(of: serials[path] ?? export))
             if let other = exports[serial], other != export {
                 logger.warning(
                     "\(other) and \(export) have one serial number, so a machine with both cannot tell them apart by it: add ,serial=TEXT to one"
@@ -135,7 +135,7 @@ public struct NBDConfiguration: Sendable {
             let (endsWhenUseless, all) = (endsWhenUseless && doors.isEmpty, doors)
             return RunningDaemon(
                 ready: "nbd " + bound.joined(separator: " "),
-                failed: { await endsWhenUseless ? ServerWatch.end(of: server) : nil },
+                failed: { await endsWhenUseless ? ServerTracker.end(of: server) : nil },
                 reload: { [encryption] in
                     guard let encryption else { return }
                     do {

@@ -26,7 +26,7 @@ public enum ProcessRunner {
     /// the error that made a daemon fail. The process exits at the latest `endingSeconds` seconds after any of these.
     /// `metrics` is the endpoint for Prometheus.
     public static func run(
-        last: String? = nil, endsWhenReady: Bool = false, endingSeconds: Int = 60, metrics: MetricsDoor? = nil,
+        last: String? = nil, endsWhenReady: Bool = false, endingSeconds: Int = 60, metrics: MetricsServer? = nil,
         announce: @Sendable (String) -> Void,
         start: @escaping Start
     ) async throws(CommandError) {

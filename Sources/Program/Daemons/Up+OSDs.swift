@@ -22,7 +22,7 @@ extension Up {
     func startOSDs(
         _ plan: Plan, _ home: Home, _ serving: @escaping @Sendable (RunningDaemon) -> Void
     ) async throws(CommandError) {
-        let companions = Companions(plan.names.map { directory + "/" + $0 }) {
+        let companions = OSDSupervisor(plan.names.map { directory + "/" + $0 }) {
             await canSpare($0, home)
         } isNeeded: {
             await isNeeded(home)
@@ -64,7 +64,7 @@ extension Up {
     }
 
     private func startOSD(
-        _ name: String, _ plan: Plan, _ home: Home, _ companions: Companions,
+        _ name: String, _ plan: Plan, _ home: Home, _ companions: OSDSupervisor,
         _ serving: @Sendable (RunningDaemon) -> Void
     ) async -> Progress {
         let place = "\(directory)/\(name)"
@@ -127,7 +127,7 @@ extension Up {
 
     /// A removed OSD is not started, unless the monitors know it again: they may have used an older copy of the maps for a while.
     private func startAgain(
-        _ name: String, _ plan: Plan, _ home: Home, _ companions: Companions,
+        _ name: String, _ plan: Plan, _ home: Home, _ companions: OSDSupervisor,
         _ serving: @Sendable (RunningDaemon) -> Void
     ) async {
         guard let store = plan.known.stores[name], let map = await map(home), map.osds[store.osd]?.uuid == store.id

@@ -4,33 +4,35 @@ import S3Format
 import Storage
 import Wire
 
-/// The object class `s3`: changes the rows of a leaf, see `LeafRequest`. It keeps together what must never come apart: the entry of an
+/// The object class `s3`: changes the rows of a leaf, see `IndexShardRequest`. It keeps together what must never come apart: the entry of an
 /// object, what else it has in the leaf, the garbage that it leaves, and the sums.
 package enum S3Class {
     package static func register(in classes: inout ObjectClasses) {
-        classes.register(LeafRequest.className, LeafRequest.method, changes: true) {
+        classes.register(IndexShardRequest.className, IndexShardRequest.method, changes: true) {
             context, input throws(ClassFailure) in
-            let request = try decode { () throws(WireError) in try LeafRequest(decoding: input) }
-            var draft = try LeafDraft(context, request)
+            let request = try decode { () throws(WireError) in try IndexShardRequest(decoding: input) }
+            var draft = try IndexShardDraft(context, request)
             for change in request.changes { try draft.apply(change) }
             return try draft.finish()
         }
-        classes.register(LeafRequest.className, LeafReshape.method, changes: true) {
+        classes.register(IndexShardRequest.className, IndexShardReshape.method, changes: true) {
             context, input throws(ClassFailure) in
-            let change = try decode { () throws(WireError) in try LeafReshape(decoding: input) }
-            guard try LeafDraft.range(context) == change.old else { throw .errno(Errno.canceled) }
-            try context.perform(.setAttribute(name: LeafRange.attribute, value: change.new.encoded))
+            let change = try decode { () throws(WireError) in try IndexShardReshape(decoding: input) }
+            guard try IndexShardDraft.range(context) == change.old else { throw .errno(Errno.canceled) }
+            try context.perform(.setAttribute(name: IndexShardRange.attribute, value: change.new.encoded))
             if let end = change.new.end, change.old.end.map({ end < $0 }) ?? true {
-                for row in LeafRow.ofNames { try context.perform(.removeOmapRange(from: row.key(end), to: row.end)) }
+                for row in IndexShardRow.ofNames {
+                    try context.perform(.removeOmapRange(from: row.key(end), to: row.end))
+                }
             }
-            var sums = try LeafDraft.sums(context)
+            var sums = try IndexShardDraft.sums(context)
             sums.add(change.arriving)
             sums.subtract(change.leaving)
-            return try context.perform(.setOmap(entries: [KeyValue(LeafRow.sums.prefix, sums.encoded)]))
+            return try context.perform(.setOmap(entries: [KeyValue(IndexShardRow.sums.prefix, sums.encoded)]))
         }
-        classes.register(LeafRequest.className, LeafRequest.removeMethod, changes: true) {
+        classes.register(IndexShardRequest.className, IndexShardRequest.removeMethod, changes: true) {
             context, input throws(ClassFailure) in
-            let range = try LeafDraft.range(context)
+            let range = try IndexShardDraft.range(context)
             let bucket = try decode { () throws(WireError) in
                 var reader = ByteReader(input)
                 return try UniqueID(from: &reader)
@@ -44,7 +46,7 @@ package enum S3Class {
         }
     }
 
-    private static func isEmpty(_ context: any ObjectContext, _ kinds: [LeafRow]) throws(ClassFailure) -> Bool {
+    private static func isEmpty(_ context: any ObjectContext, _ kinds: [IndexShardRow]) throws(ClassFailure) -> Bool {
         for kind in kinds {
             let output = try context.perform(.listOmap(after: .empty, prefix: kind.prefix, limit: 1))
             let count = try decode { () throws(WireError) in
@@ -62,41 +64,43 @@ package enum S3Class {
 }
 
 /// A leaf as the changes of a request so far leave it.
-private struct LeafDraft {
+private struct IndexShardDraft {
     private let context: any ObjectContext
     private let now: UInt64
-    private let range: LeafRange
+    private let range: IndexShardRange
     /// What the leaf has under the keys that the changes are about.
     private var rows: [Bytes: Bytes]
-    private var sums: LeafSums
+    private var sums: IndexShardUsage
     private var new: [Bytes: Bytes] = [:]
     private var gone: Set<Bytes> = []
     private var garbage: [Garbage] = []
 
-    static func range(_ context: any ObjectContext) throws(ClassFailure) -> LeafRange {
-        let value = try context.perform(.getAttribute(name: LeafRange.attribute))
-        return try S3Class.decode { () throws(WireError) in try LeafRange(decoding: value) }
+    static func range(_ context: any ObjectContext) throws(ClassFailure) -> IndexShardRange {
+        let value = try context.perform(.getAttribute(name: IndexShardRange.attribute))
+        return try S3Class.decode { () throws(WireError) in try IndexShardRange(decoding: value) }
     }
 
-    static func sums(_ context: any ObjectContext) throws(ClassFailure) -> LeafSums {
-        let output = try context.perform(.getOmap(keys: [LeafRow.sums.prefix]))
+    static func sums(_ context: any ObjectContext) throws(ClassFailure) -> IndexShardUsage {
+        let output = try context.perform(.getOmap(keys: [IndexShardRow.sums.prefix]))
         return try S3Class.decode { () throws(WireError) in
             var reader = ByteReader(output)
             let found = try reader.readArray(atMost: 1) { r throws(WireError) in try KeyValue(from: &r) }
-            return try found.first.map { row throws(WireError) in try LeafSums(decoding: row.value) } ?? LeafSums()
+            return try found.first.map { row throws(WireError) in try IndexShardUsage(decoding: row.value) }
+                ?? IndexShardUsage()
         }
     }
 
-    init(_ context: any ObjectContext, _ request: LeafRequest) throws(ClassFailure) {
+    init(_ context: any ObjectContext, _ request: IndexShardRequest) throws(ClassFailure) {
         range = try Self.range(context)
         guard range.bucket == request.bucket else { throw .errno(Errno.stale) }
         let time = context.wallNanoseconds / 1_000_000
-        guard request.now <= time + LeafRequest.clockSkew, time <= request.now + LeafRequest.life else {
+        guard request.now <= time + IndexShardRequest.clockSkew, time <= request.now + IndexShardRequest.life else {
             throw .errno(Errno.timedOut)
         }
         self.context = context
         now = request.now
-        let output = try context.perform(.getOmap(keys: [LeafRow.sums.prefix] + request.changes.flatMap(\.readKeys)))
+        let output = try context.perform(
+            .getOmap(keys: [IndexShardRow.sums.prefix] + request.changes.flatMap(\.readKeys)))
         rows = try S3Class.decode { () throws(WireError) in
             var reader = ByteReader(output)
             let found = try reader.readArray(atMost: 2 * S3FormatLimits.changes + 1) { r throws(WireError) in
@@ -105,12 +109,12 @@ private struct LeafDraft {
             return Dictionary(found.map { ($0.key, $0.value) }) { $1 }
         }
         sums =
-            try rows[LeafRow.sums.prefix].map { value throws(ClassFailure) in
-                try S3Class.decode { () throws(WireError) in try LeafSums(decoding: value) }
-            } ?? LeafSums()
+            try rows[IndexShardRow.sums.prefix].map { value throws(ClassFailure) in
+                try S3Class.decode { () throws(WireError) in try IndexShardUsage(decoding: value) }
+            } ?? IndexShardUsage()
     }
 
-    mutating func apply(_ change: LeafChange) throws(ClassFailure) {
+    mutating func apply(_ change: IndexShardChange) throws(ClassFailure) {
         if let name = change.name {
             guard range.contains(name) else { throw .errno(Errno.range) }
             guard !range.isMoving(name) else { throw .errno(Errno.busy) }
@@ -127,9 +131,9 @@ private struct LeafDraft {
             }
             entry.detailBytes = UInt32(details.count)
             try takeOut(name, replacedBy: entry)
-            set(LeafRow.entry.key(name), entry.encoded)
-            if !details.isEmpty { set(LeafRow.details.key(name), details) }
-            if !content.isEmpty { set(LeafRow.content.key(name), content) }
+            set(IndexShardRow.entry.key(name), entry.encoded)
+            if !details.isEmpty { set(IndexShardRow.details.key(name), details) }
+            if !content.isEmpty { set(IndexShardRow.content.key(name), content) }
             sums.add(entry, name)
         case .remove(let name): try takeOut(name, replacedBy: nil)
         case .begin(let name, let upload): set(UploadEntry.key(name, upload.number), upload.value)
@@ -139,7 +143,7 @@ private struct LeafDraft {
             remove(key)
             leave(Garbage(due: now, place: .upload(upload, attempt: 0), size: 0))
         case .forget(let keys):
-            guard keys.allSatisfy({ $0.count > 0 && $0[0] == LeafRow.garbage.rawValue }) else {
+            guard keys.allSatisfy({ $0.count > 0 && $0[0] == IndexShardRow.garbage.rawValue }) else {
                 throw .errno(Errno.invalid)
             }
             keys.forEach { remove($0) }
@@ -148,13 +152,13 @@ private struct LeafDraft {
 
     /// An object is no more what it was. Its content becomes garbage, unless the new entry has it.
     private mutating func takeOut(_ name: Bytes, replacedBy new: ObjectEntry?) throws(ClassFailure) {
-        let key = LeafRow.entry.key(name)
+        let key = IndexShardRow.entry.key(name)
         guard let value = rows[key] else { return }
         let old = try S3Class.decode { () throws(WireError) in try ObjectEntry(decoding: value) }
         sums.subtract(old, name)
         remove(key)
-        if old.detailBytes > 0 { remove(LeafRow.details.key(name)) }
-        if old.hasContentRow { remove(LeafRow.content.key(name)) }
+        if old.detailBytes > 0 { remove(IndexShardRow.details.key(name)) }
+        if old.hasContentRow { remove(IndexShardRow.content.key(name)) }
         if old.place != new?.place, let garbage = Garbage(of: old, at: now) { leave(garbage) }
     }
 
@@ -177,22 +181,22 @@ private struct LeafDraft {
 
     /// Has the object changed, and gives what is to be removed elsewhere.
     mutating func finish() throws(ClassFailure) -> Bytes {
-        guard !new.isEmpty || !gone.isEmpty else { return LeafOutcome(sums, []).encoded }
-        new[LeafRow.sums.prefix] = sums.encoded
+        guard !new.isEmpty || !gone.isEmpty else { return IndexShardOutcome(sums, []).encoded }
+        new[IndexShardRow.sums.prefix] = sums.encoded
         if !gone.isEmpty { try context.perform(.removeOmap(keys: gone.sorted())) }
         let entries = new.map { KeyValue($0.key, $0.value) }.sorted { $0.key < $1.key }
         try context.perform(.setOmap(entries: entries))
-        return LeafOutcome(sums, garbage).encoded
+        return IndexShardOutcome(sums, garbage).encoded
     }
 }
 
-extension LeafChange {
+extension IndexShardChange {
     /// The rows that decide what the change comes to.
     fileprivate var readKeys: [Bytes] {
         switch self {
         case .put(let name, _, _, _, let upload):
-            [LeafRow.entry.key(name)] + (upload.map { [UploadEntry.key(name, $0)] } ?? [])
-        case .remove(let name): [LeafRow.entry.key(name)]
+            [IndexShardRow.entry.key(name)] + (upload.map { [UploadEntry.key(name, $0)] } ?? [])
+        case .remove(let name): [IndexShardRow.entry.key(name)]
         case .begin: []
         case .abandon(let name, let upload): [UploadEntry.key(name, upload)]
         case .forget: []

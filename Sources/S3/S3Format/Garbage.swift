@@ -5,7 +5,7 @@ import Wire
 public struct Garbage: Hashable, Sendable {
     /// When it may go: milliseconds since 1970. Who reads it until then comes to its end.
     public var due: UInt64
-    public var place: ContentPlace
+    public var place: ContentLocation
     /// Bytes of it.
     public var size: UInt64
 
@@ -22,14 +22,14 @@ public struct Garbage: Hashable, Sendable {
         self.init(due: now + (isSmall ? 0 : Self.patience), place: entry.place, size: entry.size)
     }
 
-    public init(due: UInt64, place: ContentPlace, size: UInt64) {
+    public init(due: UInt64, place: ContentLocation, size: UInt64) {
         (self.due, self.place, self.size) = (due, place, size)
     }
 
     /// Its row, sorted by when it is due.
     public var row: KeyValue {
         let key = Bytes.encoding(capacity: 32) { writer in
-            writer.writeU8(LeafRow.garbage.rawValue)
+            writer.writeU8(IndexShardRow.garbage.rawValue)
             writer.writeU64(due.byteSwapped)
             place.encode(into: &writer)
         }
@@ -38,9 +38,9 @@ public struct Garbage: Hashable, Sendable {
 
     public init(_ row: KeyValue) throws(WireError) {
         var reader = ByteReader(row.key)
-        guard try reader.readU8() == LeafRow.garbage.rawValue else { throw WireError("a row of another kind") }
+        guard try reader.readU8() == IndexShardRow.garbage.rawValue else { throw WireError("a row of another kind") }
         due = try reader.readU64().byteSwapped
-        place = try ContentPlace(from: &reader)
+        place = try ContentLocation(from: &reader)
         try reader.expectEnd()
         var value = ByteReader(row.value)
         size = try value.readU64()

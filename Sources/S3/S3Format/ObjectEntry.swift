@@ -24,7 +24,7 @@ public struct BodyID: Hashable, Sendable {
 }
 
 /// Where the content of an object is.
-public enum ContentPlace: Hashable, Sendable {
+public enum ContentLocation: Hashable, Sendable {
     /// In a row of the leaf, or nowhere when the object has no bytes.
     case leaf
     /// In objects of its own, cut into pieces of 2^`order` bytes.
@@ -90,11 +90,11 @@ public struct ObjectEntry: Hashable, Sendable {
     /// Bytes of the content.
     public var size: UInt64
     public var tag: EntityTag
-    public var place: ContentPlace
+    public var place: ContentLocation
     /// Bytes of the row with headers and metadata; 0 without one.
     public var detailBytes: UInt32 = 0
 
-    public init(modified: UInt64, size: UInt64, tag: EntityTag, place: ContentPlace) {
+    public init(modified: UInt64, size: UInt64, tag: EntityTag, place: ContentLocation) {
         (self.modified, self.size, self.tag, self.place) = (modified, size, tag, place)
     }
 
@@ -114,7 +114,7 @@ public struct ObjectEntry: Hashable, Sendable {
         self = try reader.versioned("an object's entry", supported: Self.version) { r, _ throws(WireError) in
             let (modified, size) = (try r.readU64(), try r.readU64())
             let tag = try EntityTag(from: &r)
-            var entry = ObjectEntry(modified: modified, size: size, tag: tag, place: try ContentPlace(from: &r))
+            var entry = ObjectEntry(modified: modified, size: size, tag: tag, place: try ContentLocation(from: &r))
             entry.detailBytes = try r.readU32()
             return entry
         }

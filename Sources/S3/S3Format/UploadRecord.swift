@@ -68,13 +68,13 @@ public struct PartRecord: Hashable, Sendable {
     public var digest: Bytes
     public var size: UInt64
     /// Never in a leaf, unless it is empty.
-    public var place: ContentPlace
+    public var place: ContentLocation
     /// Milliseconds since 1970.
     public var modified: UInt64
     /// As headers have it; empty for none.
     public var checksum: String
 
-    public init(digest: Bytes, size: UInt64, place: ContentPlace, modified: UInt64, checksum: String) {
+    public init(digest: Bytes, size: UInt64, place: ContentLocation, modified: UInt64, checksum: String) {
         (self.digest, self.size, self.place) = (digest, size, place)
         (self.modified, self.checksum) = (modified, checksum)
     }
@@ -101,7 +101,7 @@ public struct PartRecord: Hashable, Sendable {
         var reader = ByteReader(bytes)
         self = try reader.versioned("a part of an upload", supported: 1) { r, _ throws(WireError) in
             PartRecord(
-                digest: try r.readRaw(16).compacted(), size: try r.readU64(), place: try ContentPlace(from: &r),
+                digest: try r.readRaw(16).compacted(), size: try r.readU64(), place: try ContentLocation(from: &r),
                 modified: try r.readU64(), checksum: try r.readString(atMost: S3FormatLimits.text))
         }
     }

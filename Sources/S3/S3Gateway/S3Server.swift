@@ -47,7 +47,7 @@ public final class S3Server: Sendable {
             .childChannelOption(.writeBufferWaterMark, value: marks)
             .childChannelInitializer { [limits] channel in
                 channel.eventLoop.makeCompletedFuture {
-                    guard let (outlet, connection) = try state.value.accept() else { throw TurnedAway() }
+                    guard let (outlet, connection) = try state.value.accept() else { throw RejectionReason() }
                     let pipeline = channel.pipeline.syncOperations
                     try pipeline.addHandler(Inlet(outlet) { [unowned connection] in connection.admits($0) })
                     try pipeline.addHandler(ByteToMessageHandler(HTTPRequestDecoder(limitConfiguration: limits)))
@@ -97,4 +97,4 @@ public struct S3ListenFailure: Error, Hashable, Sendable, CustomStringConvertibl
 }
 
 /// Why an accepted connection is closed at once.
-private struct TurnedAway: Error {}
+private struct RejectionReason: Error {}

@@ -12,7 +12,7 @@ import Wire
         try #require(socket >= 0)
         defer { close(socket) }
         let question = NetlinkFamily.question("nlctrl").request(number: 1)
-        let answer = try Errand(socket, question).run(room: 4096, milliseconds: 10_000)
+        let answer = try NetlinkHelper(socket, question).run(room: 4096, milliseconds: 10_000)
         guard case .message(let message) = try NetlinkMessage.answers(in: answer).first else {
             Issue.record("no message")
             return
@@ -29,7 +29,7 @@ import Wire
         words.family = 999
         let message = words.request(number: 2, isAcknowledged: false)
         let known = NetlinkFamily.question("nlctrl").request(number: 1, isAcknowledged: false)
-        let answer = try Errand(socket, message, question: known).run(room: 4096, milliseconds: 10_000)
+        let answer = try NetlinkHelper(socket, message, question: known).run(room: 4096, milliseconds: 10_000)
         guard case .message(let found) = try NetlinkMessage.answers(in: answer).first else {
             Issue.record("no message")
             return
@@ -37,7 +37,7 @@ import Wire
         #expect(try NetlinkFamily(found).id == 16)
         let unknown = NetlinkFamily.question("nacre-none").request(number: 1, isAcknowledged: false)
         let error = #expect(throws: MappingError.self) {
-            _ = try Errand(socket, message, question: unknown).run(room: 4096, milliseconds: 10_000)
+            _ = try NetlinkHelper(socket, message, question: unknown).run(room: 4096, milliseconds: 10_000)
         }
         #expect(error?.errno == ENOENT)
     }
@@ -53,7 +53,7 @@ import Wire
         }
         let (limit, device) = (try file("1280\n"), try file(""))
         defer { for descriptor in [limit, device] { close(descriptor) } }
-        var errand = Errand(device, Bytes("size"))
+        var errand = NetlinkHelper(device, Bytes("size"))
         errand.before = limit
         #expect(try errand.run(milliseconds: 10_000).count == 0)
         for (descriptor, text) in [(limit, "1280\n"), (device, "size")] {
@@ -70,7 +70,9 @@ import Wire
         defer { close(socket) }
         // A message of no type and without a wish for an answer.
         let nothing = Bytes([16, 0, 0, 0] + [UInt8](repeating: 0, count: 12))
-        let error = #expect(throws: MappingError.self) { try Errand(socket, nothing).run(room: 4096, milliseconds: 50) }
+        let error = #expect(throws: MappingError.self) {
+            try NetlinkHelper(socket, nothing).run(room: 4096, milliseconds: 50)
+        }
         #expect(error?.errno == ETIMEDOUT)
         #expect(try childrenWithSessions().isEmpty, "nobody waits for the end of who is left behind")
     }

@@ -61,7 +61,7 @@ import NBDGateway
 
             // Taken and forgotten by the OSD; the new interval has it sent again.
             try await daemon.withOSD { $0.isMute = true }
-            let image = try await OpenImage<Promised>.open("demo", in: cluster.pool(named: "rbd"), muted: daemon)
+            let image = try await ImageSession<Promised>.open("demo", in: cluster.pool(named: "rbd"), muted: daemon)
             let write = cluster.loop.makePromise(of: ImageOutcome.self)
             try await cluster.loop.submit {
                 image.write(offset: (4 << 20) - 2, data: Bytes([1, 2, 3, 4]), reply: Promised(promise: write))
@@ -164,11 +164,11 @@ private struct Promised: ImageReply {
     func finish(_ outcome: ImageOutcome) { promise.succeed(outcome) }
 }
 
-extension OpenImage {
+extension ImageSession {
     /// Opens an image while the OSD answers, then has it go mute again.
     fileprivate static func open(
         _ name: Name, in pool: RADOSPool, muted daemon: OneDaemonCluster
-    ) async throws -> OpenImage {
+    ) async throws -> ImageSession {
         try await daemon.withOSD { $0.isMute = false }
         let image = try await open(name, in: pool)
         try await daemon.withOSD { $0.isMute = true }

@@ -5,8 +5,8 @@ import Wire
 
 /// Transcripts of the transmission phase with structured replies and with extended headers.
 @Suite struct ChunkedReplyTests {
-    let structured = Terms(form: .structured, contexts: ["base:allocation", "x-test:colour"])
-    let extended = Terms(form: .extended, contexts: ["base:allocation", "x-test:colour"])
+    let structured = NegotiatedOptions(form: .structured, contexts: ["base:allocation", "x-test:colour"])
+    let extended = NegotiatedOptions(form: .extended, contexts: ["base:allocation", "x-test:colour"])
 
     private func error(_ failure: IOFailure, in heard: [UInt8], headerBytes: Int = 20) -> Bool {
         guard heard.count > headerBytes + 6 else { return false }
@@ -97,7 +97,7 @@ import Wire
             (8, [(1 << 40, 3)], [65_536, 3]),
         ]
         for each in cases {
-            let session = Session(Terms(form: .structured, contexts: ["base:allocation"]))
+            let session = Session(NegotiatedOptions(form: .structured, contexts: ["base:allocation"]))
             session.send(Say.request(Command.blockStatus, flags: each.flags, length: 65_536))
             #expect(session.export.calls == ["base:allocation 0+65536\(each.flags == 0 ? "" : " one")"])
             session.export.answerStatus(each.extents)
@@ -107,7 +107,8 @@ import Wire
     }
 
     @Test func anAnswerHasNotTooManyExtents() {
-        let session = Session(HeldExport(size: 1 << 40), terms: Terms(form: .structured, contexts: ["base:allocation"]))
+        let session = Session(
+            HeldExport(size: 1 << 40), terms: NegotiatedOptions(form: .structured, contexts: ["base:allocation"]))
         session.send(Say.request(Command.blockStatus, length: .max))
         session.export.answerStatus((0..<100_000).map { (512, $0 % 2) })
         #expect(session.hear().count == 20 + 4 + 8 * Limits.statusExtents)
@@ -136,7 +137,7 @@ import Wire
             session.send(request)
             #expect(error(.invalid, in: session.hear()))
         }
-        let without = Session(Terms(form: .structured))
+        let without = Session(NegotiatedOptions(form: .structured))
         without.send(Say.request(Command.blockStatus, cookie: 3, length: 1))
         #expect(error(.invalid, in: without.hear()), "no context was chosen")
     }
@@ -183,7 +184,8 @@ import Wire
 
     @Test func lengthsOf64BitsAreOneRequest() {
         let size: UInt64 = 1 << 50
-        let session = Session(HeldExport(size: size), terms: Terms(form: .extended, contexts: ["base:allocation"]))
+        let session = Session(
+            HeldExport(size: size), terms: NegotiatedOptions(form: .extended, contexts: ["base:allocation"]))
         session.send(
             Say.extended(Command.trim, length: size) + Say.extended(Command.writeZeroes, length: size)
                 + Say.extended(Command.cache, cookie: 4, length: size)
@@ -272,5 +274,5 @@ import Wire
 }
 
 extension Session {
-    fileprivate convenience init(_ terms: Terms) { self.init(HeldExport(), terms: terms) }
+    fileprivate convenience init(_ terms: NegotiatedOptions) { self.init(HeldExport(), terms: terms) }
 }

@@ -39,9 +39,10 @@ import Testing
             #expect(handshake.send(Say.option(OptionCode.startTLS)) == .beginEncryption)
             var again = handshake
             #expect(handshake.send(Say.go("disk")) == .open(name: "disk"))
-            #expect(handshake.machine.opened(disk, &handshake.output) == .beginTransmission(Terms()))
+            #expect(handshake.machine.opened(disk, &handshake.output) == .beginTransmission(NegotiatedOptions()))
             _ = again.send(Say.option(OptionCode.structuredReply) + Say.go("disk"))
-            #expect(again.machine.opened(disk, &again.output) == .beginTransmission(Terms(form: .structured)))
+            #expect(
+                again.machine.opened(disk, &again.output) == .beginTransmission(NegotiatedOptions(form: .structured)))
         }
     }
 

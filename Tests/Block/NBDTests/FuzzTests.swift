@@ -107,7 +107,7 @@ import Wire
     }
 
     private func randomRequest(
-        cookie: UInt64, size: UInt64, _ form: Terms.Form = .simple, _ random: inout Seeded
+        cookie: UInt64, size: UInt64, _ form: NegotiatedOptions.Form = .simple, _ random: inout Seeded
     ) -> Expected {
         let type = UInt16.random(in: 0...8, using: &random)
         let command = type == Command.disconnect ? Command.write : type
@@ -160,14 +160,14 @@ import Wire
         return expected
     }
 
-    @Test(.whenOptimised, arguments: [Terms.Form.simple, .structured, .extended])
-    func everyRequestIsAnsweredOnceAsItDeserves(form: Terms.Form) {
+    @Test(.whenOptimised, arguments: [NegotiatedOptions.Form.simple, .structured, .extended])
+    func everyRequestIsAnsweredOnceAsItDeserves(form: NegotiatedOptions.Form) {
         var random = Seeded(seed: Seeded.ofThisRun("\(#function) \(form)"))
         for _ in 0..<Seeded.rounds(100) {
             // In whole sectors, since the rest of the last one has rules of its own.
             let size = UInt64.random(in: 0...600, using: &random) * 512
             // Contexts can be chosen only where there are chunks to say them in.
-            let terms = Terms(form: form, contexts: form == .simple ? [] : ["base:allocation"])
+            let terms = NegotiatedOptions(form: form, contexts: form == .simple ? [] : ["base:allocation"])
             let session = Session(HeldExport(size: size), terms: terms)
             let requests = (0..<Int.random(in: 1...400, using: &random)).map {
                 randomRequest(cookie: UInt64($0), size: size, form, &random)
@@ -227,7 +227,7 @@ import Wire
     }
 
     /// The same for replies in chunks, each of which says how long it is.
-    private func check(_ heard: [UInt8], _ form: Terms.Form, against requests: [Expected]) {
+    private func check(_ heard: [UInt8], _ form: NegotiatedOptions.Form, against requests: [Expected]) {
         var replies = ByteBuffer(bytes: heard)
         var answered: Set<UInt64> = []
         while let magic = replies.readInteger(as: UInt32.self) {
@@ -257,8 +257,8 @@ import Wire
     @Test func garbageEndsInAViolationOrGoesOnButNeverCrashes() {
         var random = Seeded(seed: Seeded.ofThisRun(#function))
         for _ in 0..<Seeded.rounds(2000) {
-            let form = [Terms.Form.simple, .structured, .extended].randomElement(using: &random)!
-            let session = Session(terms: Terms(form: form, contexts: ["base:allocation", "x-test:colour"]))
+            let form = [NegotiatedOptions.Form.simple, .structured, .extended].randomElement(using: &random)!
+            let session = Session(terms: NegotiatedOptions(form: form, contexts: ["base:allocation", "x-test:colour"]))
             var bytes = (0..<Int.random(in: 1...20, using: &random)).flatMap { cookie in
                 randomRequest(cookie: UInt64(cookie), size: session.export.size, form, &random).bytes.prefix(5000)
             }

@@ -15,7 +15,7 @@ import Testing
             self.disk = disk
             machine = Transmission(
                 connection: ConnectionID(1), export: disk,
-                terms: Terms(form: .structured, contexts: disk.description.contexts), budget: ByteBudget()
+                terms: NegotiatedOptions(form: .structured, contexts: disk.description.contexts), budget: ByteBudget()
             ) {}
         }
 

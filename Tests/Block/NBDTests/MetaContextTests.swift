@@ -35,7 +35,7 @@ import Testing
     }
 
     /// The terms on which GO begins the transmission.
-    private func go(_ handshake: inout Handshake, _ name: String = "disk") -> Terms? {
+    private func go(_ handshake: inout Handshake, _ name: String = "disk") -> NegotiatedOptions? {
         guard handshake.send(Say.go(name)) == .open(name: name),
             case .beginTransmission(let terms) = handshake.machine.opened(disk, &handshake.output)
         else { return nil }
@@ -56,7 +56,7 @@ import Testing
         #expect(ask(&handshake, set, []) == [])
         #expect(ask(&handshake, set, ["base:", "qemu:", "x-other:thing"]) == [], "a namespace chooses nothing")
         #expect(ask(&handshake, set, ["qemu:allocation-depth", "base:allocation", "base:allocation"])?.count == 2)
-        #expect(go(&handshake) == Terms(form: .structured, contexts: Array(disk.contexts[..<2])))
+        #expect(go(&handshake) == NegotiatedOptions(form: .structured, contexts: Array(disk.contexts[..<2])))
     }
 
     @Test func contextsAreNamedByTheirBytes() {
@@ -86,7 +86,7 @@ import Testing
         var handshake = Handshake()
         #expect(handshake.send(Say.contexts(set, "disk", ["base:allocation"])) == .wait)
         #expect(handshake.replies() == [.invalid])
-        #expect(go(&handshake) == Terms())
+        #expect(go(&handshake) == NegotiatedOptions())
     }
 
     @Test func lyingLengthsAreInvalid() {
@@ -113,7 +113,7 @@ import Testing
             #expect(handshake.replies() == [.extendedHeadersRequired])
             #expect(ask(&handshake, set, ["base:allocation"])?.count == 1)
             var old = handshake
-            #expect(go(&handshake) == Terms(form: .extended, contexts: ["base:allocation"]))
+            #expect(go(&handshake) == NegotiatedOptions(form: .extended, contexts: ["base:allocation"]))
             guard case .close(.violation) = old.send(Say.option(OptionCode.exportName, Array("disk".utf8))) else {
                 Issue.record("EXPORT_NAME after extended headers is served")
                 continue

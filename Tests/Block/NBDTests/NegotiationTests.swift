@@ -46,7 +46,7 @@ import Testing
         for flags in [3, 1] as [UInt32] {
             var handshake = Handshake(flags: flags)
             #expect(handshake.send(Say.go("pool/image") + [1, 2, 3]) == .open(name: "pool/image"))
-            #expect(handshake.machine.opened(disk, &handshake.output) == .beginTransmission(Terms()))
+            #expect(handshake.machine.opened(disk, &handshake.output) == .beginTransmission(NegotiatedOptions()))
             #expect(handshake.hear() == information(OptionCode.go))
             #expect(Array(handshake.input.readableBytesView) == [1, 2, 3], "they belong to the transmission")
         }
@@ -58,7 +58,7 @@ import Testing
         #expect(handshake.machine.described(disk, &handshake.output) == .wait)
         #expect(handshake.hear() == information(OptionCode.info))
         #expect(handshake.send(Say.go("a")) == .open(name: "a"))
-        #expect(handshake.machine.opened(disk, &handshake.output) == .beginTransmission(Terms()))
+        #expect(handshake.machine.opened(disk, &handshake.output) == .beginTransmission(NegotiatedOptions()))
         #expect(handshake.hear() == information(OptionCode.go))
     }
 
@@ -84,7 +84,7 @@ import Testing
         for (flags, zeroes) in [(3, 0), (1, 124), (0, 124)] as [(UInt32, Int)] {
             var handshake = Handshake(flags: flags)
             #expect(handshake.send(Say.option(OptionCode.exportName, Array("x".utf8))) == .open(name: "x"))
-            #expect(handshake.machine.opened(disk, &handshake.output) == .beginTransmission(Terms()))
+            #expect(handshake.machine.opened(disk, &handshake.output) == .beginTransmission(NegotiatedOptions()))
             #expect(handshake.hear() == be(disk.size) + be(self.flags) + [UInt8](repeating: 0, count: zeroes))
         }
     }

@@ -9,7 +9,7 @@ import RBD
 /// What an image says of its parts: where data is, and what has changed.
 @Suite struct ExtentTests {
     private func ask(
-        _ rig: ImageRig, _ offset: UInt64, _ length: UInt64, isOne: Bool = false, _ question: ImageQuestion = .hasData
+        _ rig: ImageRig, _ offset: UInt64, _ length: UInt64, isOne: Bool = false, _ question: ImageQuery = .hasData
     ) -> [ImageExtent]? {
         let reply = rig.next()
         rig.image.ask(question, offset: offset, length: length, isOne: isOne, reply: reply)

@@ -85,11 +85,11 @@ import RBD
             #expect(error?.errno == 22)
         }
         let striped = try ImageLayout(order: 22, stripeUnit: 65_536, stripeCount: 4)
-        #expect(try LayoutWish().options(like: striped).layout == striped)
-        #expect(try LayoutWish(order: 20).options(like: striped).layout.stripeCount == 4)
-        #expect(throws: RBDError.self) { try LayoutWish(order: 12).options(like: striped) }
-        #expect(try LayoutWish(stripeCount: 1).options(like: striped).layout == ImageLayout())
-        #expect(throws: RBDError.self) { try LayoutWish(stripeCount: 2).options() }
+        #expect(try LayoutRequest().options(like: striped).layout == striped)
+        #expect(try LayoutRequest(order: 20).options(like: striped).layout.stripeCount == 4)
+        #expect(throws: RBDError.self) { try LayoutRequest(order: 12).options(like: striped) }
+        #expect(try LayoutRequest(stripeCount: 1).options(like: striped).layout == ImageLayout())
+        #expect(throws: RBDError.self) { try LayoutRequest(stripeCount: 2).options() }
         // Numbers that no image reaches.
         #expect(striped.bytes(of: .max, before: 1 << 62) == 0 && ImageLayout().objectCount(1) == 1)
     }

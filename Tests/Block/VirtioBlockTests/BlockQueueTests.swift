@@ -121,12 +121,12 @@ import VirtioBlock
 
     /// Without the bit for several queues Linux uses one, however many there are.
     @Test func aDiskHasManyQueues() {
-        #expect(DiskTerms(HeldDisk().description).features & 1 << 12 != 0)
+        #expect(DiskProperties(HeldDisk().description).features & 1 << 12 != 0)
     }
 
     @Test func serialNumbersEndAsNamesDo() throws {
-        #expect(DiskTerms.serial(of: "rbd/a").elementsEqual("rbd/a".utf8))
-        #expect(DiskTerms.serial(of: "fast/customer-1234-database").elementsEqual("stomer-1234-database".utf8))
+        #expect(DiskProperties.serial(of: "rbd/a").elementsEqual("rbd/a".utf8))
+        #expect(DiskProperties.serial(of: "fast/customer-1234-database").elementsEqual("stomer-1234-database".utf8))
         let (driver, disk) = (Driver(), HeldDisk())
         let queue = driver.queue(for: disk.description, serial: "mine")
         driver.ask(0, 8, room: 20)

@@ -39,9 +39,9 @@ final class Driver {
         close(record)
     }
 
-    var place: RingPlace {
+    var place: RingAddresses {
         let start = UInt64(UInt(bitPattern: start))
-        return RingPlace(
+        return RingAddresses(
             descriptors: start, used: start + UInt64(Self.usedAt), available: start + UInt64(Self.availableAt),
             count: Self.entries)
     }
@@ -49,7 +49,7 @@ final class Driver {
     /// A queue that begins here, as the next program would have it.
     func queue(for export: ExportDescription, serial: String? = nil) -> BlockQueue {
         let queue = BlockQueue(
-            connection: ConnectionID(1), terms: DiskTerms(export, serial: serial), budget: ByteBudget(),
+            connection: ConnectionID(1), terms: DiskProperties(export, serial: serial), budget: ByteBudget(),
             requestTurn: { _ in },
             call: {})
         let inflight = InflightMemory(record, queues: 1, entries: Self.entries)!

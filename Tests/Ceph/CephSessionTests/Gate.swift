@@ -16,10 +16,10 @@ final class Gate: CephMonitorGatekeeper {
 
     func admission(for label: Bytes) -> Admission? { known[label] }
     func admission(ofEntity name: Bytes) -> Admission? { known[name] }
-    func isStillValid(_ peer: ProvenPeer) -> Bool { true }
+    func isStillValid(_ peer: AuthenticatedPeer) -> Bool { true }
     var hasTickets: Bool { true }
 
-    func ticket(for peer: ProvenPeer, number: UInt64, secret: Secret) -> Bytes? {
+    func ticket(for peer: AuthenticatedPeer, number: UInt64, secret: Secret) -> Bytes? {
         let label = Bytes("ticket \(known.count)")
         var admission = Admission(secret: secret, peer: peer)
         admission.clientNumber = number
@@ -27,9 +27,9 @@ final class Gate: CephMonitorGatekeeper {
         return label
     }
 
-    func loginTicket(for peer: ProvenPeer, number: UInt64) -> Bytes { Bytes("\(peer.entity) is \(number)") }
+    func loginTicket(for peer: AuthenticatedPeer, number: UInt64) -> Bytes { Bytes("\(peer.entity) is \(number)") }
 
-    func isOwner(_ peer: ProvenPeer, of number: UInt64, showing ticket: Bytes) -> Bool {
+    func isOwner(_ peer: AuthenticatedPeer, of number: UInt64, showing ticket: Bytes) -> Bool {
         ticket == loginTicket(for: peer, number: number)
     }
 }

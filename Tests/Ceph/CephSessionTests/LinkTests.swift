@@ -9,7 +9,7 @@ import Wire
 @Suite struct LinkTests {
     /// A client at the other end, which writes what Debian's do.
     private struct Peer: ~Copyable {
-        var link: CephLink
+        var link: Msgr2Connection
         let gate: Gate
         private var parser = CephFrameParser()
         private var hasBanner = false
@@ -18,12 +18,12 @@ import Wire
             gate = Gate()
             let address = CephAddress(.second, CephAddress.Host(host) ?? .none, port: 4000, nonce: 0)
             let daemon = CephDaemon(service, number: number, nonce: nonce, seals: true)
-            link = CephLink(to: daemon, from: address, gatekeeper: gate)
+            link = Msgr2Connection(to: daemon, from: address, gatekeeper: gate)
         }
 
         /// Gives the link bytes, and returns what they came to.
-        mutating func say(_ bytes: Bytes) throws(WireError) -> [CephLink.Event] {
-            var events: [CephLink.Event] = []
+        mutating func say(_ bytes: Bytes) throws(WireError) -> [Msgr2Connection.Event] {
+            var events: [Msgr2Connection.Event] = []
             try bytes.withUnsafeBytes { raw throws(WireError) in
                 var input = raw
                 while let event = try link.next(&input) { events.append(event) }
@@ -33,7 +33,7 @@ import Wire
 
         mutating func say(
             _ tag: CephTag, _ body: (inout ByteWriter) -> Void
-        ) throws(WireError) -> [CephLink.Event] {
+        ) throws(WireError) -> [Msgr2Connection.Event] {
             var writer = ByteWriter(ofPayload: 256)
             writer.writeCephFrame(tag, .encoding(body))
             return try say(writer.finishPayload().joined)
@@ -68,7 +68,7 @@ import Wire
             }
         }
 
-        mutating func identify(dialing nonce: UInt32 = 0) throws(WireError) -> [CephLink.Event] {
+        mutating func identify(dialing nonce: UInt32 = 0) throws(WireError) -> [Msgr2Connection.Event] {
             _ = try say(.signature) { $0.writeRaw(Bytes(repeating: 0, count: 32)) }
             let own = CephAddress(.second, CephAddress.Host("127.0.0.1") ?? .none, port: 0, nonce: 77)
             let dialed = CephAddress(.second, own.host, port: 6789, nonce: nonce)

@@ -6,11 +6,11 @@ import Wire
 
 /// One of Ceph's clients with a key, as the page of their protocol has it.
 final class ProvingClient {
-    private var link: CephLink
+    private var link: Msgr2Connection
     /// Links do not keep it.
     private let gate: Gate
     private var parser = CephFrameParser()
-    private var sealed: CephSealedFrames?
+    private var sealed: Msgr2SecureFrames?
     /// All bytes from either end until the proof is over.
     private var sent: [UInt8] = []
     private var received: [UInt8] = []
@@ -44,7 +44,7 @@ final class ProvingClient {
         let dialed = CephAddress(.second, address.host, port: 6789, nonce: service == .manager ? CephManager.nonce : 0)
         nonce = dialed.nonce
         let daemon = CephDaemon(service == .manager ? .monitor : service, seals: true)
-        link = CephLink(to: daemon, from: address, gatekeeper: gate)
+        link = Msgr2Connection(to: daemon, from: address, gatekeeper: gate)
         _ = try say(Self.banner)
         _ = try say(
             .hello,
@@ -58,9 +58,9 @@ final class ProvingClient {
 
     // MARK: Frames
 
-    private func say(_ bytes: Bytes) throws -> [CephLink.Event] {
+    private func say(_ bytes: Bytes) throws -> [Msgr2Connection.Event] {
         if !isSigned { sent += bytes.array }
-        var events: [CephLink.Event] = []
+        var events: [Msgr2Connection.Event] = []
         try bytes.withUnsafeBytes { raw in
             var input = raw
             while let event = try link.next(&input) { events.append(event) }
@@ -69,14 +69,14 @@ final class ProvingClient {
         return events
     }
 
-    func say(_ tag: CephTag, _ part: Bytes) throws -> [CephLink.Event] {
+    func say(_ tag: CephTag, _ part: Bytes) throws -> [Msgr2Connection.Event] {
         var writer = ByteWriter(ofPayload: 256)
         if sealed == nil { writer.writeCephFrame(tag, part) } else { sealed?.write(tag, part, into: &writer) }
         return try say(writer.finishPayload().joined)
     }
 
     /// Sends a message that is open to all sorts of parts.
-    func send(front: Int, data: Int) throws -> [CephLink.Event] {
+    func send(front: Int, data: Int) throws -> [Msgr2Connection.Event] {
         let message = CephMessage(
             .request, tid: 5, front: Bytes(repeating: 1, count: front), data: Payload(Bytes(repeating: 2, count: data)))
         var writer = ByteWriter(ofPayload: 256)
@@ -188,7 +188,7 @@ final class ProvingClient {
 
     /// By the bits that name services.
     private func tickets(
-        _ reader: inout ByteReader, _ seal: CephSeal
+        _ reader: inout ByteReader, _ seal: CephxCipher
     ) throws -> [UInt32: (label: Bytes, key: Secret)] {
         #expect(try reader.readU8() == 1)
         var tickets: [UInt32: (label: Bytes, key: Secret)] = [:]
@@ -196,7 +196,7 @@ final class ProvingClient {
         return tickets
     }
 
-    private func ticket(_ reader: inout ByteReader, _ seal: CephSeal) throws -> (label: Bytes, key: Secret) {
+    private func ticket(_ reader: inout ByteReader, _ seal: CephxCipher) throws -> (label: Bytes, key: Secret) {
         _ = try reader.readU8()
         var hidden = try seal.open(try reader.readBytes(atMost: 4096), .ticketKey)
         _ = try hidden.readU8()
@@ -253,10 +253,10 @@ final class ProvingClient {
         return true
     }
 
-    private func sign(_ seal: CephSeal, _ connection: Bytes) throws {
+    private func sign(_ seal: CephxCipher, _ connection: Bytes) throws {
         if !connection.isEmpty {
             // What the daemon sends with, this end receives with.
-            sealed = CephSealedFrames(
+            sealed = Msgr2SecureFrames(
                 .encoding { w in
                     w.writeRaw(connection[0..<16])
                     w.writeRaw(connection[28..<40])

@@ -24,7 +24,7 @@ struct TestKeys: Sendable, CustomTestStringConvertible {
 
     /// Knows one name.
     static func knowing(_ name: String = "client.admin", _ byte: UInt8 = 1) -> TestKeys {
-        let peer = ProvenPeer(entity: name, capabilities: Capabilities([.osd: "allow *"]))
+        let peer = AuthenticatedPeer(entity: name, capabilities: Capabilities([.osd: "allow *"]))
         return TestKeys(known: [Bytes(name): Admission(secret: Secret(Bytes(repeating: byte, count: 32))!, peer: peer)])
     }
 
@@ -109,7 +109,7 @@ private final class Eavesdropper: ChannelInboundHandler {
         }
         #expect(try await client.wait { $0.received == [1] })
         let seen = try await server.run { $0.peers.first?.proven }
-        #expect(seen == ProvenPeer(entity: "client.admin", capabilities: Capabilities([.osd: "allow *"])))
+        #expect(seen == AuthenticatedPeer(entity: "client.admin", capabilities: Capabilities([.osd: "allow *"])))
         #expect(try await client.run { $0.peers.first?.proven?.entity } == "mon.a")
         try await client.shutdown()
         try await server.shutdown()

@@ -31,7 +31,7 @@ import Wire
         /// A connection on which that comes, in pieces.
         func knock(_ bytes: [UInt8], _ random: inout Seeded) throws {
             let id = try #require(node.core.accepted(from: "203.0.113.7:1", isLocal: false))
-            var proof: Proof? = node.core.proofOfAccepted(isSameHost: false)
+            var proof: AuthHandshake? = node.core.proofOfAccepted(isSameHost: false)
             var start = 0
             while start < bytes.count, node.core.connections[id.key] != nil {
                 let end = Int.random(in: (start + 1)...bytes.count, using: &random)
@@ -57,7 +57,7 @@ import Wire
     /// What somebody who knows the name, but not its key, would begin with; or who knows both, and is recorded.
     private static func clientHello(_ keys: TestKeys) throws -> [UInt8] {
         let credential = try #require(keys.shown)
-        let proof = try Proof(showing: credential, to: .monitor, at: "there", encrypted: true)
+        let proof = try AuthHandshake(showing: credential, to: .monitor, at: "there", encrypted: true)
         var bytes: [UInt8] = []
         proof.takeOutput { bytes += $0 }
         return bytes

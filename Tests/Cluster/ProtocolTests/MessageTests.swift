@@ -15,7 +15,7 @@ import Wire
     var samples: [Message] {
         let entry = LogEntry(
             kind: .modify, object: object, version: v(2), prior: v(1), request: RequestID(client: 1, number: 2))
-        var info = GroupInfo(group: group, cutAt: Epoch(8))
+        var info = PGInfo(group: group, cutAt: Epoch(8))
         info.lastUpdate = v(2)
         var part = ObjectPart(object: object, version: v(2), exists: true, size: 100)
         part.data = Bytes(repeating: 7, count: 50)
@@ -33,7 +33,7 @@ import Wire
             .removeGroupKeys(group, from: Bytes("a"), to: Bytes("b")), .removeGroup(group),
         ])
         let missing = [MissingObject(object: object, need: v(2), have: v(1))]
-        let bodies: [GroupMessage.Body] =
+        let bodies: [PGMessage.Body] =
             [
                 .replicate(entry: entry, operations: transaction, trimTo: v(1)), .replicated(v(2), isFull: true),
                 .queryInfo, .queryCommitted, .readFailed(object),
@@ -84,7 +84,7 @@ import Wire
         let endpoint = Endpoint(host: "127.0.0.1", port: 1)
         var statistics = OSDStatistics(
             id: OSDID(1), incarnation: 5, epoch: Epoch(3), capacity: 10, used: 5,
-            groups: [GroupStatistics(group: group, state: .down, waitingFor: [OSDID(2)], lastUpdate: v(2))])
+            groups: [PGStatistics(group: group, state: .down, waitingFor: [OSDID(2)], lastUpdate: v(2))])
         statistics.slowPeers = [OSDStatistics.SlowPeer(osd: OSDID(2), milliseconds: 1500)]
         (statistics.slowWrites, statistics.oldestWrite, statistics.isFull) = (3, 31, true)
         statistics.machine = "node1.example"
@@ -92,7 +92,7 @@ import Wire
         (performance.commitMilliseconds, performance.standstill, performance.traffic.writtenBytes) = (7, 90, 1 << 40)
         performance.slowWrites = [.init(group: group, seconds: 31, waitingFor: [OSDID(2)])]
         statistics.performance = performance
-        statistics.place = StorePlace(directory: "/srv/osd.1", device: "sdb1")
+        statistics.place = StoreLocation(directory: "/srv/osd.1", device: "sdb1")
         statistics.reads.add(7)
         statistics.groups[0].counts.sharedBytes = 1 << 33
         statistics.images = Bytes("the use of images")
@@ -118,7 +118,7 @@ import Wire
             .commandReply(CommandReply(number: 1, errno: 2, message: "no", output: Bytes("{}"))),
             .settings(DaemonSettings(["osd_max_backfills": "3", "log_level": "info"])),
         ]
-        return bodies.map { .group(GroupMessage(group: group, interval: Epoch(4), body: $0)) }
+        return bodies.map { .group(PGMessage(group: group, interval: Epoch(4), body: $0)) }
             + monitor.map { .monitor($0) } + [
                 .operation(
                     OperationRequest(
@@ -164,7 +164,7 @@ import Wire
         #expect(Message.operationReply(quick).encoded.count == short.count)
     }
 
-    private var scrubBodies: [GroupMessage.Body] {
+    private var scrubBodies: [PGMessage.Body] {
         let digests = MetadataDigests(attributes: 1, omap: 2)
         let entries = [
             ScrubEntry(object: object, size: 5, info: .known(v(2), digests), found: digests, data: 7),

@@ -252,8 +252,8 @@ import Wire
     /// When answers are lost everything in flight is sent again; what a group no longer knows it would do twice.
     @Test func noMoreIsInFlightThanAGroupRemembers() {
         let story = Story()
-        for _ in 0..<GroupLimits.logEntriesKept { story.submit("a") }
-        #expect(story.lines.count < GroupLimits.logEntriesKept)
+        for _ in 0..<PGLimits.logEntriesKept { story.submit("a") }
+        #expect(story.lines.count < PGLimits.logEntriesKept)
     }
 
     /// However much is asked of a pool that does not answer, others find room, and share what becomes free.
@@ -287,8 +287,8 @@ import Wire
         story.lines = []
         story.submit("b", isUrgent: true)
         #expect(story.lines == ["\(window + 1) → osd.1 @1"])
-        for _ in 0..<GroupLimits.logEntriesKept { story.submit("b", isUrgent: true) }
-        #expect(story.objecter.inFlight < GroupLimits.logEntriesKept)
+        for _ in 0..<PGLimits.logEntriesKept { story.submit("b", isUrgent: true) }
+        #expect(story.objecter.inFlight < PGLimits.logEntriesKept)
         #expect(story.lines.last == "done \(story.count): \(Errno.tryAgain)")
     }
 

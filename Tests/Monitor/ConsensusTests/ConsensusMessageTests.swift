@@ -45,14 +45,14 @@ import Wire
         let members = Members([MemberID(1), MemberID(2)])!
         var core = ConsensusCore(
             me: MemberID(1), run: 5, state: ConsensusState(committed: Epoch(9), members: members), now: 0)
-        let said = core.tick(now: 1000).lazy.compactMap { action -> Beat? in
+        let said = core.tick(now: 1000).lazy.compactMap { action -> QuorumHeartbeat? in
             if case .send(.beat(let beat), _) = action { beat } else { nil }
         }.first
         var beat = try #require(said)
         (beat.word, beat.yours) = (nil, nil)
         let old = ConsensusMessage.beat(beat).encoded
-        beat.word = GivenWord(promised: beat.promised, accepted: Epoch(9))
-        beat.yours = GivenWord(promised: beat.promised, accepted: Epoch(8))
+        beat.word = PromiseWatermark(promised: beat.promised, accepted: Epoch(9))
+        beat.yours = PromiseWatermark(promised: beat.promised, accepted: Epoch(8))
         let new = ConsensusMessage.beat(beat).encoded
         #expect(try ConsensusMessage(decoding: new) == .beat(beat))
         var reader = ByteReader(new)

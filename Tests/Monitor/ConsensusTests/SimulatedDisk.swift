@@ -13,7 +13,7 @@ struct SimulatedDisk {
     }
 
     enum Write {
-        case record(ConsensusWrite.Record, words: [MemberID: GivenWord])
+        case record(ConsensusWrite.Record, words: [MemberID: PromiseWatermark])
         case commit(Entry)
     }
 
@@ -39,9 +39,9 @@ struct SimulatedDisk {
     }
 
     /// What the member has said at most while this was all that its disk had.
-    var word: GivenWord {
+    var word: PromiseWatermark {
         let state = durable.state
-        return GivenWord(
+        return PromiseWatermark(
             promised: max(state.promised, state.accepted?.ballot ?? .none),
             accepted: max(state.committed, state.accepted?.epoch ?? .none))
     }

@@ -106,7 +106,7 @@ import Wire
         let client = world.open(.client)
         #expect(try world.command(client, 1, "auth ls").errno == 0)
         world.core.sessionInterrupted(client)
-        let proven = ProvenPeer(entity: "client.x", capabilities: Capabilities([:]))
+        let proven = AuthenticatedPeer(entity: "client.x", capabilities: Capabilities([:]))
         world.core.sessionResumed(
             client, peer: MonitorPeer(role: .client, name: "client", incarnation: 7, proven: proven))
         #expect(try world.command(client, 2, "auth ls").errno == EACCES)

@@ -36,7 +36,7 @@ import Wire
     @Test func ourOwnAnswersKeepTheirAddresses() throws {
         let world = try admitting()
         let reply = try world.command(world.open(.client), 2, "mon dump", ["form": "nacre data"])
-        let json = try ScriptAnswer(json: reply.output).json
+        let json = try CephReport(json: reply.output).json
         #expect(json.contains(#""addr":"10.0.0.1:6789""#) && json.contains(#""public_addr":"10.0.0.1:6789""#))
     }
 

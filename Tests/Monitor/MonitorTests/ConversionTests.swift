@@ -20,7 +20,7 @@ import Wire
 
     /// The OSDs report these states. Returns those that may convert then.
     private func allowed(
-        _ states: [ConversionState], groups: GroupStatistics.State = .activeClean, _ world: World, _ osds: [TestOSD]
+        _ states: [ConversionState], groups: PGStatistics.State = .activeClean, _ world: World, _ osds: [TestOSD]
     ) -> [Int] {
         for _ in 0..<2 {
             for (index, osd) in osds.enumerated() {

@@ -13,8 +13,8 @@ import Wire
 
     /// What the OSD says of the groups that it leads, changed for the first of them.
     private func said(
-        _ osd: TestOSD, _ world: World, _ state: GroupStatistics.State = .activeClean,
-        first change: (inout GroupStatistics) -> Void = { _ in }
+        _ osd: TestOSD, _ world: World, _ state: PGStatistics.State = .activeClean,
+        first change: (inout PGStatistics) -> Void = { _ in }
     ) -> OSDStatistics {
         guard case .statistics(var statistics) = osd.leading(world.map, state) else {
             preconditionFailure("an OSD says statistics")
@@ -89,7 +89,7 @@ import Wire
                 "pg \(name) is active+clean+inconsistent, acting ") == true)
         #expect(health.checks["OBJECT_UNFOUND"]?.summary.message == "1 object unfound")
         #expect(try status(world).pgmap.pgsByState.map(\.count).reduce(0, +) == 64)
-        let dump = try GroupDump(
+        let dump = try PGDump(
             json: try world.command(world.open(.client, incarnation: 1), 1, "pg dump").output)
         #expect(dump.pgStats.first { $0.pgid == name }?.statSum?.numScrubErrors == 3)
         var healed = said(osds[0], world)

@@ -94,7 +94,7 @@ import Wire
         #expect(inactive.detail.count == MonitorBounds.healthDetails)
         #expect(inactive.detail.first?.message == "pg 1.0 waits for osd.2 (down since epoch 8)")
         let client = world.open(.client, incarnation: 77)
-        let dump = try GroupDump(json: try world.command(client, 1, "pg dump").output)
+        let dump = try PGDump(json: try world.command(client, 1, "pg dump").output)
         #expect(dump.pgStats.count == 64)
         #expect(dump.pgStats.allSatisfy { $0.waitingFor == [2] && $0.acting.count == 2 })
     }
@@ -128,7 +128,7 @@ import Wire
         for osd in osds { world.receive(osd.leading(world.map, .activeClean), from: osd.session) }
         let groups = Array(world.map.poolsInOrder.flatMap { Array($0.groups) })
             .filter { world.map.placement(of: $0).primary == OSDID(1) }
-            .map { GroupStatistics(group: $0, state: .activeClean, waitingFor: [], lastUpdate: .zero) }
+            .map { PGStatistics(group: $0, state: .activeClean, waitingFor: [], lastUpdate: .zero) }
         world.receive(
             osds[1].statistics(world.map, capacity: 100, used: percent, groups: groups), from: osds[1].session)
         let health = try status(world).health

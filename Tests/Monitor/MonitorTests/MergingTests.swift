@@ -19,7 +19,7 @@ import Wire
         return (world, osds)
     }
 
-    private func sayAll(_ world: World, _ osds: [TestOSD], _ change: (inout GroupStatistics) -> Void = { _ in }) {
+    private func sayAll(_ world: World, _ osds: [TestOSD], _ change: (inout PGStatistics) -> Void = { _ in }) {
         let map = world.map
         for osd in osds {
             guard case .statistics(var statistics) = osd.leading(map, .activeClean) else { continue }

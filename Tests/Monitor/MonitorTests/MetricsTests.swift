@@ -55,7 +55,7 @@ import Wire
             said.pools = [.init(pool: PoolID(1), traffic: performance.traffic)]
             said.writes.add(300)
             said.writes.add(7_000_000)
-            said.place = StorePlace(directory: "/data", device: "/dev/sdb")
+            said.place = StoreLocation(directory: "/data", device: "/dev/sdb")
             world.receive(.statistics(said), from: osd.session)
         }
         return world

@@ -133,7 +133,7 @@ import Wire
             statistics.slowPeers = [.init(osd: OSDID(Int32(bitPattern: small)), milliseconds: small)]
             statistics.slowWrites = small
             statistics.oldestWrite = small
-            var group = GroupStatistics(
+            var group = PGStatistics(
                 group: PGID(pool: PoolID(Int64(bitPattern: odd)), seed: small), state: .active, waitingFor: [],
                 lastUpdate: .zero)
             group.interval = Epoch(small)

@@ -67,13 +67,13 @@ import Wire
         let group = PGID(pool: try #require(network.hosts["b"]!.monitor!.map.pool(named: "first")).id, seed: 0)
         var report = OSDStatistics(
             id: id, incarnation: 5, epoch: network.hosts["b"]!.monitor!.map.epoch, capacity: 1 << 30, used: 0,
-            groups: [GroupStatistics(group: group, state: .activeClean, waitingFor: [], lastUpdate: .zero)])
+            groups: [PGStatistics(group: group, state: .activeClean, waitingFor: [], lastUpdate: .zero)])
         network.hosts["b"]!.monitor!.received(.statistics(report), from: second)
         report.isWhole = false
         report.groups = []
         network.hosts["b"]!.monitor!.received(.statistics(report), from: second)
         #expect(network.leader == nil)
-        let dump = try GroupDump(json: try network.command("pg dump", at: ["b"]).output)
+        let dump = try PGDump(json: try network.command("pg dump", at: ["b"]).output)
         #expect(dump.pgStats.map(\.state) == ["active+clean"])
     }
 

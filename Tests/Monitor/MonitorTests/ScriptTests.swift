@@ -10,13 +10,13 @@ import Wire
     /// The reply to a command that a program of this name asks, as a program reads it.
     private func ask(
         _ world: World, _ words: String, _ arguments: [String: String] = [:], form: String = "ceph data"
-    ) throws -> (reply: CommandReply, answer: ScriptAnswer?) {
+    ) throws -> (reply: CommandReply, answer: CephReport?) {
         let client = world.open(.client, incarnation: 9000 + UInt64(world.sent.count))
         let reply = try world.command(client, 1, words, arguments.merging(["form": form]) { $1 })
-        return (reply, try? ScriptAnswer(json: reply.output))
+        return (reply, try? CephReport(json: reply.output))
     }
 
-    private func fields(_ answer: ScriptAnswer?) throws -> [String: Any] {
+    private func fields(_ answer: CephReport?) throws -> [String: Any] {
         let json = try #require(answer?.json)
         return try #require(try JSONSerialization.jsonObject(with: Data(json.utf8)) as? [String: Any])
     }

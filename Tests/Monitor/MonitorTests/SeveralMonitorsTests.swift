@@ -53,7 +53,7 @@ import Wire
         let scratch = try Scratch()
         let a = try await monitor("a", scratch)
         #expect(try await ask([a.endpoint], "pool create", ["pool": "first"]).errno == 0)
-        let primer = try MonitorPrimer(decoding: try await ask([a.endpoint], "auth monitor", ["name": "b"]).output)
+        let primer = try BootstrapState(decoding: try await ask([a.endpoint], "auth monitor", ["name": "b"]).output)
         #expect(primer.key == nil)
         let b = try await monitor("b", scratch, join: [a.endpoint], primer.firstMap)
         let c = try await monitor("c", scratch, join: [a.endpoint], primer.firstMap)

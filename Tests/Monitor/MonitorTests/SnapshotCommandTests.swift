@@ -87,7 +87,7 @@ import Wire
             let led = world.map.poolsInOrder.flatMap { Array($0.groups) }
                 .filter { world.map.placement(of: $0).primary == osd.id }
             let groups = led.map { group in
-                GroupStatistics(
+                PGStatistics(
                     group: group, state: .activeClean, waitingFor: [], lastUpdate: .zero,
                     trimmed: group == exception ? SnapIntervals() : SnapIntervals(trimmed.map { SnapID($0) }))
             }

@@ -22,11 +22,11 @@ import Wire
 
     private static let hosts = ["pearl", "opal", "onyx"]
 
-    private func take(_ host: Int, _ more: [String: String] = [:]) throws -> TurnAnswer {
+    private func take(_ host: Int, _ more: [String: String] = [:]) throws -> MaintenanceLockReport {
         let arguments = ["host": Self.hosts[host], "purpose": "upgrade", "ids": "\(host)"].merging(more) { $1 }
         let reply = try world.command(client, UInt64(world.sent.count + 1), "turn take", arguments)
         #expect(reply.errno == 0, "\(reply.message)")
-        return try TurnAnswer(json: reply.output)
+        return try MaintenanceLockReport(json: reply.output)
     }
 
     private func end(_ host: String) throws -> CommandReply {
@@ -35,7 +35,7 @@ import Wire
 
     private func holder() throws -> String? {
         let reply = try world.command(client, UInt64(world.sent.count + 1), "turn show")
-        return try [HostTurn](json: reply.output).first?.host
+        return try [MaintenanceLock](json: reply.output).first?.host
     }
 
     /// Lets seconds pass, in which the OSDs that are up report that all their groups are whole.
@@ -61,7 +61,7 @@ import Wire
     }
 
     @Test func oneHostHasTheTurnAtATime() throws {
-        #expect(try take(0) == TurnAnswer(isGranted: true, waiting: []))
+        #expect(try take(0) == MaintenanceLockReport(isGranted: true, waiting: []))
         let other = try take(1)
         #expect(!other.isGranted && other.waiting.first?.hasPrefix("host pearl has the turn since 2023-") == true)
         #expect(try take(0).isGranted, "it may ask again")
@@ -86,7 +86,7 @@ import Wire
         try world.commit()
         let answers = try world.sent.compactMap { _, message in
             if case .commandReply(let reply) = message, reply.number > 1000 {
-                try TurnAnswer(json: reply.output)
+                try MaintenanceLockReport(json: reply.output)
             } else {
                 nil
             }
@@ -178,10 +178,13 @@ import Wire
     @Test func nothingIsStoppedWhileTheClusterIsNotWhole() throws {
         stop(2)
         pass(2)
-        #expect(try take(0) == TurnAnswer(isGranted: false, waiting: ["osd.2 is down: start it, or mark it out"]))
+        #expect(
+            try take(0) == MaintenanceLockReport(isGranted: false, waiting: ["osd.2 is down: start it, or mark it out"])
+        )
         // The host with the broken daemon may restart it.
-        #expect(try take(2) == TurnAnswer(isGranted: true, waiting: ["osd.2 is down: start it, or mark it out"]))
-        #expect(try take(2, ["stopping": "true"]) == TurnAnswer(isGranted: true, waiting: []))
+        #expect(
+            try take(2) == MaintenanceLockReport(isGranted: true, waiting: ["osd.2 is down: start it, or mark it out"]))
+        #expect(try take(2, ["stopping": "true"]) == MaintenanceLockReport(isGranted: true, waiting: []))
     }
 
     /// With fewer OSDs than copies, groups would never be whole.
@@ -189,7 +192,7 @@ import Wire
         stop(2)
         #expect(try world.command(client, 5001, "osd out", ["ids": "2"]).errno == 0)
         pass(2)
-        #expect(try take(0) == TurnAnswer(isGranted: true, waiting: []))
+        #expect(try take(0) == MaintenanceLockReport(isGranted: true, waiting: []))
     }
 
     @Test func aHostWithoutDaemonsNeedsNoTurn() throws {

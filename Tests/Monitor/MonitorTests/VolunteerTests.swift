@@ -33,7 +33,7 @@ import Wire
         try world.command(session, 1, "auth prepare")  // Who has a key has a name.
         let arguments = ["name": wanted, "address": host.map { "10.0.0.\($0):6789" }].compactMapValues { $0 }
         let reply = try world.command(session, 2, "auth volunteer", arguments)
-        return try MonitorPrimer(decoding: reply.output).key?.name.text
+        return try BootstrapState(decoding: reply.output).key?.name.text
     }
 
     /// Lets those decide that the map says, and gives their names.

@@ -20,7 +20,7 @@ import Wire
         osd.follow(history)
         for message in osd.said {
             guard case .queryInfo = message.body else { continue }
-            let nothing = GroupInfo(group: message.group, cutAt: message.interval)
+            let nothing = PGInfo(group: message.group, cutAt: message.interval)
             osd.receive(.info(nothing, leases: []), answering: message, from: member)
         }
         osd.settle()

@@ -55,7 +55,7 @@ import Wire
         osd.settle()
         let isServed = osd.passes { osd.acknowledged == 1 }
         #expect(isServed)
-        #expect((osd.nowMilliseconds - began >= LifeTimes().lease) == (level == .fifth))
+        #expect((osd.nowMilliseconds - began >= FailureTimeouts().lease) == (level == .fifth))
     }
 
     /// The former one may know neither that it is down nor that it was removed.
@@ -68,7 +68,7 @@ import Wire
         osd.send(0, to: pool, under: history.newest, from: LoneOSD.clients[0])
         let isServed = osd.passes { osd.acknowledged == 1 }
         #expect(isServed)
-        #expect(osd.nowMilliseconds - removed >= LifeTimes().lease)
+        #expect(osd.nowMilliseconds - removed >= FailureTimeouts().lease)
     }
 
     /// Nor does anybody wait for it who starts later and is told all epochs.

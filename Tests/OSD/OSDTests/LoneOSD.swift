@@ -99,7 +99,7 @@ final class LoneOSD: OSDEnvironment {
     private var core: OSDCore<LoneOSD>!
     private(set) var nowMilliseconds: UInt64 = 10_000
     /// What it has said to other OSDs.
-    private(set) var said: [GroupMessage] = []
+    private(set) var said: [PGMessage] = []
     /// On which sessions it has said that.
     private(set) var saidOn: [SessionID] = []
     /// Its answers to heartbeats.
@@ -111,7 +111,7 @@ final class LoneOSD: OSDEnvironment {
     /// Why it has stopped, where a test has it do so.
     private(set) var stops: [String] = []
     /// Pauses that it waits for the end of.
-    private var pauses: [(end: UInt64, number: UInt32, group: GroupSlot)] = []
+    private var pauses: [(end: UInt64, number: UInt32, group: PGSlot)] = []
     private(set) var branches: [RareBranch: Int] = [:]
     private var mayStop = false
     private(set) var requests: UInt64 = 0
@@ -248,7 +248,7 @@ final class LoneOSD: OSDEnvironment {
     }
 
     /// Has an administrator who knows this epoch ask something of a group.
-    func ask(_ command: GroupCommand, of group: PGID, under epoch: Epoch) {
+    func ask(_ command: PGCommand, of group: PGID, under epoch: Epoch) {
         let object = ObjectID(pool: group.pool, hash: group.seed, name: ObjectName("any"))
         ask([.administer(command)], of: object, in: group, under: epoch, from: Self.clients[0])
     }
@@ -291,8 +291,8 @@ final class LoneOSD: OSDEnvironment {
     }
 
     /// Has another OSD, to which this one has opened a session, answer a message.
-    func receive(_ body: GroupMessage.Body, answering message: GroupMessage, from osd: OSDID) {
-        let answer = GroupMessage(group: message.group, interval: message.interval, body: body)
+    func receive(_ body: PGMessage.Body, answering message: PGMessage, from osd: OSDID) {
+        let answer = PGMessage(group: message.group, interval: message.interval, body: body)
         core.received(.group(answer), from: SessionID(UInt64(osd.rawValue)))
     }
 
@@ -319,7 +319,7 @@ final class LoneOSD: OSDEnvironment {
 
     /// A client opens a session and proves who it is.
     func open(_ session: SessionID, provenAs entity: String, _ capability: String, by peer: PeerName = .client("x")) {
-        let proven = ProvenPeer(entity: entity, capabilities: Capabilities([.osd: capability]))
+        let proven = AuthenticatedPeer(entity: entity, capabilities: Capabilities([.osd: capability]))
         core.opened(session, by: peer, proven: proven)
     }
 
@@ -327,14 +327,14 @@ final class LoneOSD: OSDEnvironment {
     func open(_ session: SessionID, from osd: OSDID) { core.opened(session, by: .osd(osd, incarnation: 1)) }
 
     /// Has another OSD say something on a session that it has opened.
-    func receive(_ message: GroupMessage, on session: SessionID) { core.received(.group(message), from: session) }
+    func receive(_ message: PGMessage, on session: SessionID) { core.received(.group(message), from: session) }
 
     // MARK: OSDEnvironment
 
     var wallNanoseconds: UInt64 { 1_000_000_000_000_000_000 + nowMilliseconds * 1_000_000 }
     var classes: ObjectClasses { .builtIn }
-    var times: LifeTimes { LifeTimes() }
-    var tuning: GroupTuning { GroupTuning() }
+    var times: FailureTimeouts { FailureTimeouts() }
+    var tuning: PGTuning { PGTuning() }
 
     func send(_ message: Message, to sessions: [SessionID]) { for session in sessions { send(message, to: session) } }
 
@@ -375,7 +375,7 @@ final class LoneOSD: OSDEnvironment {
     }
     func note(_ text: String) {}
     func warn(_ text: String) {}
-    func endPause(_ number: UInt32, for group: GroupSlot, afterMilliseconds milliseconds: UInt64) {
+    func endPause(_ number: UInt32, for group: PGSlot, afterMilliseconds milliseconds: UInt64) {
         pauses.append((nowMilliseconds + milliseconds, number, group))
     }
     func occurred(_ branch: RareBranch) { branches[branch, default: 0] += 1 }

@@ -9,7 +9,7 @@ import Wire
     private let other = History.pool(2)
 
     /// More than one step of a removal takes away.
-    private static let objects = GroupLimits.removals + 30
+    private static let objects = PGLimits.removals + 30
 
     @Test func itsObjectsGoAndItsSpaceIsFree() throws {
         var history = try History(pools: [deleted, other])
@@ -64,7 +64,7 @@ import Wire
         #expect(try osd.objects(of: deleted) == Self.objects)
         osd.tick()
         osd.settle()
-        #expect(try osd.objects(of: deleted) == Self.objects - GroupLimits.removals)
+        #expect(try osd.objects(of: deleted) == Self.objects - PGLimits.removals)
         let isGone = osd.passes { (try? osd.has(deleted)) == false }
         #expect(isGone)
     }
@@ -175,7 +175,7 @@ import Wire
     private func join(_ pool: Pool, as member: OSDID, _ osd: LoneOSD) {
         for message in osd.said where message.group.pool == pool.id {
             guard case .queryInfo = message.body else { continue }
-            let nothing = GroupInfo(group: message.group, cutAt: message.interval)
+            let nothing = PGInfo(group: message.group, cutAt: message.interval)
             osd.receive(.info(nothing, leases: []), answering: message, from: member)
         }
         osd.settle()

@@ -21,7 +21,7 @@ import Wire
         let (used, mistaken, newer) = (
             SessionID(2000), SessionID(2001), SessionID(2002)
         )
-        let question = GroupMessage(
+        let question = PGMessage(
             group: PGID(pool: pool.id, seed: 0), interval: history.newest, body: .queryInfo)
         osd.open(used, from: primary)
         osd.receive(question, on: used)

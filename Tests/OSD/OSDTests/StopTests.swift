@@ -25,8 +25,8 @@ import Wire
     /// An OSD that leads a group with a few objects, and is about to fill another that has nothing. That one has
     /// answered everything until it is asked what `isLast` names.
     private func filling(
-        until isLast: (GroupMessage.Body) -> Bool
-    ) throws -> (osd: LoneOSD, question: GroupMessage, epoch: Epoch) {
+        until isLast: (PGMessage.Body) -> Bool
+    ) throws -> (osd: LoneOSD, question: PGMessage, epoch: Epoch) {
         var history = try History(osds: 2, pools: [pool])
         history.start()
         let osd = try LoneOSD(Disk())
@@ -55,8 +55,8 @@ import Wire
     }
 
     /// What a member says of a copy that is to be filled from the beginning.
-    private func nothing(_ question: GroupMessage) -> GroupInfo {
-        var info = GroupInfo(group: question.group, cutAt: question.interval)
+    private func nothing(_ question: PGMessage) -> PGInfo {
+        var info = PGInfo(group: question.group, cutAt: question.interval)
         info.isComplete = false
         return info
     }

@@ -9,7 +9,7 @@ import Testing
         var random = SeededGenerator(seed: baseSeed)
         var divided = DividedUnits()
         var owners: [UInt32: [Int]] = [:]
-        var parts: [Int: UnitPlace] = [:]
+        var parts: [Int: UnitExtent] = [:]
         var next: UInt32 = 7
         for number in 1...6000 {
             if random.number(0..<5) < (number < 3000 ? 3 : 2) {
@@ -50,16 +50,16 @@ import Testing
     @Test func knowsExactlyWhatIsAPart() throws {
         var divided = DividedUnits()
         divided.divide(1)
-        let parts = [(0, 2), (2, 1), (3, 4)].map { UnitPlace(unit: 1, first: $0.0, count: $0.1) }
+        let parts = [(0, 2), (2, 1), (3, 4)].map { UnitExtent(unit: 1, first: $0.0, count: $0.1) }
         for part in parts {
             let isTaken = divided.claim(part)
             #expect(isTaken)
         }
         for first in 0..<16 {
             for count in 1...min(15, 16 - first) {
-                let place = UnitPlace(unit: 1, first: first, count: count)
+                let place = UnitExtent(unit: 1, first: first, count: count)
                 #expect(divided.isUsed(place) == parts.contains(place), "\(first)+\(count)")
-                #expect(try UnitPlace(unit: 1, part: place.part) == place)
+                #expect(try UnitExtent(unit: 1, part: place.part) == place)
             }
         }
         #expect(divided.references(parts[0]) == 1)

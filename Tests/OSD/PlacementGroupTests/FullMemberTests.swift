@@ -219,7 +219,7 @@ import Wire
         // It comes before all others, so it is the one that is tried again.
         let first = script.objects.sorted()[0]
         script.write("new", on: first)
-        for start in stride(from: 0, to: GroupLimits.missingObjects, by: 128) {
+        for start in stride(from: 0, to: PGLimits.missingObjects, by: 128) {
             let brief = (start + 1...start + 128).map { number in
                 ObjectID(pool: first.pool, hash: (first.reversedHash + UInt32(number)).bitReversed, name: first.name)
             }

@@ -30,7 +30,7 @@ import Wire
         var completed = 0
         var branches: [RareBranch: Int] = [:]
         for seed in Self.seeds {
-            let cluster = GroupCluster(seed: seed, osds: seed % 2 == 0 ? 3 : 5)
+            let cluster = PGCluster(seed: seed, osds: seed % 2 == 0 ? 3 : 5)
             for step in 0..<12000 { cluster.step(faults: step % 10 == 0) }
             cluster.heal()
             cluster.checkEnd(seed: seed)
@@ -46,8 +46,7 @@ import Wire
     }
 
     /// Runs one request of an object to its end; the answer's errno.
-    private func run(_ steps: [ObjectOperation], number: UInt64, on object: ObjectID, _ cluster: GroupCluster) -> Int32?
-    {
+    private func run(_ steps: [ObjectOperation], number: UInt64, on object: ObjectID, _ cluster: PGCluster) -> Int32? {
         let group = cluster.pool.group(ofHash: object.hash)
         guard let primary = cluster.epochs[cluster.epochs.count - 1].placement(group).primary else { return nil }
         let request = OperationRequest(
@@ -67,7 +66,7 @@ import Wire
 
     /// What one request removes of an omap, and what an object gathers of attributes over many, stays within a record.
     @Test func whatWouldNotFitARecordIsRefused() {
-        let cluster = GroupCluster(seed: 1, osds: 3)
+        let cluster = PGCluster(seed: 1, osds: 3)
         cluster.heal()
         let object = cluster.objects[0]
         #expect(run([.create(exclusive: false)], number: 1_000_000, on: object, cluster) == 0)

@@ -17,8 +17,8 @@ import Wire
     func delete(_ name: String, _ version: Version, prior: Version) -> LogEntry {
         LogEntry(kind: .delete, object: object(name), version: version, prior: prior, request: .none)
     }
-    func info(_ log: [LogEntry], tail: Version = .zero, complete: Bool = true) -> GroupInfo {
-        var info = GroupInfo(group: group, cutAt: Epoch(8))
+    func info(_ log: [LogEntry], tail: Version = .zero, complete: Bool = true) -> PGInfo {
+        var info = PGInfo(group: group, cutAt: Epoch(8))
         info.lastUpdate = log.last?.version ?? tail
         info.logTail = tail
         info.isComplete = complete
@@ -30,7 +30,7 @@ import Wire
         LogMerge(
             member: info(member), memberLog: member,
             memberMissing: Dictionary(uniqueKeysWithValues: missing.map { ($0.object, $0) }),
-            authority: GroupLog(tail: authorityTail, entries: authority))
+            authority: PGLog(tail: authorityTail, entries: authority))
     }
 
     @Test func aMemberBehindLacksWhatCameAfter() {
@@ -51,7 +51,7 @@ import Wire
         func lacking(_ count: Int) -> [MissingObject] {
             (0..<count).map { MissingObject(object: object("lacked \($0)"), need: v(1, 1), have: .zero) }
         }
-        let most = GroupLimits.missingObjects
+        let most = PGLimits.missingObjects
         let fits = merge(shared, into: authority, missing: lacking(most - 2))
         #expect(!fits.needsBackfill && fits.missing.count == most)
         let tooMany = merge(shared, into: authority, missing: lacking(most - 1))
@@ -107,13 +107,13 @@ import Wire
         #expect(result.needsBackfill)
         #expect(result.entries == authority)
         let incomplete = LogMerge(
-            member: info([], complete: false), memberLog: [], memberMissing: [:], authority: GroupLog())
+            member: info([], complete: false), memberLog: [], memberMissing: [:], authority: PGLog())
         #expect(incomplete.needsBackfill)
     }
 
     @Test func theAuthorityIsCompleteAndHasTheNewestActivation() {
-        func info(_ update: Version, les: UInt32, history: UInt32 = 0, complete: Bool = true) -> GroupInfo {
-            var info = GroupInfo(group: group, cutAt: Epoch(8))
+        func info(_ update: Version, les: UInt32, history: UInt32 = 0, complete: Bool = true) -> PGInfo {
+            var info = PGInfo(group: group, cutAt: Epoch(8))
             info.lastUpdate = update
             info.lastEpochStarted = Epoch(les)
             info.historyLastEpochStarted = Epoch(history)

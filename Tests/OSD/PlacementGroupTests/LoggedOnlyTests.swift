@@ -405,7 +405,7 @@ import Wire
         let script = Script(osds: 5)
         let big = script.objects.sorted()[0]
         for object in script.objects { script.write("old", on: object) }
-        let data = Bytes((0..<Int(2.5 * Double(GroupLimits.partSize))).map { UInt8($0 % 251) })
+        let data = Bytes((0..<Int(2.5 * Double(PGLimits.partSize))).map { UInt8($0 % 251) })
         script.send(script.request([.writeFull(data: data), .setAttribute(name: "a", value: Bytes("1"))], on: big))
         script.drain()
         script.holdsReads = true
@@ -430,7 +430,7 @@ import Wire
 
     @Test func anObjectIsWrittenToWhileItIsSent() {
         let (script, big) = Self.sending()
-        let part = UInt64(GroupLimits.partSize)
+        let part = UInt64(PGLimits.partSize)
         // Under the read, behind it, and over its end; zeros too, since zeros do not travel.
         let writes = [0, part - 2, part + 7, 2 * part + 9].map { offset in
             script.send(script.request([.write(offset: offset, data: Bytes("new"))], on: big))

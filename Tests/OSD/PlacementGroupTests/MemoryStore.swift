@@ -72,7 +72,7 @@ struct MemoryStore {
 
     private(set) var durable = Content()
     private(set) var current = Content()
-    private(set) var pending: [(transaction: Transaction, slot: GroupSlot)] = []
+    private(set) var pending: [(transaction: Transaction, slot: PGSlot)] = []
 
     /// Objects whose data fails its checksums.
     private(set) var rotten: Set<ObjectID> = []
@@ -113,7 +113,7 @@ struct MemoryStore {
         body(&durable)
     }
 
-    mutating func submit(_ transaction: Transaction, for slot: GroupSlot) {
+    mutating func submit(_ transaction: Transaction, for slot: PGSlot) {
         current.apply(transaction)
         for operation in transaction.operations {
             switch operation {
@@ -125,7 +125,7 @@ struct MemoryStore {
     }
 
     /// The oldest transaction becomes durable; whose it was.
-    mutating func completeOldest() -> GroupSlot {
+    mutating func completeOldest() -> PGSlot {
         let (transaction, slot) = pending.removeFirst()
         durable.apply(transaction)
         return slot

@@ -9,7 +9,7 @@ import Wire
 @Suite struct MergeTests {
     private final class Setup {
         let script: Script
-        var cluster: GroupCluster { script.cluster }
+        var cluster: PGCluster { script.cluster }
         var groups: [PGID] { cluster.groups }
 
         init(osds: Int = 3) { script = Script(osds: osds) }

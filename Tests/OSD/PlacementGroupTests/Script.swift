@@ -7,7 +7,7 @@ import Wire
 
 /// A cluster of groups whose events a test chooses: everything goes in a fixed order, but for what it holds back.
 final class Script {
-    let cluster: GroupCluster
+    let cluster: PGCluster
     /// False while the monitors do not answer.
     var monitorsAnswer = true
     /// Links on which nothing arrives, by sender and receiver.
@@ -22,7 +22,7 @@ final class Script {
     private(set) var answers: [UInt64: OperationReply] = [:]
 
     init(osds: Int = 3) {
-        cluster = GroupCluster(seed: 1, osds: osds)
+        cluster = PGCluster(seed: 1, osds: osds)
         drain()
     }
 

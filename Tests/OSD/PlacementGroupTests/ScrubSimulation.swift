@@ -7,7 +7,7 @@ import Testing
 import Wire
 
 /// Copies that go bad by themselves, and the administrator who has them looked for.
-extension GroupCluster {
+extension PGCluster {
     /// Steps of a write that change metadata.
     func metadata(_ number: UInt64) -> [ObjectOperation] {
         guard writesMetadata else { return [] }
@@ -27,7 +27,7 @@ extension GroupCluster {
         return host.isRunning && host.isServing && member.isPrimary ? member : nil
     }
 
-    func administer(_ command: GroupCommand, _ group: PGID) {
+    func administer(_ command: PGCommand, _ group: PGID) {
         guard let leader = leader(of: group),
             let object = objects.first(where: { pool.group(ofHash: $0.hash) == group })
         else { return }
@@ -84,13 +84,13 @@ extension GroupCluster {
     @Test(.whenOptimised) func repairHealsWhatGoesBadBesideWrites() {
         var branches: [RareBranch: Int] = [:]
         for seed in GroupSimulationTests.seeds.prefix(60) {
-            let cluster = GroupCluster(seed: seed &+ 9000, osds: 3)
+            let cluster = PGCluster(seed: seed &+ 9000, osds: 3)
             cluster.writesMetadata = true
             for step in 0..<6000 {
                 cluster.step(faults: false)
                 if step % 300 == 299 { cluster.rotSomething(MemoryStore.Rot.allCases) }
                 if step % 400 == 399 {
-                    let command = [GroupCommand.scrub, .deepScrub, .repair].randomElement(using: &cluster.random)!
+                    let command = [PGCommand.scrub, .deepScrub, .repair].randomElement(using: &cluster.random)!
                     cluster.administer(command, cluster.groups.randomElement(using: &cluster.random)!)
                 }
             }
@@ -110,14 +110,14 @@ extension GroupCluster {
     @Test(.whenOptimised) func repairHealsWhatGoesBadAmongFaults() {
         var branches: [RareBranch: Int] = [:]
         for seed in GroupSimulationTests.seeds.prefix(60) {
-            let cluster = GroupCluster(seed: seed &+ 7000, osds: seed % 2 == 0 ? 3 : 5)
+            let cluster = PGCluster(seed: seed &+ 7000, osds: seed % 2 == 0 ? 3 : 5)
             cluster.writesMetadata = true
             cluster.hasStorms = false
             for step in 0..<8000 {
                 cluster.step(faults: step % 6 == 0)
                 if step % 300 == 199 { cluster.rotSomething([.data, .omap, .info, .extra]) }
                 if step % 300 == 299 {
-                    let command = [GroupCommand.scrub, .deepScrub, .repair].randomElement(using: &cluster.random)!
+                    let command = [PGCommand.scrub, .deepScrub, .repair].randomElement(using: &cluster.random)!
                     cluster.administer(command, cluster.groups.randomElement(using: &cluster.random)!)
                 }
             }

@@ -8,7 +8,7 @@ import Wire
 extension Script {
     /// Sends a command to the group's primary and lets everything happen; its output.
     @discardableResult
-    func administer(_ command: GroupCommand) -> Bytes {
+    func administer(_ command: PGCommand) -> Bytes {
         let number = send(request([.administer(command)]))
         drain()
         return answers[number]?.outputs.first ?? .empty
@@ -26,7 +26,7 @@ extension Script {
         return (try? InconsistencyListing(decoding: output))?.objects ?? []
     }
 
-    var report: GroupReport? { try? GroupReport(decoding: administer(.query)) }
+    var report: PGReport? { try? PGReport(decoding: administer(.query)) }
 
     func errors(of osd: Int32, in found: InconsistentObject) -> [String] {
         found.shards.first { $0.osd == OSDID(osd) }?.errors.words ?? ["no shard"]

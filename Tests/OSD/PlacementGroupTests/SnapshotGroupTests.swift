@@ -184,7 +184,7 @@ import Wire
     @Test func whatVersionsShareCountsOnce() {
         let setup = Setup()
         let (size, block) = (UInt64(1 << 20), SnapLimits.overlapBlock)
-        var counts: GroupStatistics.Counts { setup.script.primary.statistics.counts }
+        var counts: PGStatistics.Counts { setup.script.primary.statistics.counts }
         setup.run([.write(offset: 0, data: Bytes(repeating: 1, count: Int(size)))])
         #expect(counts.bytes == size)
         let snaps = (1...3).map { number in
@@ -518,7 +518,7 @@ import Wire
         var branches: [RareBranch: Int] = [:]
         var (reads, rollbacks) = (0, 0)
         for seed in Self.seeds {
-            let cluster = GroupCluster(seed: seed, osds: seed % 2 == 0 ? 3 : 5)
+            let cluster = PGCluster(seed: seed, osds: seed % 2 == 0 ? 3 : 5)
             let history = SnapshotHistory(seed: seed)
             cluster.history = history
             for step in 0..<8000 {
@@ -558,7 +558,7 @@ import Wire
         #expect(reads > Self.seeds.count && rollbacks > Self.seeds.count)
     }
 
-    private func checkVersions(_ cluster: GroupCluster, _ seed: UInt64) {
+    private func checkVersions(_ cluster: PGCluster, _ seed: UInt64) {
         for group in cluster.groups {
             for osd in cluster.epochs[cluster.epochs.count - 1].placement(group).acting {
                 let host = cluster.hosts[Int(osd.rawValue)]
@@ -568,7 +568,7 @@ import Wire
         }
     }
 
-    private func isTrimmed(_ cluster: GroupCluster, _ history: SnapshotHistory) -> Bool {
+    private func isTrimmed(_ cluster: PGCluster, _ history: SnapshotHistory) -> Bool {
         cluster.groups.allSatisfy { group in
             let primary = cluster.epochs[cluster.epochs.count - 1].placement(group).primary
             return primary.map {

@@ -34,7 +34,7 @@ final class SnapshotHistory {
     }
 
     /// Makes or removes a snapshot, in a new epoch.
-    func change(in cluster: GroupCluster) {
+    func change(in cluster: PGCluster) {
         if snapshots.count < 4, cluster.random.chance(60) {
             guard let snap = books.create() else { return }
             var content = head
@@ -66,7 +66,7 @@ final class SnapshotHistory {
     }
 
     /// Begins a request.
-    func start(_ number: UInt64, on object: ObjectID, in cluster: GroupCluster) {
+    func start(_ number: UInt64, on object: ObjectID, in cluster: PGCluster) {
         let action: Action
         let snap = snapshots.keys.sorted().randomElement(using: &cluster.random)
         switch Int.random(in: 0..<20, using: &cluster.random) {
@@ -89,11 +89,11 @@ final class SnapshotHistory {
         }
         if request.isWrite { request.context = context }
         actions[number] = (object, action)
-        cluster.pending[object] = GroupCluster.Operation(request: request, isWrite: request.isWrite, value: number)
+        cluster.pending[object] = PGCluster.Operation(request: request, isWrite: request.isWrite, value: number)
         cluster.send(request)
     }
 
-    func ended(_ operation: GroupCluster.Operation, _ reply: OperationReply) {
+    func ended(_ operation: PGCluster.Operation, _ reply: OperationReply) {
         guard let (object, action) = actions.removeValue(forKey: operation.request.id.number) else { return }
         let was = head[object]
         switch action {

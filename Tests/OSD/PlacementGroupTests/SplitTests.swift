@@ -22,7 +22,7 @@ import Wire
         let other = PGID(pool: pool.id, seed: 2)
         func load(_ id: PGID, _ pool: Pool) -> PlacementGroup<TestHost> {
             PlacementGroup(
-                id: id, slot: GroupSlot(index: 0), pool: pool, intervals: whole.intervals, host: host)
+                id: id, slot: PGSlot(index: 0), pool: pool, intervals: whole.intervals, host: host)
         }
         let epoch = whole.intervals.current.first.next
         #expect(whole.isCut(before: epoch))
@@ -59,7 +59,7 @@ import Wire
         return (
             pool, PGID(pool: pool.id, seed: 2), intervals.current.first.next,
             { id, pool in
-                PlacementGroup(id: id, slot: GroupSlot(index: 0), pool: pool, intervals: intervals, host: host)
+                PlacementGroup(id: id, slot: PGSlot(index: 0), pool: pool, intervals: intervals, host: host)
             }
         )
     }
@@ -78,7 +78,7 @@ import Wire
         host.store.submit(
             Transaction([
                 .removeGroup(whole.id), .setGroupKeys(whole.id, entries: old.map { KeyValue($0.key, $0.value) }),
-            ]), for: GroupSlot(index: 0))
+            ]), for: PGSlot(index: 0))
         host.store.crash(keeping: host.store.pending.count)
         load(whole.id, script.cluster.pool).split(into: [load(other, pool)], pool, at: epoch)
         host.store.crash(keeping: host.store.pending.count)
@@ -93,7 +93,7 @@ import Wire
         script.drain()
         host.store.submit(
             Transaction([.removeGroupKeys(script.group, from: ObjectRange.groupKey, to: Bytes("f"))]),
-            for: GroupSlot(index: 0))
+            for: PGSlot(index: 0))
         // The primary does not reach it, so nobody activates it.
         script.held = [[0, 2]]
         script.kill(2)
@@ -123,7 +123,7 @@ import Wire
             }
         }
         host.store.submit(
-            Transaction([.setGroupKeys(whole.id, entries: keys.map { KeyValue($0, .empty) })]), for: GroupSlot(index: 0)
+            Transaction([.setGroupKeys(whole.id, entries: keys.map { KeyValue($0, .empty) })]), for: PGSlot(index: 0)
         )
         host.store.crash(keeping: 1)
         let (pool, other, epoch, load) = splitting(script)
@@ -132,7 +132,7 @@ import Wire
             let keys = transaction.operations.reduce(0) { count, operation in
                 if case .setGroupKeys(_, let entries) = operation { count + entries.count } else { count + 1 }
             }
-            #expect(keys <= GroupLimits.keysTogether + 100)
+            #expect(keys <= PGLimits.keysTogether + 100)
         }
         host.store.crash(keeping: min(stored, host.store.pending.count))
         let again = load(whole.id, script.cluster.pool)

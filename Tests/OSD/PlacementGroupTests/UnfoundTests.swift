@@ -203,7 +203,7 @@ extension Script {
     @Test func nothingIsGivenUpWithoutANewLook() {
         let setup = Self.withUnreadableWrite(), script = setup.script
         for osd: Int32 in [0, 1] { script.host(osd).store.recover(script.objects[0]) }
-        script.cluster.now += GroupLimits.lookBeforeGivingUp + 1000
+        script.cluster.now += PGLimits.lookBeforeGivingUp + 1000
         #expect(script.giveUp(.delete) == .done(.init(left: 1)))
         #expect(setup.read() == "new")
         expectWhole(script, on: [0, 1, 2])

@@ -20,7 +20,7 @@ import Testing
         given: String? = nil, file: String? = nil, cluster: String? = nil
     ) throws -> String {
         try MonitorAddresses.chosen(
-            ClusterWords(monitors: given, file: file, cluster: cluster), in: directory.path
+            ClusterArguments(monitors: given, file: file, cluster: cluster), in: directory.path
         ).map(\.description).joined(separator: " ")
     }
 

@@ -15,18 +15,20 @@ import Wire
         ),
     ])
     func switchesOfTheProgramItselfAreTakenOut(_ typed: String, _ words: [String]) {
-        #expect(CephWords.normal(typed.split(separator: " ").map(String.init)) == words)
+        #expect(CephArguments.normal(typed.split(separator: " ").map(String.init)) == words)
     }
 
     @Test func linesAreCommandsWhereNoneIsTyped() {
-        #expect(CephWords.hasNoCommand([]) && CephWords.hasNoCommand(["-c", "lab.conf", "--format=json"]))
-        #expect(!CephWords.hasNoCommand(["-s"]) && !CephWords.hasNoCommand(["-c", "lab.conf", "health"]))
+        #expect(CephArguments.hasNoCommand([]) && CephArguments.hasNoCommand(["-c", "lab.conf", "--format=json"]))
+        #expect(!CephArguments.hasNoCommand(["-s"]) && !CephArguments.hasNoCommand(["-c", "lab.conf", "health"]))
     }
 
     @Test func linesAreSplitAsAShellDoes() throws {
         #expect(
-            try CephWords.split(#" osd pool  create 'a b' "c'd" "" "#) == ["osd", "pool", "create", "a b", "c'd", ""])
-        #expect(throws: CommandError.self) { try CephWords.split("log 'open") }
+            try CephArguments.split(#" osd pool  create 'a b' "c'd" "" "#) == [
+                "osd", "pool", "create", "a b", "c'd", "",
+            ])
+        #expect(throws: CommandError.self) { try CephArguments.split("log 'open") }
     }
 
     @Test(arguments: [
@@ -58,7 +60,7 @@ import Wire
     func anAnswerHasThreeForms(_ format: Output.Format, _ expected: String) {
         let shown = Mutex("")
         let output = Output(format: format, isPretty: false) { text in shown.withLock { $0 += text } }
-        let answer = ScriptAnswer(["bs": [2], "a": 1] as JSONFields, text: "two")
+        let answer = CephReport(["bs": [2], "a": 1] as JSONFields, text: "two")
         output.show(text: output.text(answer, as: XMLNames("stats")))
         #expect(shown.withLock { $0 } == expected)
     }

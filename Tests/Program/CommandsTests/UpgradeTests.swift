@@ -73,7 +73,7 @@ private final class PaperHost: HostServices, CommandAnswering {
                     return refuse(EINVAL, "the monitor knows no command 'turn take'")
                 }
                 let waiting = state.waiting.isEmpty ? [] : state.waiting.removeFirst()
-                return answer(String(TurnAnswer(isGranted: waiting.isEmpty, waiting: waiting).json()))
+                return answer(String(MaintenanceLockReport(isGranted: waiting.isEmpty, waiting: waiting).json()))
             case "turn end" where state.elections > 0:
                 state.elections -= 1
                 return refuse(EAGAIN, "no monitor leads")
@@ -102,8 +102,8 @@ private final class PaperHost: HostServices, CommandAnswering {
         }
     }
 
-    private var turn: OwnTurn {
-        OwnTurn(host: "pearl", purpose: "upgrade", asked: Administration(monitor: self, output: output)) {
+    private var turn: OwnMaintenanceLock {
+        OwnMaintenanceLock(host: "pearl", purpose: "upgrade", asked: Administration(monitor: self, output: output)) {
             await Task.yield()
         }
     }
@@ -111,7 +111,7 @@ private final class PaperHost: HostServices, CommandAnswering {
     func upgrade() async throws { try await HostUpgrade(self, turn, output: output).run() }
     func show() throws { try HostUpgrade(self, turn, output: output).show() }
     func run(_ command: String...) async throws -> Int32 {
-        try await TurnedCommand(self, turn, output: output).run(command)
+        try await LockedCommand(self, turn, output: output).run(command)
     }
 
     var done: [String] { state.withLock { $0.done } }

@@ -5,7 +5,7 @@ import Wire
 /// Who may see the page.
 @Suite struct PageTests {
     private func objection(_ host: String?, isLocal: Bool = true) -> String? {
-        DoorRequest(path: "/", isLocal: isLocal, host: host).objection(on: "Pearl")
+        MetricsRequest(path: "/", isLocal: isLocal, host: host).objection(on: "Pearl")
     }
 
     @Test func thePageIsForThisHostByItsOwnNames() {
@@ -21,7 +21,7 @@ import Wire
 
     @Test func keysAreShownAsNameAndPassword() throws {
         func key(_ authorization: String?) -> String? {
-            let request = DoorRequest(path: "/", isLocal: true, host: "localhost", authorization: authorization)
+            let request = MetricsRequest(path: "/", isLocal: true, host: "localhost", authorization: authorization)
             return request.key?.name.text
         }
         // admin:AQAAAAAAAAAAABAAAAAAAAAAAAAAAAAAAAAAAA==

@@ -11,7 +11,7 @@ import Wire
     private let fixture: Fixture
 
     init() async throws {
-        var sizes = LeafSizes()
+        var sizes = IndexShardSizes()
         (sizes.objects, sizes.bytes) = (12, 1 << 20)
         fixture = try await Fixture(leafSizes: sizes)
         #expect(await fixture.ask("PUT", "/mails").status == 200)
@@ -30,7 +30,9 @@ import Wire
     /// Divides and puts together whatever is due.
     private func settle(_ fixture: Fixture) async throws {
         let names = fixture.index.objects.names.filter { $0.hasPrefix("leaf.") }
-        for leaf in [LeafID.first] + names.compactMap({ UInt64($0.dropFirst(5), radix: 16) }).map({ LeafID($0) }) {
+        for leaf in [IndexShardID.first]
+            + names.compactMap({ UInt64($0.dropFirst(5), radix: 16) }).map({ IndexShardID($0) })
+        {
             try await fixture.store.divideNow(leaf, of: "mails")
         }
     }
@@ -122,23 +124,27 @@ import Wire
             let names = fixture.index.objects.names.filter { $0.hasPrefix("leaf.") }
             for name in names {
                 let object = ObjectName(name)
-                func range() async throws -> LeafRange {
-                    try LeafRange(
+                func range() async throws -> IndexShardRange {
+                    try IndexShardRange(
                         decoding: try await fixture.index.perform(
-                            [.getAttribute(name: LeafRange.attribute)], on: object)[0])
+                            [.getAttribute(name: IndexShardRange.attribute)], on: object)[0])
                 }
-                func reshape(_ old: LeafRange, _ new: LeafRange) async throws {
+                func reshape(_ old: IndexShardRange, _ new: IndexShardRange) async throws {
                     var new = new
                     new.changes = old.changes + 1
-                    let input = LeafReshape(old, to: new).input
+                    let input = IndexShardReshape(old, to: new).input
                     _ = try await fixture.index.perform(
-                        [.call(ClassCall(LeafRequest.className, LeafReshape.method, input: input, changes: true))],
+                        [
+                            .call(
+                                ClassCall(
+                                    IndexShardRequest.className, IndexShardReshape.method, input: input, changes: true))
+                        ],
                         on: object)
                 }
                 // As if it was to go to the first leaf, and then there was too much garbage for that.
                 guard let old = try? await range(), old.next != nil, old.moving == nil else { continue }
                 var frozen = old
-                frozen.moving = LeafRange.Move(start: old.start, other: .first, isArriving: false)
+                frozen.moving = IndexShardRange.Move(start: old.start, other: .first, isArriving: false)
                 try? await reshape(old, frozen)
                 #expect(await other.ask("PUT", "/mails/43", [1]).status == 200)
                 isPut.withLock { $0 = true }

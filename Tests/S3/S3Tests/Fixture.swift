@@ -13,7 +13,7 @@ struct Fixture {
     let data: MemoryPool
     let clock: Clock
     let store: S3Store
-    private let leafSizes: LeafSizes
+    private let leafSizes: IndexShardSizes
     let service: S3Service
     var key = S3Users.User.Key(access: "AKIDEXAMPLE12345678", secret: "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY")
 
@@ -30,7 +30,7 @@ struct Fixture {
     }
 
     private init(
-        _ index: MemoryPool, _ data: MemoryPool, _ clock: Clock, _ leafSizes: LeafSizes, run: UInt64,
+        _ index: MemoryPool, _ data: MemoryPool, _ clock: Clock, _ leafSizes: IndexShardSizes, run: UInt64,
         memory: MemoryBudget = MemoryBudget(), freeSpace: UInt64? = nil
     ) {
         (self.index, self.data, self.clock, self.leafSizes) = (index, data, clock, leafSizes)
@@ -45,7 +45,7 @@ struct Fixture {
         Fixture(index, data, clock, leafSizes, run: 8, memory: memory, freeSpace: freeSpace)
     }
 
-    init(leafSizes: LeafSizes = LeafSizes()) async throws {
+    init(leafSizes: IndexShardSizes = IndexShardSizes()) async throws {
         let clock = Clock()
         func pool(_ name: Name) -> MemoryPool { MemoryPool(name: name) { clock.wallNanoseconds } }
         self.init(pool("s3.index"), pool("s3.data"), clock, leafSizes, run: 7)

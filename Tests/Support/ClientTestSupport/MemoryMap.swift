@@ -31,9 +31,9 @@ public struct MemoryMap: TargetMap {
 
     public func pool(_ id: PoolID) -> Pool? { pools[id] }
 
-    public func target(of group: PGID) -> GroupTarget {
+    public func target(of group: PGID) -> PGTarget {
         let osds = acting[group.seed] ?? []
-        return GroupTarget(
+        return PGTarget(
             up: osds, acting: osds.map { .init(osd: $0, upFrom: upFrom[$0] ?? Epoch(1), incarnation: 0) }, size: 3,
             minSize: 2)
     }

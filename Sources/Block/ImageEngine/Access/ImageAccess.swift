@@ -12,7 +12,7 @@ public enum ImageOperation: Sendable {
     /// See `Image.discard`.
     case discard(offset: UInt64, length: UInt64)
     /// See `Image.ask`.
-    case ask(ImageQuestion, offset: UInt64, length: UInt64)
+    case ask(ImageQuery, offset: UInt64, length: UInt64)
 }
 
 /// An open image for callers that wait for answers, several at a time.

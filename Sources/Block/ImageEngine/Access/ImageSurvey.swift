@@ -4,7 +4,7 @@ import Wire
 /// Searches an image for the ranges for which the answer to a question is yes, in order, several requests ahead.
 public final class ImageSurvey {
     private let image: any ImageAccess
-    private let question: ImageQuestion
+    private let question: ImageQuery
     private let wholeObjects: Bool
     /// The ranges that are still to be searched, the last one first.
     private var left: [Range<UInt64>]
@@ -19,7 +19,7 @@ public final class ImageSurvey {
     /// Searches `ranges` of the image, which must be in order; by default all of it. With `wholeObjects`, the answer
     /// for an object is yes if it is yes for any part of it, or of another object in the same stripe set.
     public init(
-        of image: any ImageAccess, _ question: ImageQuestion = .hasData, in ranges: [Range<UInt64>]? = nil,
+        of image: any ImageAccess, _ question: ImageQuery = .hasData, in ranges: [Range<UInt64>]? = nil,
         wholeObjects: Bool = false
     ) {
         self.image = image

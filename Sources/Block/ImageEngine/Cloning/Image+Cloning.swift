@@ -201,7 +201,7 @@ extension Image {
             (ranges, asksOwn) = (own, false)
         }
         layering.gatherings[number].outstanding += 1
-        let look = LayerLook(
+        let look = LayerQuery(
             gathering: number, layer: layer, object: object, ranges: ranges, asksOwn: asksOwn,
             overlap: layering.layers[layer].overlap, era: layering.era)
         if let question = layering.begin(look) { ask(question, look, layering) }
@@ -237,7 +237,7 @@ extension Image {
         return result
     }
 
-    private func ask(_ question: Int, _ look: LayerLook, _ layering: Layering) {
+    private func ask(_ question: Int, _ look: LayerQuery, _ layering: Layering) {
         let layer = layering.layers[look.layer]
         let span = layer.layout.span(of: look.ranges)
         var steps: [ObjectOperation] = look.asksOwn ? [BlockOwnership.get] : []
@@ -302,7 +302,7 @@ extension Image {
 
     /// Adds the answer of a layer to the result, and looks for the rest in the next layer.
     private func add(
-        _ reply: OperationReply, _ errno: Int32, to look: LayerLook, _ layering: Layering
+        _ reply: OperationReply, _ errno: Int32, to look: LayerQuery, _ layering: Layering
     ) throws(WireError) {
         guard reply.isAnswer || errno == Errno.blocklisted else { throw WireError("the pool is gone") }
         if errno == Errno.stale, look.layer > 0, layering.layers[look.layer - 1].mayLoseParent {
@@ -331,7 +331,7 @@ extension Image {
 
     /// Adds what an object has of some ranges to the result.
     private func add(
-        _ output: Bytes, _ own: [Range<UInt64>], to look: LayerLook, _ layering: Layering
+        _ output: Bytes, _ own: [Range<UInt64>], to look: LayerQuery, _ layering: Layering
     ) throws(WireError) {
         let (number, layer, layout) = (look.gathering, look.layer, layering.layers[look.layer].layout)
         switch layering.gatherings[number].purpose {

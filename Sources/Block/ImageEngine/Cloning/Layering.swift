@@ -48,7 +48,7 @@ final class Layering {
 
     /// A request that is in progress, or waits for its turn.
     enum Question {
-        case look(LayerLook)
+        case look(LayerQuery)
         /// A change that makes this range of an object the image's own.
         case take(RequestPart, object: UInt64, range: Range<UInt64>?)
         /// A change of an object that is whole if it is there, or comes with it.
@@ -98,7 +98,7 @@ final class Layering {
 
     /// Records a query to a layer. Returns its number, or nil if it has to wait: an image with larger objects than its
     /// parent would otherwise send thousands of queries at once.
-    func begin(_ look: LayerLook) -> Int? {
+    func begin(_ look: LayerQuery) -> Int? {
         let question = questions.add(.look(look))
         guard looks < ImageLimits.looksInFlight else {
             waiting.append(question)
@@ -109,7 +109,7 @@ final class Layering {
     }
 
     /// A query to a layer has ended. Returns one that waited for that.
-    func endLook() -> (question: Int, look: LayerLook)? {
+    func endLook() -> (question: Int, look: LayerQuery)? {
         looks -= 1
         guard !waiting.isEmpty else { return nil }
         looks += 1
@@ -174,7 +174,7 @@ final class Layering {
 }
 
 /// A query to one layer of a clone: which of some ranges an object has there, and what is in them.
-struct LayerLook {
+struct LayerQuery {
     /// What the answer is for, by its number among the gatherings.
     let gathering: Int
     /// 0 is the image itself.

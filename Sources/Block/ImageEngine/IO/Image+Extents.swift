@@ -40,7 +40,7 @@ extension Image {
     }
 
     /// The ranges of an object for which the answer is yes.
-    private func extents(_ question: ImageQuestion, _ output: Bytes) throws(WireError) -> [DepthExtent] {
+    private func extents(_ question: ImageQuery, _ output: Bytes) throws(WireError) -> [DepthExtent] {
         // The result may be a combination of several answers.
         var isPutTogether = layering != nil
         if case .hasChanged = question { isPutTogether = true }

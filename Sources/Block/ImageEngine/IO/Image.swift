@@ -91,7 +91,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         /// Zeros that take their space, so that writing there later cannot run out of it.
         case provision
         /// A query about extents. Sometimes only the first extent matters.
-        case map(ImageQuestion, isOne: Bool)
+        case map(ImageQuery, isOne: Bool)
 
         var isRead: Bool { if case .read = self { true } else { false } }
         var isChange: Bool {
@@ -169,7 +169,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
 
     /// Finds the parts of a range for which the answer is yes, see `ImageOutcome.extents`. With `isOne`, only the first
     /// extent is needed, and not many more objects are asked than that takes. Past the end is EINVAL.
-    public func ask(_ question: ImageQuestion, offset: UInt64, length: UInt64, isOne: Bool, reply: Reply) {
+    public func ask(_ question: ImageQuery, offset: UInt64, length: UInt64, isOne: Bool, reply: Reply) {
         var most = ImageLimits.mappedObjects << UInt64(layout.order) - offset % layout.objectSize
         if layout.isStriped { most = min(most, ImageLimits.mappedStripes) }
         guard offset <= size, length <= size - offset else { return reply.finish(.failed(errno: Errno.invalid)) }

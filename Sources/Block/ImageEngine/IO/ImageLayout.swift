@@ -166,7 +166,7 @@ public struct ImageLayout: Hashable, Sendable {
 }
 
 /// The requested layout of a new image. The rest comes from a model.
-public struct LayoutWish: Hashable, Sendable {
+public struct LayoutRequest: Hashable, Sendable {
     /// Bytes of an object, as a power of two.
     public var order: UInt8?
     /// Bytes of a unit.

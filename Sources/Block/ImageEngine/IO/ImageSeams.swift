@@ -25,7 +25,7 @@ public protocol ImageObjects: AnyObject {
     /// The first change is waiting, so the image must be taken over (`Images.takeOver`). Ends in `Image.takeoverEnded`.
     func takeOver()
     /// Another client has become or stopped being the owner, which matters to the user of this image.
-    func ownership(_ news: OwnershipNews)
+    func ownership(_ news: OwnershipEvent)
     /// Another image has taken the place of this one, and no request is in progress here any more. This image must be
     /// closed. Then the new one must be opened, and continue in its place (`Image.goOn`).
     func moved(to place: ImagePlace)
@@ -70,7 +70,7 @@ public enum ImagePart: Hashable, Sendable {
 }
 
 /// The queries about the parts of an image.
-public enum ImageQuestion: Hashable, Sendable {
+public enum ImageQuery: Hashable, Sendable {
     /// Whether anything is stored there. Other parts read as zeros.
     case hasData
     /// The same, with the depth: 1 for the image's own data, 2 for its parent's. The own blocks of a clone count even

@@ -10,9 +10,9 @@ import Wire
 public final class Disk: Sendable {
     /// The image's name.
     public let spec: ImageSpec
-    private let image: OpenedImage
+    private let image: AsyncImage
 
-    private init(_ image: OpenedImage, _ spec: ImageSpec) {
+    private init(_ image: AsyncImage, _ spec: ImageSpec) {
         self.image = image
         self.spec = spec
     }
@@ -22,7 +22,7 @@ public final class Disk: Sendable {
         let spec = try ImageSpec(parsing: text)
         let pool: RADOSPool
         do { pool = try await cluster.pool(spec.place) } catch { throw RBDError(error, spec.description) }
-        return Disk(try await OpenedImage.open(spec.image, at: spec.snapshot, in: pool), spec)
+        return Disk(try await AsyncImage.open(spec.image, at: spec.snapshot, in: pool), spec)
     }
 
     /// The present size of the image in bytes.

@@ -4,7 +4,7 @@ import Storage
 import Wire
 
 /// Events about the owner of an image, for the user of an open image.
-public enum OwnershipNews: Hashable, Sendable {
+public enum OwnershipEvent: Hashable, Sendable {
     /// This opening has taken over the image from another client, whose own clients may still be connected.
     case taken(from: ImageOwner)
     /// Another client has taken over the image, or a command has taken it away (nil). Changes fail from now on.
@@ -191,5 +191,5 @@ extension ImageObjects {
     /// Only for images that ask before they are changed.
     public func takeOver() { preconditionFailure("an image that asks nobody is taken over") }
     /// For users that do not need these events.
-    public func ownership(_ news: OwnershipNews) {}
+    public func ownership(_ news: OwnershipEvent) {}
 }

@@ -22,7 +22,7 @@ struct OpeningUsers: Sendable {
     }
 }
 
-extension OpenImage {
+extension ImageSession {
     /// Sets the present users of the image through this opening. Must be called on the loop.
     public func isUsed(by clients: [String]) {
         users.note(clients)
@@ -46,7 +46,7 @@ extension OpenImage {
     }
 }
 
-extension OpenImage {
+extension ImageSession {
     /// Some users know the image by a name that it had in this pool, so this name is reserved for them. If that fails,
     /// it is not reserved.
     public func isUsed(byFormerName name: Name, of pool: RADOSPool) async {

@@ -81,7 +81,7 @@ package struct DeviceTable: Sendable {
         let file = open("\(place(number))/queue/io_timeout", O_WRONLY | O_CLOEXEC)
         guard file >= 0 else { return }
         defer { close(file) }
-        _ = try? Errand(file, Bytes("\(MappingLimits.resendMilliseconds)")).run()
+        _ = try? NetlinkHelper(file, Bytes("\(MappingLimits.resendMilliseconds)")).run()
     }
 
     /// The file of a device's limit. The kernel changes such limits, like sizes, when all requests in progress are

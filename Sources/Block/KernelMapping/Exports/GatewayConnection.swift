@@ -51,7 +51,7 @@ package final class GatewayConnection {
 
     /// Requests exactly the image of a device, whatever its present name. After `open`, the connection serves it.
     /// Throws ESTALE when the image no longer exists, and another has its name.
-    package func ask(_ purpose: ExportQuestion.Purpose, for device: MappedDevice) throws(MappingError) -> ExportFacts {
+    package func ask(_ purpose: ExportQuery.Purpose, for device: MappedDevice) throws(MappingError) -> ExportFacts {
         let facts: ExportFacts
         switch try answer(purpose, device.exactExport) {
         case .success(let found): facts = found
@@ -64,7 +64,7 @@ package final class GatewayConnection {
     }
 
     /// Requests an export by its name. After `open`, the connection serves it.
-    package func ask(_ purpose: ExportQuestion.Purpose, _ name: String) throws(MappingError) -> ExportFacts {
+    package func ask(_ purpose: ExportQuery.Purpose, _ name: String) throws(MappingError) -> ExportFacts {
         switch try answer(purpose, name) {
         case .success(let facts): return facts
         case .failure(.unknown(let text)): throw MappingError(ENOENT, text)
@@ -74,11 +74,11 @@ package final class GatewayConnection {
 
     /// After a refusal, further requests are possible.
     private func answer(
-        _ purpose: ExportQuestion.Purpose, _ name: String
+        _ purpose: ExportQuery.Purpose, _ name: String
     ) throws(MappingError) -> Result<ExportFacts, ExportRefusal> {
-        var question = ExportQuestion(purpose, name)
+        var question = ExportQuery(purpose, name)
         if isGreeted {
-            let (next, words) = ExportQuestion.following(purpose, name)
+            let (next, words) = ExportQuery.following(purpose, name)
             question = next
             try send(words)
         }

@@ -13,7 +13,7 @@ package final class KernelDriver {
         socket = try Self.open(milliseconds)
         do throws(MappingError) {
             // The part of the kernel that knows its drivers blocks while any of them hangs.
-            let errand = Errand(socket, Self.question)
+            let errand = NetlinkHelper(socket, Self.question)
             let answer = try messages(try errand.run(room: Self.room))
             guard case .message(let message)? = answer.first else {
                 if case .result(let code)? = answer.first { throw .system(code, "the kernel refuses") }
@@ -44,7 +44,7 @@ package final class KernelDriver {
     package static func askByChild(_ request: DeviceRequest, draining path: String? = nil) throws(MappingError) {
         let socket = try open(MappingLimits.kernelMilliseconds)
         defer { close(socket) }
-        var errand = Errand(socket, request.message(family: 0).request(number: 1), question: question)
+        var errand = NetlinkHelper(socket, request.message(family: 0).request(number: 1), question: question)
         if let path {
             let file = Glibc.open(path, O_RDWR | O_CLOEXEC)
             guard file >= 0 else { throw .system(errno, path) }

@@ -110,7 +110,7 @@ public struct ExportContext: Hashable, Sendable {
 
 extension TransmissionFlags {
     /// The flags for such an export. Flushes, FUA and CACHE (a hint that this server may ignore) are always offered.
-    package init(for export: ExportDescription, _ form: Terms.Form = .simple) {
+    package init(for export: ExportDescription, _ form: NegotiatedOptions.Form = .simple) {
         self = [.hasFlags, .sendFlush, .sendFUA, .sendCache]
         if form != .simple { insert(.sendDF) }
         if export.features.contains(.multipleConnections) { insert(.multipleConnections) }

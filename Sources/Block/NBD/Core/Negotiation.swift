@@ -19,7 +19,7 @@ package struct Negotiation {
         /// The client uses TLS from now on: all remaining input, and all later output, belongs to TLS.
         case beginEncryption
         /// From now on, the opened export serves the connection on these terms, beginning with the remaining input.
-        case beginTransmission(Terms)
+        case beginTransmission(NegotiatedOptions)
         /// Close the connection.
         case close(End)
 
@@ -63,7 +63,7 @@ package struct Negotiation {
 
     private var state = State.clientFlags
     private var noZeroes = false
-    private var form = Terms.Form.simple
+    private var form = NegotiatedOptions.Form.simple
     /// The contexts that the last SET_META_CONTEXT selected, and the export that they belong to.
     private var chosen: (export: String, contexts: [ExportContext])?
     private let encryption: EncryptionPolicy
@@ -131,7 +131,7 @@ package struct Negotiation {
     /// The requested export is open, and serves the rest of the connection.
     package mutating func opened(_ export: ExportDescription, _ output: inout ByteBuffer) -> Action {
         guard case .asking(let question) = state else { preconditionFailure("opened while \(state)") }
-        var terms = Terms(form: form)
+        var terms = NegotiatedOptions(form: form)
         if let chosen, chosen.export.isSame(as: question.name), form != .simple { terms.contexts = chosen.contexts }
         if question.option == OptionCode.exportName {
             output.writeOldStyleExport(export, form, zeroes: !noZeroes)

@@ -21,7 +21,7 @@ extension ByteBuffer {
     /// The information replies to INFO and GO, and their acknowledgement. Size and block sizes are always sent, name
     /// and description only if requested; unknown types are ignored.
     mutating func writeInformation(
-        _ export: ExportDescription, _ form: Terms.Form, to option: UInt32, asked: Set<UInt16>
+        _ export: ExportDescription, _ form: NegotiatedOptions.Form, to option: UInt32, asked: Set<UInt16>
     ) {
         writeOptionReply(.info, to: option) {
             $0.writeMultipleIntegers(
@@ -48,7 +48,7 @@ extension ByteBuffer {
     }
 
     /// The reply to NBD_OPT_EXPORT_NAME, the only one without a header.
-    mutating func writeOldStyleExport(_ export: ExportDescription, _ form: Terms.Form, zeroes: Bool) {
+    mutating func writeOldStyleExport(_ export: ExportDescription, _ form: NegotiatedOptions.Form, zeroes: Bool) {
         writeMultipleIntegers(form.size(of: export.size), TransmissionFlags(for: export, form).rawValue)
         if zeroes { writeRepeatingByte(0, count: 124) }
     }

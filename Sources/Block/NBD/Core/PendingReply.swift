@@ -2,7 +2,7 @@ import Wire
 
 /// Gives requests to an export, and gets the answers on the export's event loop: a connection of the server, or another
 /// frontend to the same disks.
-package protocol Asker: AnyObject {
+package protocol Requester: AnyObject {
     /// The connection that `Export.connectionLost` names.
     var connection: ConnectionID { get }
     /// The client has gone without a disconnect request.
@@ -24,12 +24,12 @@ package protocol Asker: AnyObject {
 ///
 /// A value of three words: storing it costs a reference count.
 public struct PendingReply {
-    let asker: any Asker
+    let asker: any Requester
     package let slot: UInt32
     /// Distinguishes a second answer to this request from the answer to the slot's next request.
     package let generation: UInt32
 
-    package init(asker: any Asker, slot: UInt32, generation: UInt32) {
+    package init(asker: any Requester, slot: UInt32, generation: UInt32) {
         (self.asker, self.slot, self.generation) = (asker, slot, generation)
     }
 

@@ -14,13 +14,13 @@ package struct ReplyQueue: ~Copyable {
     private var current = ByteWriter(ofPayload: 0)
     /// The memory that the next payload will need, estimated from the last one.
     private var usualBytes = 0
-    private let form: Terms.Form
+    private let form: NegotiatedOptions.Form
     /// Bytes waiting to be handed out.
     package private(set) var byteCount = 0
     /// Bytes handed out so far.
     private(set) var handedOut = 0
 
-    package init(_ form: Terms.Form) { self.form = form }
+    package init(_ form: NegotiatedOptions.Form) { self.form = form }
 
     package var isEmpty: Bool { byteCount == 0 }
 

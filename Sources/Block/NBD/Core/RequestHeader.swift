@@ -101,7 +101,7 @@ struct Offer {
     /// Whether the client has selected contexts for block status requests.
     let hasContexts: Bool
 
-    init(_ export: ExportDescription, _ terms: Terms) {
+    init(_ export: ExportDescription, _ terms: NegotiatedOptions) {
         flags = TransmissionFlags(for: export, terms.form)
         alignment = UInt64(export.blockSizes.minimum)
         hasContexts = !terms.contexts.isEmpty

@@ -1,7 +1,7 @@
 import Wire
 
 /// The export's answers, on their way to the client.
-extension Transmission: Asker {
+extension Transmission: Requester {
     package func complete(_ reply: PendingReply, failure: IOFailure?) {
         let slot = release(reply)
         precondition(failure != nil || !slot.isRead, "\(connection): a read was answered without data")

@@ -121,7 +121,7 @@ extension Transmission {
         }
     }
 
-    /// Gives the export the part of a request that is within the disk. See `Terms.Form.size`.
+    /// Gives the export the part of a request that is within the disk. See `NegotiatedOptions.Form.size`.
     private func giveLastSector(_ header: RequestHeader, _ data: Bytes, to export: some Export) {
         var inside = header
         inside.length -= header.overhang

@@ -58,7 +58,7 @@ package final class Transmission {
     /// Requests that the export has.
     package internal(set) var outstanding = 0
 
-    let terms: Terms
+    let terms: NegotiatedOptions
     let offer: Offer
     let isExtended: Bool
     let budget: ByteBudget
@@ -90,7 +90,8 @@ package final class Transmission {
     /// `requestTurn` is called when a reply is added outside `receive` and `resume`, at most once until the next
     /// `resume`, to which it must lead. `budget` is the server's.
     package init(
-        connection: ConnectionID, export: some Export, terms: Terms = Terms(), budget: ByteBudget,
+        connection: ConnectionID, export: some Export, terms: NegotiatedOptions = NegotiatedOptions(),
+        budget: ByteBudget,
         requestTurn: @escaping () -> Void
     ) {
         self.connection = connection

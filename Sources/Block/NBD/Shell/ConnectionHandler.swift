@@ -17,9 +17,9 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
         case negotiating
         /// The export belongs to another event loop. When the last answers are sent, the channel is closed, and the
         /// duplicate of its socket goes there.
-        case leaving(Terms, socket: CInt?)
+        case leaving(NegotiatedOptions, socket: CInt?)
         /// The socket came from another event loop, and has no channel here yet.
-        case arriving(Terms)
+        case arriving(NegotiatedOptions)
         case transmitting(Transmission, Directory.Disk)
         /// The last bytes are being sent.
         case closing
@@ -44,7 +44,7 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
     private var timer: Scheduled<Void>?
     /// The next check whether the client is alive, if one is due, and how long to wait for the one after it.
     private var look: Scheduled<Void>?
-    private var lookAfter = LifeSign.firstLook
+    private var lookAfter = PeerLiveness.firstLook
     private var isInTurn = false
     private var hasJoined = false
     /// The client only gets the reason why it is not served.
@@ -235,7 +235,7 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
         }
     }
 
-    private func beginTransmission(_ terms: Terms) {
+    private func beginTransmission(_ terms: NegotiatedOptions) {
         guard let disk, let context else { preconditionFailure("no export is open") }
         let loop = context.eventLoop
         guard disk.loop == nil || disk.loop === loop else { return leave(terms, context) }
@@ -258,7 +258,7 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
     }
 
     /// The connection goes to the event loop of its export, which no request has reached yet.
-    private func leave(_ terms: Terms, _ context: ChannelHandlerContext) {
+    private func leave(_ terms: NegotiatedOptions, _ context: ChannelHandlerContext) {
         phase = .leaving(terms, socket: nil)
         let sent = context.eventLoop.makePromise(of: Void.self)
         context.writeAndFlush(wrapOutboundOut(ByteBuffer()), promise: sent)
@@ -273,7 +273,7 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
         }
     }
 
-    private func depart(_ terms: Terms, _ socket: CInt) {
+    private func depart(_ terms: NegotiatedOptions, _ socket: CInt) {
         guard let disk, let loop = disk.loop else { preconditionFailure("no other event loop") }
         let arrival = Arrival(
             connection: connection, socket: socket, peer: peer, disk: disk, terms: terms, input: input,
@@ -306,7 +306,7 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
                 send(payload, by: socket, on: context)
                 guard self.context != nil else { return }
             }
-            if transmission.needsLifeSign, let count = LifeSign.bytesNotTaken(on: context.channel) {
+            if transmission.needsLifeSign, let count = PeerLiveness.bytesNotTaken(on: context.channel) {
                 transmission.clientTook(allBut: count)
             }
             server.dataPath.resume(transmission, disk, !context.channel.isWritable)
@@ -315,7 +315,7 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
         switch transmission.end {
         case nil:
             if transmission.needsLifeSign { return lookAgain(context) }
-            lookAfter = LifeSign.firstLook
+            lookAfter = PeerLiveness.firstLook
             if transmission.wantsBytes { context.read() }
         case .violation(let reason):
             server.report(.ended(connection, reason: reason))
@@ -332,7 +332,7 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
             look = nil
             turn()
         }
-        lookAfter = min(lookAfter + lookAfter, LifeSign.lastLook)
+        lookAfter = min(lookAfter + lookAfter, PeerLiveness.lastLook)
     }
 
     // MARK: Exports

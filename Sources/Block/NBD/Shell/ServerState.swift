@@ -40,7 +40,7 @@ final class ServerState<Directory: ExportDirectory> {
                 ? "the server is stopping"
                 : "the server has \(parts.options.connections) connections, which is its limit: close some of them"
             report(.turnedAway(peer: PeerName.of(channel), reason: reason))
-            guard !isStopping, refused < Limits.refusedConnections else { throw TurnedAway() }
+            guard !isStopping, refused < Limits.refusedConnections else { throw RejectionReason() }
             refusal = OpenFailure(.refused, reason)
             refused += 1
         }
@@ -178,4 +178,4 @@ final class ServerState<Directory: ExportDirectory> {
 }
 
 /// Why an accepted connection is closed at once.
-private struct TurnedAway: Error {}
+private struct RejectionReason: Error {}

@@ -63,7 +63,7 @@ extension Images {
     }
 }
 
-extension OpenImage {
+extension ImageSession {
     /// From now on, this opening carries out librbd's commands while it owns the image. Must be called on the loop.
     package func takeCommands() {
         let commands = DelegatedCommands()

@@ -18,7 +18,7 @@ public final class DiffExporter {
         of image: any ImageAccess, since from: ImageSnapshot? = nil, to: ImageSnapshot? = nil,
         in ranges: [Range<UInt64>]? = nil, wholeObjects: Bool = false
     ) {
-        let question = from.map { ImageQuestion.hasChanged(since: $0.id) } ?? .hasData
+        let question = from.map { ImageQuery.hasChanged(since: $0.id) } ?? .hasData
         reader = ImageReader(image, ImageSurvey(of: image, question, in: ranges, wholeObjects: wholeObjects))
         isWhole = from == nil
         waiting = []

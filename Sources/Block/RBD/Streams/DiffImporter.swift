@@ -15,7 +15,7 @@ public final class DiffImporter {
     private let report: ((String) -> Void)?
     /// The snapshot at which the diff begins.
     private var from: Name?
-    private var image: OpenedImage?
+    private var image: AsyncImage?
     private var writer: ImageWriter?
     private var to: Name?
     private var isProtected = false
@@ -107,7 +107,7 @@ public final class DiffImporter {
 
     private func open() async throws(RBDError) -> ImageWriter {
         if let writer { return writer }
-        let image = try await OpenedImage.open(name, in: pool, toWrite: true)
+        let image = try await AsyncImage.open(name, in: pool, toWrite: true)
         let writer = ImageWriter(image)
         (self.image, self.writer) = (image, writer)
         return writer

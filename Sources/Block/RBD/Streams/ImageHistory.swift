@@ -57,7 +57,7 @@ public struct ImageHistory: Sendable {
         let ranges = try await images.occupied(info, at: moments)
         // The image may have been renamed since.
         let name = try await images.name(of: info.id) ?? info.name
-        try await OpenedImage.with(name, at: snapshot?.name, in: pool) { image in
+        try await AsyncImage.with(name, at: snapshot?.name, in: pool) { image in
             try image.expect(info)
             let exporter = DiffExporter(
                 of: image, since: from, to: named ? snapshot : nil, in: ranges, wholeObjects: wholeObjects)

@@ -6,7 +6,7 @@ import Wire
 ///
 /// The export gets requests in the order in which the driver made them available. Requests that exceed the memory
 /// limits stay in the ring. So a front end that has gone leaves nothing behind that could be executed later.
-package final class BlockQueue: Asker {
+package final class BlockQueue: Requester {
     /// The driver violated the virtio rules: the queue accepts nothing more until the driver restarts it.
     package private(set) var isBroken = false
     package let connection: ConnectionID
@@ -31,7 +31,7 @@ package final class BlockQueue: Asker {
         case unsupported = 2
     }
 
-    private let terms: DiskTerms
+    private let terms: DiskProperties
     private let budget: ByteBudget
     /// Has `turn` called soon.
     private let requestTurn: (BlockQueue) -> Void
@@ -57,7 +57,7 @@ package final class BlockQueue: Asker {
 
     /// A queue that has not begun.
     package init(
-        connection: ConnectionID, terms: DiskTerms, budget: ByteBudget,
+        connection: ConnectionID, terms: DiskProperties, budget: ByteBudget,
         requestTurn: @escaping (BlockQueue) -> Void, requestLater: ((BlockQueue) -> Void)? = nil,
         call: @escaping () -> Void
     ) {
@@ -73,7 +73,7 @@ package final class BlockQueue: Asker {
     /// From now on, takes chains from this ring. With a record, requests that were taken but not given back are
     /// executed again, in the order in which they were taken. False when the memory does not contain the queue.
     @discardableResult
-    package func start(_ place: RingPlace, in memory: GuestMemory, record: InflightRecord? = nil) -> Bool {
+    package func start(_ place: RingAddresses, in memory: GuestMemory, record: InflightRecord? = nil) -> Bool {
         guard var ring = SplitRing(place, in: memory) else { return false }
         if let record {
             again = record.begin(givenBack: ring.givenBack)
@@ -90,7 +90,7 @@ package final class BlockQueue: Asker {
     }
 
     /// The same queue is now in different memory.
-    func move(_ place: RingPlace, to memory: GuestMemory) {
+    func move(_ place: RingAddresses, to memory: GuestMemory) {
         guard let taken = ring?.taken, var moved = SplitRing(place, in: memory) else { return }
         moved.taken = taken
         (ring, self.memory) = (moved, memory)
@@ -217,7 +217,7 @@ package final class BlockQueue: Asker {
         }
         guard flags & ~(isTrim ? 0 : 1) == 0 else { return end(reply, .unsupported, written: 0) }
         guard count <= Limits.clearedSectors,
-            let (offset, inside) = range(sector, UInt64(count) * DiskTerms.sector, of: disk.size)
+            let (offset, inside) = range(sector, UInt64(count) * DiskProperties.sector, of: disk.size)
         else { return end(reply, .failed, written: 0) }
         if isTrim {
             disk.trim(offset: offset, length: UInt64(inside), fua: false, reply: reply)
@@ -229,12 +229,13 @@ package final class BlockQueue: Asker {
     /// The offset of a range of sectors, and how many of its bytes are on the disk, whose last sector may be partial.
     /// Nil when the range ends beyond the last sector.
     private func range(_ sector: UInt64, _ count: UInt64, of size: UInt64) -> (offset: UInt64, inside: Int)? {
-        let sectors = (size + DiskTerms.sector - 1) / DiskTerms.sector
-        guard count > 0, count % DiskTerms.sector == 0, sector <= sectors, count / DiskTerms.sector <= sectors - sector
+        let sectors = (size + DiskProperties.sector - 1) / DiskProperties.sector
+        guard count > 0, count % DiskProperties.sector == 0, sector <= sectors,
+            count / DiskProperties.sector <= sectors - sector
         else {
             return nil
         }
-        let offset = sector * DiskTerms.sector
+        let offset = sector * DiskProperties.sector
         return (offset, Int(min(count, size - offset)))
     }
 

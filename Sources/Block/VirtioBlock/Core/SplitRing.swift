@@ -1,7 +1,7 @@
 import Synchronization
 
 /// The location of a queue, in addresses of the front end.
-package struct RingPlace: Hashable, Sendable {
+package struct RingAddresses: Hashable, Sendable {
     package var descriptors: UInt64
     package var used: UInt64
     package var available: UInt64
@@ -29,7 +29,7 @@ struct SplitRing {
     private(set) var givenBack: UInt16
 
     /// Nil when the memory does not contain the ring.
-    init?(_ place: RingPlace, in memory: GuestMemory) {
+    init?(_ place: RingAddresses, in memory: GuestMemory) {
         let entries = Int(place.count)
         guard place.count.nonzeroBitCount == 1, entries <= Limits.entries,
             let descriptors = memory.bytes(user: place.descriptors, 16 * entries),

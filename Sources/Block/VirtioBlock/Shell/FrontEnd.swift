@@ -9,14 +9,14 @@ struct DiskAccess {
     let turn: (BlockQueue) -> Void
     let size: () -> UInt64
     let lost: (ConnectionID) -> Void
-    let terms: DiskTerms
+    let terms: DiskProperties
 
     @inline(__always)
     init(_ disk: some Export, serial: String?) {
         turn = { queue in queue.turn(for: disk) }
         size = { disk.size }
         lost = { connection in disk.connectionLost(connection, hasAsked: true) }
-        terms = DiskTerms(disk.description, serial: serial)
+        terms = DiskProperties(disk.description, serial: serial)
     }
 }
 
@@ -29,7 +29,7 @@ final class FrontEnd {
     private struct Line {
         let queue: BlockQueue
         let bell: Bell
-        var place = RingPlace(descriptors: 0, used: 0, available: 0, count: 0)
+        var place = RingAddresses(descriptors: 0, used: 0, available: 0, count: 0)
         var kick: (any Channel)?
         var isEnabled = false
     }

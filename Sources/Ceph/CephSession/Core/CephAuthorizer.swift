@@ -30,7 +30,7 @@ struct CephAuthorizer {
     }
 
     /// Who it has proven to be.
-    private(set) var peer: ProvenPeer?
+    private(set) var peer: AuthenticatedPeer?
     private(set) var key: Secret?
     private(set) var number: UInt64 = 0
     private let challenge: UInt64

@@ -11,19 +11,19 @@ public struct CephClient: Sendable {
     /// By which address it has found this daemon.
     public var dialed: CephAddress
     /// Who it has proven to be; nil for one that was let in without proof.
-    public var proven: ProvenPeer?
+    public var proven: AuthenticatedPeer?
     /// The entity that it has proven to be, or claims to be where no proof is needed.
     public var entity = ""
     /// Where its connection comes from. A host with several addresses may have given another one as `address`.
     public var source = CephAddress.Host.none
 
     /// A client with these values.
-    public init(number: UInt64, address: CephAddress, dialed: CephAddress, proven: ProvenPeer? = nil) {
+    public init(number: UInt64, address: CephAddress, dialed: CephAddress, proven: AuthenticatedPeer? = nil) {
         (self.number, self.address, self.dialed, self.proven) = (number, address, dialed, proven)
     }
 
     /// How it is called where people look for it: Ceph's programs take the address from there.
-    public var name: String { CephRun.name(number, address) }
+    public var name: String { CephInstance.name(number, address) }
 
     /// True for a connection to a monitor that is meant for the manager.
     public var isAtManager: Bool { dialed.nonce == CephManager.nonce }
@@ -38,7 +38,7 @@ public protocol CephGatekeeper: AnyObject {
     /// So many random bytes that nobody can guess.
     func unguessable(_ count: Int) -> Bytes
     /// False when what a connected client has shown is valid no more: it has to connect again, and show something newer.
-    func isStillValid(_ peer: ProvenPeer) -> Bool
+    func isStillValid(_ peer: AuthenticatedPeer) -> Bool
 }
 
 /// The gatekeeper of a monitor, at which clients log in.
@@ -50,11 +50,11 @@ public protocol CephMonitorGatekeeper: CephGatekeeper {
     /// A number that no client has had before.
     func newNumber() -> UInt64
     /// A ticket for OSDs and the manager with this secret, for the client with this number.
-    func ticket(for peer: ProvenPeer, number: UInt64, secret: Secret) -> Bytes?
+    func ticket(for peer: AuthenticatedPeer, number: UInt64, secret: Secret) -> Bytes?
     /// What a client shows at its next login, at any monitor, to keep its number.
-    func loginTicket(for peer: ProvenPeer, number: UInt64) -> Bytes
+    func loginTicket(for peer: AuthenticatedPeer, number: UInt64) -> Bytes
     /// Whether a client that shows this login ticket keeps the number that it claims.
-    func isOwner(_ peer: ProvenPeer, of number: UInt64, showing ticket: Bytes) -> Bool
+    func isOwner(_ peer: AuthenticatedPeer, of number: UInt64, showing ticket: Bytes) -> Bool
 }
 
 /// What a daemon is to Ceph's clients.

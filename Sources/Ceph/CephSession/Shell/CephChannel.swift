@@ -6,24 +6,24 @@ import NIOPosix
 import Sockets
 import Wire
 
-/// One socket of a client of Ceph's: what it brings goes to a `CephLink`, and what that has for the client goes out from where it lies.
+/// One socket of a client of Ceph's: what it brings goes to a `Msgr2Connection`, and what that has for the client goes out from where it lies.
 final class CephChannel: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
 
     let id: SessionID
-    private let door: CephDoor
-    private var link: CephLink?
+    private let door: CephListener
+    private var link: Msgr2Connection?
     private var context: ChannelHandlerContext?
     private var socket: DirectSocket?
     private var isTouched = false
     private var isClosed = false
     /// True once the owner knows the client.
     private var isKnown = false
-    private(set) var proven: ProvenPeer?
+    private(set) var proven: AuthenticatedPeer?
     private var isReadingWanted = true
     private var isCrowded = false
 
-    init(id: SessionID, door: CephDoor) { (self.id, self.door) = (id, door) }
+    init(id: SessionID, door: CephListener) { (self.id, self.door) = (id, door) }
 
     // MARK: Events of the channel
 
@@ -35,7 +35,7 @@ final class CephChannel: ChannelInboundHandler {
                 CephAddress(.second, $0, port: UInt16(address.port ?? 0), nonce: 0)
             }
         }
-        link = CephLink(to: door.daemon, from: peer ?? .blank, gatekeeper: door.gatekeeper)
+        link = Msgr2Connection(to: door.daemon, from: peer ?? .blank, gatekeeper: door.gatekeeper)
         // A client whose host has gone says nothing any more, and may have nothing to be told.
         let marks = ChannelOptions.Types.WriteBufferWaterMark(
             low: SessionLimits.unsentBytes.low, high: SessionLimits.unsentBytes.high)
@@ -72,7 +72,7 @@ final class CephChannel: ChannelInboundHandler {
         if !isClosed, link?.outputCount ?? 0 > 0 { touch() }
     }
 
-    private func handle(_ event: CephLink.Event) {
+    private func handle(_ event: Msgr2Connection.Event) {
         switch event {
         case .opened(let client):
             isKnown = true

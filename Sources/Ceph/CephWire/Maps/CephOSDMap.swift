@@ -117,7 +117,7 @@ public struct CephOSDMap {
     /// Whose run an entry is does not follow from it, so each has two addresses: that of a client of Ceph's and that of ours.
     private func encodeBlocklist(into w: inout ByteWriter) {
         let clients = map.blocklist.sorted { $0.key < $1.key }.flatMap { run, end in
-            CephRun.addresses(of: run).map { ($0, end) }
+            CephInstance.addresses(of: run).map { ($0, end) }
         }
         encode(blocked: clients + blockedAddresses.filter { $0.0.form != .range }, into: &w)
     }

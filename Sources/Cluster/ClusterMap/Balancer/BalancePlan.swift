@@ -58,7 +58,7 @@ public struct BalancePlan: Hashable, Sendable {
     }
 
     /// The exceptions to set: only `upmapItems`. An empty list removes a group's entry.
-    public var changes = GroupExceptions()
+    public var changes = PGExceptions()
     /// The resulting moves, by group.
     public var moves: [Move] = []
     /// The fewest moves that could bring every pool within one copy, if there were no rules.

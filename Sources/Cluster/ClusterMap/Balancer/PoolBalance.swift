@@ -46,7 +46,7 @@ struct PoolBalance {
 
     private mutating func place(_ map: OSDMap) {
         var bare = map
-        bare.exceptions = GroupExceptions()
+        bare.exceptions = PGExceptions()
         var buffer = OSDMap.PlacementBuffer()
         for seed in 0..<pool.groupCount {
             let group = PGID(pool: pool.id, seed: seed)

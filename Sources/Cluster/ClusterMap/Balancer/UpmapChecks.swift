@@ -58,7 +58,7 @@ extension OSDMap {
     /// The set that CRUSH, or the group's upmap, chooses.
     private func bareSet(of group: PGID, in pool: Pool) -> [OSDID] {
         var bare = self
-        bare.exceptions = GroupExceptions()
+        bare.exceptions = PGExceptions()
         var buffer = PlacementBuffer()
         bare.place(group.seed, in: pool, into: &buffer)
         if let list = exceptions.upmaps[group], !list.contains(where: { $0 != .none && osds.isOut($0) }) { return list }
@@ -67,8 +67,8 @@ extension OSDMap {
 
     /// The changes that remove upmaps which no longer take effect or no longer follow the rule, after OSDs went out or
     /// were removed, or the hierarchy changed. The other items of a group stay.
-    public var staleUpmaps: GroupExceptions {
-        var changes = GroupExceptions()
+    public var staleUpmaps: PGExceptions {
+        var changes = PGExceptions()
         var shapes: [PoolID: RuleShape] = [:]
         for group in Set(exceptions.upmaps.keys).union(exceptions.upmapItems.keys) {
             guard let pool = pools[group.pool], group.seed < pool.groupCount, !pool.isToBeMerged(group.seed) else {

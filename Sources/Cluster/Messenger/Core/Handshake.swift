@@ -2,7 +2,7 @@ import Wire
 
 /// How the two ends authenticate in the hello and the welcome.
 package enum AuthenticationMethod: UInt8 {
-    /// Not in these frames. Authentication comes before them, see `Proof`, or there is none.
+    /// Not in these frames. Authentication comes before them, see `AuthHandshake`, or there is none.
     case none = 0
 }
 

@@ -81,10 +81,10 @@ public struct PeerIdentity: Hashable, Sendable {
     /// The address of its socket, for logs and `status`.
     public var address: String
     /// Its authenticated identity; nil for a peer on this host that was let in without authentication.
-    public var proven: ProvenPeer?
+    public var proven: AuthenticatedPeer?
 
     /// The identity as seen at an address.
-    public init(_ identity: Identity, address: String, proven: ProvenPeer? = nil) {
+    public init(_ identity: Identity, address: String, proven: AuthenticatedPeer? = nil) {
         cluster = identity.cluster
         entity = identity.entity
         incarnation = identity.incarnation

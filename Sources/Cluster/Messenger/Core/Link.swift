@@ -91,7 +91,7 @@ package final class Connection {
     /// Both ends have proven that they know the same key, or the peer has proven its identity.
     package var isProven = false
     /// The authenticated identity of an accepted peer.
-    package var proven: ProvenPeer?
+    package var proven: AuthenticatedPeer?
     /// Something arrived since the last check.
     package var isHeard = true
     package var silentPeriods = 0

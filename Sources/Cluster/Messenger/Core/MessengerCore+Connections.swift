@@ -71,7 +71,7 @@ extension MessengerCore {
         }
         link.backOffMilliseconds = MessengerLimits.firstBackOffMilliseconds
         if connection.isProven {
-            connection.proven = ProvenPeer(entity: "\(welcome.identity.entity)", capabilities: Capabilities([:]))
+            connection.proven = AuthenticatedPeer(entity: "\(welcome.identity.entity)", capabilities: Capabilities([:]))
         }
         open(connection, link, welcome.identity, isResumed: isResumed)
     }
@@ -100,7 +100,7 @@ extension MessengerCore {
     }
 
     /// An accepted peer has authenticated.
-    public func proved(_ id: ConnectionID, _ peer: ProvenPeer) {
+    public func proved(_ id: ConnectionID, _ peer: AuthenticatedPeer) {
         guard let connection = connections[id.key], connection.phase == .awaitingHello else { return }
         connection.isProven = true
         connection.proven = peer

@@ -108,7 +108,7 @@ public final class MessengerCore<Environment: MessengerEnvironment> {
 
     /// How a stream that this side opened begins; nil when it begins with frames. `isLocal`: the peer's address belongs
     /// to this host. `isSameHost`: the stream cannot leave this host.
-    func proof(ofDialed id: ConnectionID, isLocal: Bool, isSameHost: Bool) throws(Interruption) -> Proof? {
+    func proof(ofDialed id: ConnectionID, isLocal: Bool, isSameHost: Bool) throws(Interruption) -> AuthHandshake? {
         guard let link = connections[id.key]?.link, case .initiator(let endpoint, let expected) = link.role else {
             preconditionFailure("\(id) was not dialed")
         }
@@ -118,15 +118,15 @@ public final class MessengerCore<Environment: MessengerEnvironment> {
             return nil
         }
         do throws(TLSError) {
-            return try Proof(
+            return try AuthHandshake(
                 showing: credential, to: service, at: "\(endpoint)",
                 encrypted: encryption.isNeeded(onSameHost: isSameHost))
         } catch { throw .unreachable("\(endpoint): \(error)") }
     }
 
     /// How a stream that a peer opened begins.
-    package func proofOfAccepted(isSameHost: Bool) -> Proof {
-        Proof(admittedBy: gatekeeper, encrypted: encryption.isNeeded(onSameHost: isSameHost))
+    package func proofOfAccepted(isSameHost: Bool) -> AuthHandshake {
+        AuthHandshake(admittedBy: gatekeeper, encrypted: encryption.isNeeded(onSameHost: isSameHost))
     }
 
     /// True when every peer must authenticate, so that other hosts may connect.

@@ -13,7 +13,7 @@ final class ConnectionHandler<Handler: MessengerHandler>: ChannelInboundHandler,
 
     private enum Way {
         /// Still authenticating: no frames yet.
-        case proof(Proof)
+        case proof(AuthHandshake)
         case plain
         case encrypted(TLSSession)
     }
@@ -31,7 +31,7 @@ final class ConnectionHandler<Handler: MessengerHandler>: ChannelInboundHandler,
     private(set) var isWritable = true
 
     /// Frames begin at once, or after authentication.
-    init(id: ConnectionID, after proof: Proof?, messenger: Messenger<Handler>) {
+    init(id: ConnectionID, after proof: AuthHandshake?, messenger: Messenger<Handler>) {
         self.id = id
         way = proof.map { .proof($0) } ?? .plain
         self.messenger = messenger
@@ -81,7 +81,7 @@ final class ConnectionHandler<Handler: MessengerHandler>: ChannelInboundHandler,
     }
 
     /// The peer speaks another protocol: whoever knows that goes on with the channel.
-    private func giveAway(_ context: ChannelHandlerContext, to guest: GuestProtocol, _ data: NIOAny) {
+    private func giveAway(_ context: ChannelHandlerContext, to guest: ForeignProtocol, _ data: NIOAny) {
         guard !isClosing else { return }
         isClosing = true
         // This handler and its context keep each other alive until then.
@@ -116,7 +116,7 @@ final class ConnectionHandler<Handler: MessengerHandler>: ChannelInboundHandler,
         }
     }
 
-    private func prove(_ bytes: UnsafeRawBufferPointer, _ proof: Proof) {
+    private func prove(_ bytes: UnsafeRawBufferPointer, _ proof: AuthHandshake) {
         let outcome = proof.receive(bytes)
         proof.takeOutput(sendAsItIs)
         switch outcome {

@@ -34,7 +34,7 @@ public final class Messenger<Handler: MessengerHandler> {
     /// Holds received bytes until the core has handled them.
     let receiveMemory = UnsafeMutableRawBufferPointer.allocate(byteCount: MessengerLimits.receiveBytes, alignment: 64)
     /// Another protocol that is spoken on the same ports; nil for none.
-    public var guest: GuestProtocol?
+    public var guest: ForeignProtocol?
     /// Whether frames to other hosts are encrypted.
     public var sealsFrames: Bool { core.encryption != .never }
     /// Made once, so that ending a turn allocates nothing.
@@ -223,7 +223,7 @@ public final class Messenger<Handler: MessengerHandler> {
         try add(channel, id, after: core.proofOfAccepted(isSameHost: SocketOptions.isSameHost(address)))
     }
 
-    private func add(_ channel: any Channel, _ id: ConnectionID, after proof: Proof?) throws {
+    private func add(_ channel: any Channel, _ id: ConnectionID, after proof: AuthHandshake?) throws {
         let handler = ConnectionHandler(id: id, after: proof, messenger: self)
         try channel.pipeline.syncOperations.addHandler(handler)
         while channels.count <= id.index { channels.append(nil) }
@@ -238,7 +238,7 @@ public final class Messenger<Handler: MessengerHandler> {
 
     /// Authentication is complete, and frames may follow. The peer accepted the credential of this end as initiator, or
     /// an accepted peer has proven its identity, or was let in without.
-    func proofDone(_ id: ConnectionID, _ peer: ProvenPeer?) {
+    func proofDone(_ id: ConnectionID, _ peer: AuthenticatedPeer?) {
         if core.isDialing(id) { return core.dialed(id, isProven: true) }
         if let peer { core.proved(id, peer) }
     }
@@ -301,7 +301,7 @@ extension Messenger: MessengerEnvironment {
     private func dialed(_ connection: ConnectionID, _ channel: any Channel, _ endpoint: Endpoint) {
         guard core.isDialing(connection) else { return channel.close(promise: nil) }
         let address = channel.remoteAddress
-        let proof: Proof?
+        let proof: AuthHandshake?
         do throws(Interruption) {
             proof = try core.proof(
                 ofDialed: connection, isLocal: SocketOptions.isLocal(address),
@@ -371,7 +371,7 @@ extension Messenger: MessengerEnvironment {
 }
 
 /// A protocol that is told from ours by its first byte: its peers find a daemon where all others do.
-public struct GuestProtocol {
+public struct ForeignProtocol {
     let firstByte: UInt8
     let accept: (any Channel) throws -> Void
 

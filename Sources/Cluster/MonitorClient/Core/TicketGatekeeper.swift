@@ -93,7 +93,7 @@ public final class TicketGatekeeper: Gatekeeper {
         return admission
     }
 
-    public func isStillValid(_ peer: ProvenPeer) -> Bool {
+    public func isStillValid(_ peer: AuthenticatedPeer) -> Bool {
         guard isRequired, let keys, let generation = peer.generation else { return true }
         return keys[generation] != nil
     }

@@ -167,7 +167,7 @@ public struct OSDStatistics: Sendable {
     public var epoch: Epoch
     public var capacity: UInt64
     public var used: UInt64
-    public var groups: [GroupStatistics]
+    public var groups: [PGStatistics]
     /// True when these are all groups that it leads; false when the others have not changed.
     public var isWhole = true
     /// Copies of objects that groups of this run have recovered, and their bytes.
@@ -189,7 +189,7 @@ public struct OSDStatistics: Sendable {
     /// How fast it is; nil if it is not sent.
     public var performance: OSDPerformance?
     /// Where its store is; nil if it is not sent.
-    public var place: StorePlace?
+    public var place: StoreLocation?
     /// True for an OSD that can be given a key. Daemons of earlier releases end their session at a message that they do
     /// not know.
     public var takesKey = true
@@ -237,7 +237,7 @@ public struct OSDStatistics: Sendable {
     }
 
     public init(
-        id: OSDID, incarnation: UInt64, epoch: Epoch, capacity: UInt64, used: UInt64, groups: [GroupStatistics]
+        id: OSDID, incarnation: UInt64, epoch: Epoch, capacity: UInt64, used: UInt64, groups: [PGStatistics]
     ) {
         self.id = id
         self.incarnation = incarnation
@@ -253,7 +253,7 @@ public struct OSDStatistics: Sendable {
                 id: OSDID(try r.readI32()), incarnation: try r.readU64(), epoch: Epoch(try r.readU32()),
                 capacity: try r.readU64(), used: try r.readU64(),
                 groups: try r.readArray(atMost: Int(MapLimits.groupsPerPool)) { r throws(WireError) in
-                    try GroupStatistics(from: &r)
+                    try PGStatistics(from: &r)
                 })
             statistics.isWhole = try r.readBool()
             statistics.recoveredObjects = try r.readU64()
@@ -285,7 +285,7 @@ public struct OSDStatistics: Sendable {
                 }
             }
             if version >= 11 {
-                statistics.place = try r.readOptional { r throws(WireError) in try StorePlace(from: &r) }
+                statistics.place = try r.readOptional { r throws(WireError) in try StoreLocation(from: &r) }
             }
             if version >= 12 {
                 statistics.reads = try OperationTimes(from: &r)

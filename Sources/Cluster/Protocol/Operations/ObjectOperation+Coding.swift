@@ -216,7 +216,7 @@ extension ObjectOperation {
             return .acknowledge(
                 notification: notification, cookie: cookie,
                 payload: try reader.readBytes(atMost: OperationLimits.notification))
-        case .administer: return .administer(try GroupCommand(from: &reader))
+        case .administer: return .administer(try PGCommand(from: &reader))
         default: preconditionFailure("\(tag) is decoded elsewhere")
         }
     }

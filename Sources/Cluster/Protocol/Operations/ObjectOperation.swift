@@ -89,7 +89,7 @@ public enum ObjectOperation: Sendable, Equatable {
     /// array of names, then an optional object to continue from.
     case listObjects(after: ObjectID?, prefix: Bytes, limit: UInt32)
     /// An administrator's command to a placement group, alone in its request; answered in every state of the group.
-    case administer(GroupCommand)
+    case administer(PGCommand)
 
     /// True when it changes the object, so that it must be ordered, logged and replicated.
     public var isWrite: Bool {

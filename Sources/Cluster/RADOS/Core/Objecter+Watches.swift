@@ -10,7 +10,7 @@ extension Objecter {
         /// The hash of the watched object.
         var hash: UInt32
         /// The target of its group when that was last checked; nil when the pool is gone.
-        var target: GroupTarget?
+        var target: PGTarget?
         /// The pool's group count at that time: after a split or merge, the primary of the new group starts without
         /// knowledge of the watch.
         var groups: UInt32?
@@ -47,7 +47,7 @@ extension Objecter {
         for cookie in forgotten.sorted() { loop.watchForgotten(cookie: cookie) }
     }
 
-    private func target(ofHash hash: UInt32, in pool: Int) -> GroupTarget? {
+    private func target(ofHash hash: UInt32, in pool: Int) -> PGTarget? {
         guard let groups = pools[pool].pool?.groupCount else { return nil }
         let seed = Int(Pool.stableModulo(hash, groups))
         refreshTarget(pool, seed)

@@ -96,7 +96,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
     struct Group {
         /// The epoch from which `target` was computed; any other value when it must be computed again.
         var targetEpoch = Epoch.none
-        var target: GroupTarget?
+        var target: PGTarget?
         /// Nothing is sent before a map of this epoch has arrived.
         var resumesAt = Epoch.none
         /// Some of its requests are held back.

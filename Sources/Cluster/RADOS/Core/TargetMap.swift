@@ -8,7 +8,7 @@ public protocol TargetMap {
     /// The pool, or nil when there is none with this number.
     func pool(_ id: PoolID) -> Pool?
     /// The OSDs that serve the group. Called once for each epoch and group in use.
-    func target(of group: PGID) -> GroupTarget
+    func target(of group: PGID) -> PGTarget
     /// Whether OSDs refuse all requests of this client instance.
     func isBlocklisted(_ client: UInt64) -> Bool
     /// The hash that assigns objects to groups; the same for every map.
@@ -17,7 +17,7 @@ public protocol TargetMap {
 
 /// The OSDs that serve a placement group, with everything whose change begins a new interval of the group: if two
 /// targets differ, requests sent under the first may have been forgotten.
-public struct GroupTarget: Hashable, Sendable {
+public struct PGTarget: Hashable, Sendable {
     /// One OSD of the acting set, and which run of its daemon.
     public struct Member: Hashable, Sendable {
         /// The OSD.

@@ -342,7 +342,7 @@ public final class RADOSPool: ObjectPool {
 
     /// Has a placement group's primary execute an administrator's command; returns its output. Waits while the group
     /// has no primary.
-    public func administer(_ command: GroupCommand, group seed: UInt32) async throws(RADOSError) -> Bytes {
+    public func administer(_ command: PGCommand, group seed: UInt32) async throws(RADOSError) -> Bytes {
         let (state, slot) = (state, slot)
         let outputs = try await answer(
             loop.flatSubmit {
@@ -445,7 +445,7 @@ public final class PoolChannel {
 
     /// Has `handler` called for events of the watch with `cookie` on an object. No other watch of this client may have
     /// the same cookie. Notifications to watches without a handler are acknowledged without an answer.
-    public func listen(cookie: UInt64, on object: ObjectName, _ handler: @escaping (WatchNews) -> Void) {
+    public func listen(cookie: UInt64, on object: ObjectName, _ handler: @escaping (WatchUpdate) -> Void) {
         cluster.listen(cookie: cookie, on: stored(object), in: slot, handler)
     }
 

@@ -14,7 +14,7 @@ public protocol ReplyReceiver: AnyObject {
 }
 
 /// Events of a watch, other than the answers to its requests.
-public enum WatchNews: Sendable {
+public enum WatchUpdate: Sendable {
     /// The primary has sent an event.
     case told(WatchEvent.Kind)
     /// The primary may no longer know the watcher's session: the watch should be renewed.
@@ -49,7 +49,7 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
     private var receivers: ContiguousArray<(any ReplyReceiver)?> = [nil]
     private var promises: [UInt64: EventLoopPromise<OperationReply>] = [:]
     /// The handlers of watches, by cookie.
-    private var listeners: [UInt64: (WatchNews) -> Void] = [:]
+    private var listeners: [UInt64: (WatchUpdate) -> Void] = [:]
     private var nextPromise: UInt64 = 1
     private var commands: [UInt64: EventLoopPromise<CommandReply>] = [:]
     /// The settings by administrators for this client; empty until someone follows them.
@@ -273,7 +273,7 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
     // MARK: Watches
 
     func listen(
-        cookie: UInt64, on object: ObjectName, in slot: PoolSlot, _ handler: @escaping (WatchNews) -> Void
+        cookie: UInt64, on object: ObjectName, in slot: PoolSlot, _ handler: @escaping (WatchUpdate) -> Void
     ) {
         listeners[cookie] = handler
         objecter.follow(cookie: cookie, on: object, in: slot)

@@ -5,12 +5,12 @@ import Wire
 extension OSDMap: TargetMap {
     public func pool(_ id: PoolID) -> Pool? { pools[id] }
 
-    public func target(of group: PGID) -> GroupTarget {
+    public func target(of group: PGID) -> PGTarget {
         let placement = placement(of: group)
         let pool = pools[group.pool]
         // A temporary primary need not be the first of the set.
         let followers = placement.acting.filter { $0 != placement.primary && $0 != .none }
-        return GroupTarget(
+        return PGTarget(
             up: placement.up,
             acting: ((placement.primary.map { [$0] } ?? []) + followers).map { osd in
                 let record = osds[osd]

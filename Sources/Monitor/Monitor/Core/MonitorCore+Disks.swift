@@ -8,7 +8,7 @@ extension MonitorCore {
     /// Takes the fault, or its absence, and the repairs from a report. The run may be down in the map by now.
     func hearDisk(_ report: OSDStatistics) {
         guard map.level >= .third, map.osds[report.id]?.incarnation == report.incarnation else { return }
-        let run = OSDRun(id: report.id, incarnation: report.incarnation)
+        let run = OSDIncarnation(id: report.id, incarnation: report.incarnation)
         let known = records.repairs(of: run.id)
         if known.adding(report.repairs, ofRun: run.incarnation) != known { want(.repairs(run, report.repairs)) }
         // The cause of a hang changes with the time that it takes.
@@ -19,7 +19,7 @@ extension MonitorCore {
         judge(run)
     }
 
-    func judgeDisk(_ run: OSDRun, _ fault: DiskFault?, _ draft: inout MapDraft) {
+    func judgeDisk(_ run: OSDIncarnation, _ fault: DiskFault?, _ draft: inout MapDraft) {
         guard draft.map.osds[run.id]?.incarnation == run.incarnation,
             draft.records.diskFault(of: run.id)?.kind != fault?.kind
         else { return }
@@ -29,7 +29,7 @@ extension MonitorCore {
         tell("\(run.id): \(text)", trouble == nil ? .info : .error, &draft)
     }
 
-    func judgeRepairs(_ run: OSDRun, _ repairs: UInt64, _ draft: inout MapDraft) {
+    func judgeRepairs(_ run: OSDIncarnation, _ repairs: UInt64, _ draft: inout MapDraft) {
         guard draft.map.osds[run.id]?.incarnation == run.incarnation else { return }
         let known = draft.records.repairs(of: run.id), count = known.adding(repairs, ofRun: run.incarnation)
         draft.setRepairs(of: run.id, to: count)

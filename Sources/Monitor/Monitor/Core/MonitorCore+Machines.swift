@@ -5,7 +5,7 @@ import Wire
 
 extension MonitorCore {
     /// Records the machine that an OSD runs on, and moves the OSD there in the hierarchy.
-    func judgeMachine(_ run: OSDRun, _ machine: String, _ draft: inout MapDraft) {
+    func judgeMachine(_ run: OSDIncarnation, _ machine: String, _ draft: inout MapDraft) {
         guard draft.map.run(of: run.id) == run, var record = draft.map.osds[run.id] else { return }
         if let place = watch.reports[run.id]?.statistics.place { draft.note(place, of: run.id) }
         guard record.machine != machine else { return }

@@ -5,7 +5,7 @@ import Wire
 
 /// Since when pools have groups that are paused for a merge, and when groups that had to be released may be paused
 /// again. Nothing of it is stored.
-struct MergeWatch {
+struct MergeTracker {
     private var quietSince: [PoolID: UInt64] = [:]
     private var mayBegin: [PoolID: UInt64] = [:]
 
@@ -70,7 +70,7 @@ extension MonitorCore {
     }
 
     /// True when the group is on the same OSDs as the one that will take it over. The primaries may differ.
-    private func isPlacedAlike(_ seed: UInt32, _ count: UInt32, _ table: [GroupTable.Group]) -> Bool {
+    private func isPlacedAlike(_ seed: UInt32, _ count: UInt32, _ table: [PGTable.Group]) -> Bool {
         let (one, other) = (table[Int(seed)].placement, table[Int(Pool.stableModulo(seed, count))].placement)
         return Set(one.acting) == Set(other.acting) && Set(one.up) == Set(other.up)
     }
@@ -118,7 +118,7 @@ extension MonitorCore {
         else {
             return true
         }
-        var exceptions = GroupExceptions()
+        var exceptions = PGExceptions()
         for seed in next..<pool.groupCount {
             let group = PGID(pool: id, seed: seed)
             if draft.map.exceptions.temporary[group] != nil { exceptions.temporary[group] = [] }

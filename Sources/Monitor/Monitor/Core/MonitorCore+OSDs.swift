@@ -32,7 +32,7 @@ extension MonitorCore {
     /// Takes a boot as proof that this run of the OSD has a session, and has it judged.
     func announce(_ boot: OSDBoot, from session: SessionID) {
         sessions.setRun(session, boot.incarnation)
-        life.hasSession(OSDRun(id: boot.id, incarnation: boot.incarnation))
+        life.hasSession(OSDIncarnation(id: boot.id, incarnation: boot.incarnation))
         want(.boot(boot, session))
     }
 
@@ -56,7 +56,7 @@ extension MonitorCore {
             // On one host, only one process at a time can open a disk, so the run before this one has ended. On another
             // host there may be a copy of the disk, so a run that is alive keeps its place.
             let hasEnded = record.endpoint?.host == boot.endpoint.host
-            let now = process.nowMilliseconds, run = OSDRun(id: boot.id, incarnation: record.incarnation)
+            let now = process.nowMilliseconds, run = OSDIncarnation(id: boot.id, incarnation: record.incarnation)
             guard hasEnded || life.isSilent(run, now: now) else {
                 rivals.note(boot, now: now)
                 return true
@@ -107,7 +107,7 @@ extension MonitorCore {
     }
 
     /// Gives a group the temporary acting set that its primary requests. The primary asks again if the map has changed.
-    func judgeActing(_ request: ActingRequest, by run: OSDRun, _ draft: inout MapDraft) {
+    func judgeActing(_ request: ActingRequest, by run: OSDIncarnation, _ draft: inout MapDraft) {
         let map = draft.map
         guard map.run(of: run.id) == run, let pool = map.pools[request.group.pool],
             request.group.seed < pool.groupCount,
@@ -115,14 +115,14 @@ extension MonitorCore {
             request.osds.allSatisfy({ map.isUp($0) }), map.exceptions.temporary[request.group] ?? [] != request.osds,
             map.placement(of: request.group).primary == run.id
         else { return }
-        var changes = GroupExceptions()
+        var changes = PGExceptions()
         changes.temporary[request.group] = request.osds
         draft.set(changes)
     }
 
     /// Adds an OSD's report about another one to the evidence, and judges that run.
     func weigh(_ failure: OSDFailure) {
-        let run = OSDRun(id: failure.target, incarnation: failure.incarnation)
+        let run = OSDIncarnation(id: failure.target, incarnation: failure.incarnation)
         let now = process.nowMilliseconds
         switch failure.evidence {
         case .refused: life.ended(run, "\(failure.reporter) lost its connection and was refused", now: now)
@@ -132,13 +132,13 @@ extension MonitorCore {
     }
 
     /// Has a run marked down if the evidence says that it is dead.
-    func judge(_ run: OSDRun) {
+    func judge(_ run: OSDIncarnation) {
         if let verdict = life.verdict(on: run, map, now: process.nowMilliseconds) { want(.down(verdict)) }
     }
 
     /// Marks an OSD out that has been down for too long, unless that would leave a whole failure domain, or the
     /// cluster, without an OSD that is in.
-    func judgeOut(_ run: OSDRun, _ draft: inout MapDraft) {
+    func judgeOut(_ run: OSDIncarnation, _ draft: inout MapDraft) {
         let osd = run.id
         guard !draft.map.flags.contains(.noOut), !draft.records.keepsIn(osd, draft.map), !view.isInTurn(osd),
             var record = draft.map.osds[osd], !record.isUp, record.isIn,
@@ -156,7 +156,7 @@ extension MonitorCore {
         guard statistics.diskFault == nil else { return }
         if statistics.takesKey, sessions.canTakeKey(session) { handKey(to: session) }
         followKey(of: statistics.id, in: session, statistics)
-        let run = OSDRun(id: statistics.id, incarnation: statistics.incarnation)
+        let run = OSDIncarnation(id: statistics.id, incarnation: statistics.incarnation)
         guard map.run(of: run.id) == run else { return }
         sessions.setRun(session, statistics.incarnation)
         var statistics = statistics

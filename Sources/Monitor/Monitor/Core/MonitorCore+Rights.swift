@@ -42,7 +42,7 @@ extension MonitorCore {
     /// A client that may write to a pool, or to one of its namespaces, may take snapshots there, and remove snapshots
     /// that were taken there.
     private func objection(
-        toSnapshotsWith request: CommandRequest, by peer: ProvenPeer, _ capabilities: Capabilities
+        toSnapshotsWith request: CommandRequest, by peer: AuthenticatedPeer, _ capabilities: Capabilities
     ) -> CommandFailure? {
         let arguments = CommandArguments(request)
         guard let pool = try? arguments.pool(in: map) else { return nil }

@@ -33,7 +33,7 @@ extension MonitorCore {
             preconditionFailure("a secret of \(Secret.standardSize) bytes")
         }
         let ticket = Ticket(entity: entry.name, capability: capabilities.texts[.osd] ?? "", secret: secret)
-        grant.label = ticket.sealed(for: .osd, keys, nonce: process.unguessable(Sealing.nonceSize))
+        grant.label = ticket.sealed(for: .osd, keys, nonce: process.unguessable(AESGCM.nonceSize))
         grant.secret = secret.bytes
         if peer.osd != nil, capabilities.allowsMonitor(.serve) { grant.serviceKeys = keys.encoded }
         return grant

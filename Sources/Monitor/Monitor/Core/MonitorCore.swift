@@ -29,20 +29,20 @@ public final class MonitorCore<Environment: MonitorEnvironment> {
     /// When it began to lead, in seconds since 1970.
     private let began: UInt64
     var sessions = SessionTable()
-    var watch: OSDWatch
-    var life: LifeEvidence
-    var groups: GroupTable
-    var merges = MergeWatch()
-    var health = HealthWatch()
-    var level = LevelWatch()
-    var conversion = ConversionWatch()
-    var gateways: GatewayWatch
+    var watch: OSDTracker
+    var life: FailureDetector
+    var groups: PGTable
+    var merges = MergeTracker()
+    var health = HealthTracker()
+    var level = LevelTracker()
+    var conversion = ConversionTracker()
+    var gateways: GatewayTracker
     /// The newest report of each pool's schedules.
     var schedules: [PoolID: ScheduleReport] = [:]
-    var turns = TurnWatch()
-    var renewal = RenewalWatch()
-    var rivals = RivalRuns()
-    var journals: JournalWatch
+    var turns = MaintenanceLockTracker()
+    var renewal = RenewalTracker()
+    var rivals = RivalIncarnations()
+    var journals: JournalTracker
     private var lastTick: UInt64
     private var waiting: [Change] = []
     private var proposed: Proposal?
@@ -51,18 +51,18 @@ public final class MonitorCore<Environment: MonitorEnvironment> {
     /// A requested change of the map.
     enum Change: Hashable {
         case boot(OSDBoot, SessionID)
-        case down(LifeEvidence.Verdict)
+        case down(FailureDetector.Verdict)
         /// The run is alive in this epoch.
-        case alive(OSDRun, Epoch)
+        case alive(OSDIncarnation, Epoch)
         /// The run is on another machine than the map says.
-        case machine(OSDRun, String)
+        case machine(OSDIncarnation, String)
         /// The disk of the run has this fault, or none any more.
-        case disk(OSDRun, DiskFault?)
+        case disk(OSDIncarnation, DiskFault?)
         /// The run has found so many damaged copies.
-        case repairs(OSDRun, UInt64)
+        case repairs(OSDIncarnation, UInt64)
         /// An OSD has been down for too long.
-        case out(OSDRun)
-        case acting(OSDRun, ActingRequest)
+        case out(OSDIncarnation)
+        case acting(OSDIncarnation, ActingRequest)
         /// All groups of a pool have trimmed these snapshots.
         case trimmed(PoolID, SnapIntervals)
         /// A pool has reached its quota, or has space again.
@@ -86,13 +86,13 @@ public final class MonitorCore<Environment: MonitorEnvironment> {
         /// Lines of the cluster log have waited for an epoch for long.
         case lines
         /// The next format level is used from now on, or the wait for it has progressed.
-        case level(LevelWatch.Step)
+        case level(LevelTracker.Step)
         /// What is known of the journals of all OSDs is to be kept.
         case journals
         /// A gateway is silent for too long.
         case silent(String)
         /// The host with the turn is whole again.
-        case turnOver(HostTurn)
+        case turnOver(MaintenanceLock)
         /// The ticket keys rotate.
         case serviceKeys
         /// A daemon has the new key of its entity.
@@ -130,13 +130,13 @@ public final class MonitorCore<Environment: MonitorEnvironment> {
         self.records = records
         self.times = times
         self.process = environment
-        groups = GroupTable(map)
+        groups = PGTable(map)
         began = environment.wallSeconds
         lastTick = environment.nowMilliseconds
-        watch = OSDWatch(map, now: lastTick)
-        life = LifeEvidence(map, now: lastTick, times: times.life)
-        gateways = GatewayWatch(now: lastTick)
-        journals = JournalWatch(now: lastTick)
+        watch = OSDTracker(map, now: lastTick)
+        life = FailureDetector(map, now: lastTick, times: times.life)
+        gateways = GatewayTracker(now: lastTick)
+        journals = JournalTracker(now: lastTick)
     }
 
     // MARK: Sessions
@@ -152,7 +152,7 @@ public final class MonitorCore<Environment: MonitorEnvironment> {
         sessions.setConnected(id, false)
         gateways.lost(id)
         guard let osd = session.peer.osd, let incarnation = session.osdRun else { return }
-        let run = OSDRun(id: osd, incarnation: incarnation)
+        let run = OSDIncarnation(id: osd, incarnation: incarnation)
         // An OSD that could not resume its session has begun another, and this one ends a minute later.
         if !sessions.isConnected(run) { life.lostSession(run, now: process.nowMilliseconds) }
     }
@@ -162,7 +162,7 @@ public final class MonitorCore<Environment: MonitorEnvironment> {
         if let peer { sessions.setPeer(id, peer) }
         sessions.setConnected(id, true)
         guard let session = sessions[id], let osd = session.peer.osd, let run = session.osdRun else { return }
-        life.hasSession(OSDRun(id: osd, incarnation: run))
+        life.hasSession(OSDIncarnation(id: osd, incarnation: run))
     }
 
     /// The session is over and forgotten.
@@ -201,20 +201,20 @@ public final class MonitorCore<Environment: MonitorEnvironment> {
             guard session.peer.osd == failure.reporter else {
                 return refuse(session, "a report of \(failure.reporter)")
             }
-            life.withdraw(OSDRun(id: failure.target, incarnation: failure.incarnation), by: failure.reporter)
+            life.withdraw(OSDIncarnation(id: failure.target, incarnation: failure.incarnation), by: failure.reporter)
         case .alive(let osd, let incarnation, let epoch):
             guard session.peer.osd == osd else { return refuse(session, "a sign of life of \(osd)") }
             guard !hasLost(epoch, knownBy: session.peer, id) else { return }
-            want(.alive(OSDRun(id: osd, incarnation: incarnation), min(epoch, map.epoch)))
+            want(.alive(OSDIncarnation(id: osd, incarnation: incarnation), min(epoch, map.epoch)))
         case .acting(let osd, let incarnation, let requests):
             guard session.peer.osd == osd else { return refuse(session, "a wish of \(osd)") }
             for request in requests where waiting.count < MonitorBounds.waitingChanges {
-                enqueue(.acting(OSDRun(id: osd, incarnation: incarnation), request))
+                enqueue(.acting(OSDIncarnation(id: osd, incarnation: incarnation), request))
             }
             proposeWaiting()
         case .leaving(let osd, let incarnation):
             guard session.peer.osd == osd else { return refuse(session, "the leave of \(osd)") }
-            let run = OSDRun(id: osd, incarnation: incarnation)
+            let run = OSDIncarnation(id: osd, incarnation: incarnation)
             life.ended(run, "it stopped", isOwnWord: true, now: process.nowMilliseconds)
             judge(run)
         case .statistics(let statistics):

@@ -23,13 +23,13 @@ public struct MonitorPeer: Hashable, Sendable {
     /// Distinguishes this run of the peer from others. The numbers of its commands are valid within this run.
     public var incarnation: UInt64
     /// The identity that it has proven; nil if it was admitted without proof.
-    public var proven: ProvenPeer?
+    public var proven: AuthenticatedPeer?
     /// The newest format level that it can read.
     public var level: FormatLevel
 
     /// A peer with these values.
     public init(
-        role: Role, name: String, incarnation: UInt64, proven: ProvenPeer? = nil, level: FormatLevel = .newest
+        role: Role, name: String, incarnation: UInt64, proven: AuthenticatedPeer? = nil, level: FormatLevel = .newest
     ) {
         self.level = level
         self.proven = proven

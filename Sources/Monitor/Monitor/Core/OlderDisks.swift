@@ -4,7 +4,7 @@ import Protocol
 import Wire
 
 /// When to keep how far all journals have come.
-struct JournalWatch {
+struct JournalTracker {
     private var next: UInt64
     /// Before this, they cost more than the epoch that could take them along.
     private var mayFollow: UInt64 = 0
@@ -53,7 +53,7 @@ extension MonitorCore {
     ///
     /// Must not be asked about reports that may be late. Below the second level, boots do not say how far the journal has
     /// come, so the OSD would go down again and again.
-    func isSetBack(_ run: OSDRun, _ statistics: OSDStatistics) -> Bool {
+    func isSetBack(_ run: OSDIncarnation, _ statistics: OSDStatistics) -> Bool {
         guard map.level >= .second else { return false }
         let said = watch.reports[run.id]?.statistics.journalEnd ?? 0
         let known = max(said, records.journalEnd(of: run.id) ?? 0)

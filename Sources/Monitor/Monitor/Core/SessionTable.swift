@@ -144,7 +144,7 @@ struct SessionTable {
     mutating func setConnected(_ id: SessionID, _ isConnected: Bool) { sessions[id]?.isConnected = isConnected }
 
     /// Whether a run of an OSD is connected, in whatever session.
-    func isConnected(_ run: OSDRun) -> Bool {
+    func isConnected(_ run: OSDIncarnation) -> Bool {
         sessions.values.contains { $0.isConnected && $0.osdRun == run.incarnation && $0.peer.osd == run.id }
     }
 

@@ -14,7 +14,7 @@ final class MonitorQuorum {
     /// The addresses of monitors that wait for a vote.
     private var volunteers: [Endpoint]
     private var core: ConsensusCore
-    private var ways: MonitorWays
+    private var ways: QuorumSessions
     private var read = ReadEpochs()
     /// Sessions with monitors that have lost their promises, until they know them again.
     private var reminded: Set<SessionID> = []
@@ -73,7 +73,7 @@ final class MonitorQuorum {
         self.decided = decided
         me = MonitorRecord(number: found.me.rawValue, name: start.log.name, endpoint: endpoint)
         core = ConsensusCore(me: found.me, run: start.run, state: found.state, times: start.times, now: now)
-        ways = MonitorWays(me: me, contacts: start.contacts)
+        ways = QuorumSessions(me: me, contacts: start.contacts)
         metMajority = now
         lastTick = now
         began = now

@@ -126,7 +126,7 @@ extension MonitorPeer {
         let proven = try reader.readOptional { r throws(WireError) in try r.readString(atMost: MonitorLimits.word) }
         self.init(
             role: osd.map { .osd($0) } ?? .client, name: name, incarnation: incarnation,
-            proven: proven.map { ProvenPeer(entity: $0, capabilities: Capabilities([:])) }, level: .first)
+            proven: proven.map { AuthenticatedPeer(entity: $0, capabilities: Capabilities([:])) }, level: .first)
     }
 
     fileprivate init(withLevelFrom reader: inout ByteReader) throws(WireError) {

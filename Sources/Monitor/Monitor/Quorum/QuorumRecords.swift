@@ -46,7 +46,7 @@ struct QuorumRecords {
         if state.accepted?.epoch != log.last.next { state.accepted = nil }
         let words = try Self.read(Key.words, in: log.store) { r throws(WireError) in
             try r.readArray(atMost: ConsensusLimits.members + ConsensusLimits.strangers) { r throws(WireError) in
-                (MemberID(try r.readU32()), try GivenWord(from: &r))
+                (MemberID(try r.readU32()), try PromiseWatermark(from: &r))
             }
         }
         state.words = Dictionary(words ?? []) { $1 }

@@ -16,7 +16,7 @@ final class CephMonitorFront {
     private unowned let messenger: Messenger<MonitorShell>
     private let gatekeeper: MonitorGatekeeper
     private let logger: Logger
-    private var door: CephDoor!
+    private var door: CephListener!
     private var peers: CephPeers
     /// Clients of which the monitor knows, since they have asked something.
     private var known: Set<SessionID> = []
@@ -50,10 +50,10 @@ final class CephMonitorFront {
         self.host = host
         lastNumber = UInt64(UInt32.random(in: 1 ... .max)) << 20
         peers = CephPeers(monitor.identity, monitor.map, records: monitor.records)
-        door = CephDoor(
+        door = CephListener(
             of: CephDaemon(.monitor, number: peers.rank, seals: messenger.sealsFrames), gatekeeper: self, owner: self,
             on: messenger.loop, logger: logger)
-        messenger.guest = GuestProtocol(firstByte: CephDoor.firstByte) { [unowned door] in try door!.accept($0) }
+        messenger.guest = ForeignProtocol(firstByte: CephListener.firstByte) { [unowned door] in try door!.accept($0) }
     }
 
     /// Ends all connections.
@@ -177,7 +177,7 @@ final class CephMonitorFront {
     }
 }
 
-extension CephMonitorFront: CephDoorOwner {
+extension CephMonitorFront: CephListenerOwner {
     func opened(_ session: SessionID, by client: CephClient) { peers.opened(session, by: client) }
 
     func received(_ message: CephMessage, from session: SessionID) {
@@ -206,20 +206,22 @@ extension CephMonitorFront: CephMonitorGatekeeper {
 
     func admission(ofEntity name: Bytes) -> Admission? { gatekeeper.admission(for: name) }
 
-    func isStillValid(_ peer: ProvenPeer) -> Bool { gatekeeper.isStillValid(peer) }
+    func isStillValid(_ peer: AuthenticatedPeer) -> Bool { gatekeeper.isStillValid(peer) }
 
     var hasTickets: Bool { gatekeeper.serviceKeys != nil }
 
-    func ticket(for peer: ProvenPeer, number: UInt64, secret: Secret) -> Bytes? {
+    func ticket(for peer: AuthenticatedPeer, number: UInt64, secret: Secret) -> Bytes? {
         guard let keys = gatekeeper.serviceKeys, let entity = EntityName(peer.entity) else { return nil }
         var ticket = Ticket(entity: entity, capability: peer.capabilities.texts[.osd] ?? "", secret: secret)
         if monitor.map.level >= .third { ticket.clientNumber = number }
-        return ticket.sealed(for: .osd, keys, nonce: .unguessable(Sealing.nonceSize))
+        return ticket.sealed(for: .osd, keys, nonce: .unguessable(AESGCM.nonceSize))
     }
 
-    func loginTicket(for peer: ProvenPeer, number: UInt64) -> Bytes { logins.ticket(for: peer.entity, number: number) }
+    func loginTicket(for peer: AuthenticatedPeer, number: UInt64) -> Bytes {
+        logins.ticket(for: peer.entity, number: number)
+    }
 
-    func isOwner(_ peer: ProvenPeer, of number: UInt64, showing ticket: Bytes) -> Bool {
+    func isOwner(_ peer: AuthenticatedPeer, of number: UInt64, showing ticket: Bytes) -> Bool {
         logins.isOwner(peer.entity, of: number, showing: ticket)
     }
 

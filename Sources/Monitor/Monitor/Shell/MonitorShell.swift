@@ -198,13 +198,13 @@ extension MonitorShell: MonitorProcess {
     }
 
     func close(_ session: SessionID) {
-        if CephDoor.owns(session) { return ceph?.forgotten(session) ?? () }
+        if CephListener.owns(session) { return ceph?.forgotten(session) ?? () }
         dialed[session] = nil
         messenger?.close(session)
     }
 
     func send(_ message: MonitorMessage, to session: SessionID) {
-        if CephDoor.owns(session) {
+        if CephListener.owns(session) {
             ceph?.send(message, to: session)
         } else {
             messenger?.send(.monitor(message), to: session)

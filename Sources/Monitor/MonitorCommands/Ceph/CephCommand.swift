@@ -125,7 +125,7 @@ package struct CephCommand {
     /// What the program prints of an answer, and says beside it.
     package func answer(to reply: CommandReply) -> (message: String, output: Bytes) {
         guard !reply.output.isEmpty else { return (reply.message, reply.output) }
-        if hasForms, let answer = try? ScriptAnswer(json: reply.output) {
+        if hasForms, let answer = try? CephReport(json: reply.output) {
             let text = format == "plain" ? answer.text : format == "json" ? answer.json : answer.pretty
             return (answer.note ?? reply.message, Bytes(text))
         }
@@ -133,7 +133,7 @@ package struct CephCommand {
     }
 
     private static func hasForms<Command: ClusterCommand>(_ type: Command.Type) -> Bool {
-        type.entry.script != nil || Command.Answer.self == ScriptAnswer.self
+        type.entry.script != nil || Command.Answer.self == CephReport.self
     }
 
     private func output<Command: ClusterCommand>(_ command: Command, _ output: Bytes) -> Bytes {

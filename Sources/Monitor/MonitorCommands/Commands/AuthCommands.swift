@@ -104,7 +104,7 @@ enum AuthCommands {
         static let entry = CommandEntry(
             "auth get-or-create",
             "Show the key of an entity in the form of a keyring. Creates the entity if it does not exist.",
-            script: ScriptForm(.programsOfCeph), .change(getOrCreate))
+            script: CephForm(.programsOfCeph), .change(getOrCreate))
         @OptionGroup var entity: EntityWithCapabilities
         @OptionGroup var key: ChosenKeyType
         var arguments: [String: String] { get throws { key.added(to: try entity.arguments) } }

@@ -74,7 +74,7 @@ enum BlocklistCommands {
     /// Stores the address of a client, if the list would otherwise show another one.
     private static func keep(_ address: CephAddress, of client: UInt64, _ draft: inout MapDraft) {
         guard draft.map.level >= .third, draft.map.blocklist.count <= MonitorBounds.blocklistedAddresses,
-            address.description != CephRun.likelyAddress(of: client).description
+            address.description != CephInstance.likelyAddress(of: client).description
         else { return }
         draft.setRecord(MonitorRecords.address(ofBlocklisted: client), to: Bytes(address.description))
     }
@@ -83,7 +83,7 @@ enum BlocklistCommands {
         static let entry = CommandEntry(
             "osd blocklist rm",
             "Remove a client or an address from the list. A client that has noticed its entry must be restarted.",
-            script: ScriptForm(.allOfCeph), .change(remove))
+            script: CephForm(.allOfCeph), .change(remove))
         @Argument(help: "An IP address, or client.HEX.") var client: String
         var arguments: [String: String] { ["client": client] }
     }
@@ -96,7 +96,7 @@ enum BlocklistCommands {
 
     struct RemoveRange: ClusterCommand {
         static let entry = CommandEntry(
-            "osd blocklist range rm", "Remove a range of addresses from the list.", script: ScriptForm(.allOfCeph),
+            "osd blocklist range rm", "Remove a range of addresses from the list.", script: CephForm(.allOfCeph),
             .change(removeRange))
         @Argument(help: "The range as it was added.") var range: String
         var arguments: [String: String] { ["range": range] }
@@ -135,7 +135,7 @@ enum BlocklistCommands {
         typealias Answer = [BlocklistReport]
         static let entry = CommandEntry(
             "osd blocklist ls", "Show which clients are refused, and until when.",
-            script: ScriptForm(.allOfCeph, listForScripts),
+            script: CephForm(.allOfCeph, listForScripts),
             .read(list))
         func text(_ entries: [BlocklistReport]) -> String {
             entries.map { "\($0.addr) \($0.until)\n" }.joined() + "listed \(entries.count) entries"
@@ -157,7 +157,7 @@ enum BlocklistCommands {
             fields.append([name: entry.address(view.records), "until": until] as JSONFields)
             text += "\(entry.markedAddress(view.records)) \(until)\n"
         }
-        return CommandResult(ScriptAnswer(fields, text: text, note: "listed \(fields.count) entries"))
+        return CommandResult(CephReport(fields, text: text, note: "listed \(fields.count) entries"))
     }
 
     /// The entry in the argument `client`: an address, or `client.` and a number in hexadecimal digits. For one of

@@ -14,14 +14,14 @@ enum BlocklistEntry: Hashable {
     /// there. Nil if this is no address.
     static func at(_ text: String) throws(CommandFailure) -> BlocklistEntry? {
         guard let address = CephAddress(typed: text), let host = address.host.numeric,
-            let client = CephRun.number(of: address)
+            let client = CephInstance.number(of: address)
         else { return nil }
         // Whoever asks for a range believes that nobody writes from there any more.
         let hasPort = NumericAddress(String(text.prefix { $0 != "/" })) == nil
         guard hasPort || BlockedAddress(host, prefix: Int(address.nonce)) == nil else {
             throw CommandFailure(EINVAL, "'\(Text.short(text))' is a range: use `osd blocklist range`")
         }
-        if CephRun.names(address) { return .client(client) }
+        if CephInstance.names(address) { return .client(client) }
         guard address.port == 0 else {
             throw CommandFailure(EINVAL, "'\(Text.short(text))' is no client: give the address alone, or IP:0/NONCE")
         }
@@ -76,7 +76,7 @@ enum BlocklistEntry: Hashable {
         case .client(let client):
             guard records.admitsCephClients else { return name }
             if let kept = records[MonitorRecords.address(ofBlocklisted: client)] { return String(kept) }
-            return CephRun.likelyAddress(of: client).description
+            return CephInstance.likelyAddress(of: client).description
         case .addresses(let blocked): return CephAddress(blocked).description
         }
     }

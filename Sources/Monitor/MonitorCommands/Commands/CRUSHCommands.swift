@@ -219,8 +219,8 @@ enum CRUSHCommands {
         typealias Answer = [String]
         static let entry = CommandEntry(
             "osd crush class ls", "Show the classes.",
-            script: ScriptForm(.allOfCeph) { view, _ in
-                CommandResult(ScriptAnswer(Set(view.map.crush.devices.compactMap(\.deviceClass)).sorted()))
+            script: CephForm(.allOfCeph) { view, _ in
+                CommandResult(CephReport(Set(view.map.crush.devices.compactMap(\.deviceClass)).sorted()))
             }, .read(classes))
     }
 
@@ -272,7 +272,7 @@ enum CRUSHCommands {
     struct ShowTunables: ClusterCommand {
         typealias Answer = TunablesReport
         static let entry = CommandEntry(
-            "osd crush show-tunables", "Show the tunables of CRUSH.", script: ScriptForm(.all, ScriptMap.tunables),
+            "osd crush show-tunables", "Show the tunables of CRUSH.", script: CephForm(.all, CephMapReports.tunables),
             .read(tunables))
     }
 

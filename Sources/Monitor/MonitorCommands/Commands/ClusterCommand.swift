@@ -54,12 +54,12 @@ package struct CommandEntry: Sendable {
     package let isShown: Bool
     let function: CommandTable.Function
     /// How it answers scripts for Ceph, if that differs.
-    let script: ScriptForm?
+    let script: CephForm?
 
     /// An entry with these values. `asked` is for a command that is another name for an existing one, which all monitors know.
     init(
         _ words: String, _ help: String, discussion: String = "", aliases: [String] = [], asked: String? = nil,
-        root: String = "report", isShown: Bool = true, script: ScriptForm? = nil, _ function: CommandTable.Function
+        root: String = "report", isShown: Bool = true, script: CephForm? = nil, _ function: CommandTable.Function
     ) {
         let parts = words.split(separator: " ")
         self.words = words

@@ -12,16 +12,16 @@ package enum ClusterCommands {
 
             StatusCommands.Monitors.self,
             MonCommands.Dump.self, MonCommands.ShowQuorum.self, MonCommands.Add.self,
-            MonCommands.Remove.self, ScriptDaemons.OkToStop.self, ScriptDaemons.TimeSync.self,
+            MonCommands.Remove.self, CephDaemonReports.OkToStop.self, CephDaemonReports.TimeSync.self,
             SpaceCommands.Free.self, InventoryCommands.Versions.self, InventoryCommands.ClusterID.self,
 
             GatewayCommands.List.self, GatewayCommands.Remove.self,
             HostCommands.List.self,
-            TurnCommands.Show.self, TurnCommands.End.self,
+            MaintenanceLockCommands.Show.self, MaintenanceLockCommands.End.self,
 
             HierarchyCommands.Tree.self, OSDCommands.List.self, OSDCommands.Stat.self, OSDCommands.Dump.self,
-            HierarchyCommands.Subtree.self, ScriptOSDs.Status.self, ScriptOSDs.Below.self,
-            HierarchyCommands.Usage.self, GroupCommands.MapObject.self, OSDCommands.In.self, OSDCommands.Out.self,
+            HierarchyCommands.Subtree.self, CephOSDReports.Status.self, CephOSDReports.Below.self,
+            HierarchyCommands.Usage.self, PGCommands.MapObject.self, OSDCommands.In.self, OSDCommands.Out.self,
             OSDCommands.Down.self, OSDCommands.Remove.self, OSDCommands.Purge.self, OSDSafety.Lost.self,
             OSDSafety.OkToStop.self, OSDSafety.SafeToDestroy.self, OSDCommands.Reweight.self,
             OSDCommands.PrimaryAffinity.self, OSDCommands.ClearRepairs.self, UpmapCommands.SetItems.self,
@@ -30,7 +30,7 @@ package enum ClusterCommands {
 
             InventoryCommands.Find.self, InventoryCommands.Metadata.self, PerformanceCommands.Show.self,
             FlagCommands.Raise.self, FlagCommands.Lower.self, FlagCommands.Pause.self, FlagCommands.Unpause.self,
-            KeptIn.Add.self, KeptIn.Remove.self, KeptIn.Group.self, KeptIn.Ungroup.self,
+            NoOutCommands.Add.self, NoOutCommands.Remove.self, NoOutCommands.Group.self, NoOutCommands.Ungroup.self,
 
             BlocklistCommands.Add.self, BlocklistCommands.Remove.self, BlocklistCommands.Clear.self,
             BlocklistCommands.List.self, BlocklistCommands.AddRange.self, BlocklistCommands.RemoveRange.self,
@@ -38,8 +38,9 @@ package enum ClusterCommands {
             CRUSHCommands.AddBucket.self, CRUSHCommands.Add.self, CRUSHCommands.Place.self, CRUSHCommands.Move.self,
             CRUSHCommands.Reweight.self, CRUSHCommands.Remove.self, CRUSHCommands.SetClass.self,
             CRUSHCommands.RemoveClass.self, CRUSHCommands.Classes.self, CRUSHCommands.ClassMembers.self,
-            ScriptCRUSH.List.self, ScriptCRUSH.ShowClass.self, ScriptCRUSH.Rename.self, ScriptCRUSH.ReweightBelow.self,
-            ScriptMap.CRUSHDump.self,
+            CephCRUSHReports.List.self, CephCRUSHReports.ShowClass.self, CephCRUSHReports.Rename.self,
+            CephCRUSHReports.ReweightBelow.self,
+            CephMapReports.CRUSHDump.self,
             HierarchyCommands.CRUSHTree.self, CRUSHCommands.AdoptTunables.self, CRUSHCommands.ShowTunables.self,
             RuleCommands.CreateReplicated.self, RuleCommands.List.self, RuleCommands.Dump.self,
             RuleCommands.Remove.self,
@@ -50,7 +51,7 @@ package enum ClusterCommands {
             PoolCommands.List.self, PoolCommands.Get.self, PoolCommands.SetVariable.self, PoolCommands.Rename.self,
             PoolCommands.Delete.self, QuotaCommands.Change.self, QuotaCommands.Show.self,
 
-            GroupCommands.Stat.self, GroupCommands.Dump.self, ScriptGroups.Map.self, ScriptGroups.Stuck.self,
+            PGCommands.Stat.self, PGCommands.Dump.self, CephPGReports.Map.self, CephPGReports.Stuck.self,
 
             AuthCommands.List.self, AuthCommands.Get.self, AuthCommands.Export.self, AuthCommands.PrintKey.self,
             AuthCommands.Add.self, AuthCommands.GetOrCreate.self, AuthCommands.GetOrCreateKey.self,
@@ -62,44 +63,51 @@ package enum ClusterCommands {
             KeyValueCommands.Exists.self, KeyValueCommands.List.self, KeyValueCommands.Dump.self,
 
             ObjectSpace.Free.self, PoolTraffic.Names.self, PoolTraffic.Stats.self, PoolTraffic.Scaling.self,
-            ScriptDaemons.Nodes.self, ScriptDaemons.WholeReport.self, ScriptDaemons.Version.self,
+            CephDaemonReports.Nodes.self, CephDaemonReports.WholeReport.self, CephDaemonReports.Version.self,
         ] + ofScripts
 
     /// Commands that only scripts for Ceph use.
     private static let ofScripts: [any ClusterCommand.Type] = [
-        ScriptMap.Info.self, ScriptOSDs.Utilization.self, ScriptOSDs.Level.self, ScriptOSDs.Highest.self,
-        ScriptOSDs.Count.self, ScriptOSDs.Versions.self, ScriptOSDs.BlockedBy.self, ScriptOSDs.Processors.self,
-        ScriptOSDs.SetFull.self,
-        ScriptOSDs.SetNearFull.self, ScriptOSDs.SetBackfillFull.self, ScriptOSDs.RequireRelease.self,
-        ScriptOSDs.RequireClients.self, ScriptOSDs.ShowClients.self, ScriptOSDs.Destroy.self, ScriptOSDs.Make.self,
-        ScriptCRUSH.ShowTunable.self, ScriptCRUSH.WeightSets.self, RuleCommands.CreateSimple.self,
-        ScriptGroups.Hurry.self, ScriptGroups.Debug.self,
+        CephMapReports.Info.self, CephOSDReports.Utilization.self, CephOSDReports.Level.self,
+        CephOSDReports.Highest.self,
+        CephOSDReports.Count.self, CephOSDReports.Versions.self, CephOSDReports.BlockedBy.self,
+        CephOSDReports.Processors.self,
+        CephOSDReports.SetFull.self,
+        CephOSDReports.SetNearFull.self, CephOSDReports.SetBackfillFull.self, CephOSDReports.RequireRelease.self,
+        CephOSDReports.RequireClients.self, CephOSDReports.ShowClients.self, CephOSDReports.Destroy.self,
+        CephOSDReports.Make.self,
+        CephCRUSHReports.ShowTunable.self, CephCRUSHReports.WeightSets.self, RuleCommands.CreateSimple.self,
+        CephPGReports.Hurry.self, CephPGReports.Debug.self,
 
-        ScriptDaemons.MonitorMetadata.self, ScriptDaemons.MonitorFeatures.self, ScriptDaemons.OkToRemove.self,
-        ScriptDaemons.MonitorVersions.self,
-        ScriptDaemons.ManagerStat.self,
-        ScriptDaemons.ManagerDump.self, ScriptDaemons.Modules.self, ScriptDaemons.EnableModule.self,
-        ScriptDaemons.DisableModule.self, ScriptDaemons.ManagerVersions.self, ScriptDaemons.Features.self,
+        CephDaemonReports.MonitorMetadata.self, CephDaemonReports.MonitorFeatures.self,
+        CephDaemonReports.OkToRemove.self,
+        CephDaemonReports.MonitorVersions.self,
+        CephDaemonReports.ManagerStat.self,
+        CephDaemonReports.ManagerDump.self, CephDaemonReports.Modules.self, CephDaemonReports.EnableModule.self,
+        CephDaemonReports.DisableModule.self, CephDaemonReports.ManagerVersions.self, CephDaemonReports.Features.self,
 
-        ScriptConstants.Crashes.self, ScriptConstants.CrashCount.self, ScriptConstants.ForgetCrashes.self,
-        ScriptConstants.Devices.self, ScriptConstants.FileSystems.self, ScriptConstants.FileSystemStatus.self,
-        ScriptConstants.MetadataServers.self, ScriptConstants.MetadataServerList.self,
-        ScriptConstants.MetadataServerVersions.self, ScriptConstants.StopMetadataServer.self,
-        ScriptConstants.Services.self, ScriptConstants.ServiceStatus.self,
-        ScriptConstants.ManagerServices.self, ScriptDaemons.ManagerMetadata.self, ScriptConstants.Progress.self,
-        ScriptConstants.ProgressData.self, ScriptConstants.Telemetry.self, ScriptConstants.Profiles.self,
-        ScriptConstants.BalancerStatus.self, ScriptConstants.SwitchBalancer.self, ScriptConstants.Orchestrator.self,
+        CephConstantReports.Crashes.self, CephConstantReports.CrashCount.self, CephConstantReports.ForgetCrashes.self,
+        CephConstantReports.Devices.self, CephConstantReports.FileSystems.self,
+        CephConstantReports.FileSystemStatus.self,
+        CephConstantReports.MetadataServers.self, CephConstantReports.MetadataServerList.self,
+        CephConstantReports.MetadataServerVersions.self, CephConstantReports.StopMetadataServer.self,
+        CephConstantReports.Services.self, CephConstantReports.ServiceStatus.self,
+        CephConstantReports.ManagerServices.self, CephDaemonReports.ManagerMetadata.self,
+        CephConstantReports.Progress.self,
+        CephConstantReports.ProgressData.self, CephConstantReports.Telemetry.self, CephConstantReports.Profiles.self,
+        CephConstantReports.BalancerStatus.self, CephConstantReports.SwitchBalancer.self,
+        CephConstantReports.Orchestrator.self,
     ]
 
     /// Commands that Ceph's programs ask monitors for, and that our own program composes itself.
     static let ofPeers: [any ClusterCommand.Type] = [
-        ScriptGroups.List.self, ScriptGroups.ListByPool.self, ScriptGroups.ListByOSD.self,
-        ScriptGroups.ListByPrimary.self,
+        CephPGReports.List.self, CephPGReports.ListByPool.self, CephPGReports.ListByOSD.self,
+        CephPGReports.ListByPrimary.self,
     ]
 
     /// Commands that are sent by programs, or that take several requests. They have no text for people here.
     static let others: [String: CommandTable.Function] = [
-        "tell": .read(ScriptTell.ask),
+        "tell": .read(CephTellReports.ask),
         "osd new": .change(OSDCommands.new),
         "log": .change(LogCommands.write),
         "auth monitor": .change(MonCommands.prime),
@@ -110,7 +118,7 @@ package enum ClusterCommands {
         "host drain": .change(HostCommands.drain),
         "host rm": .change(HostCommands.remove),
         "host keys": .change(HostKeys.renew),
-        "turn take": .change(TurnCommands.take),
+        "turn take": .change(MaintenanceLockCommands.take),
         "osd balance": .change(UpmapCommands.balance),
         "auth prepare": .change(AccessCommands.prepare),
         "auth join": .read(InvitationCommands.join),

@@ -8,11 +8,11 @@ package struct CommandFailure: Error {
     package var errno: Int32
     package var message: String
     /// What scripts get as answer although the command is refused.
-    var answer: ScriptAnswer?
+    var answer: CephReport?
     /// True when only the epoch is wrong: the command is judged again in the next one.
     var isLater = false
 
-    package init(_ errno: Int32, _ message: String, answer: ScriptAnswer? = nil) {
+    package init(_ errno: Int32, _ message: String, answer: CephReport? = nil) {
         self.errno = errno
         self.message = message
         self.answer = answer

@@ -239,7 +239,7 @@ private struct Hierarchy {
 private struct UsageTable {
     private let held: [OSDID: Int]
     private let ideals: [OSDID: Double]
-    private let reports: [OSDID: OSDWatch.Report]
+    private let reports: [OSDID: OSDTracker.Report]
     private(set) var summary: OSDUsage.Summary
 
     /// Only these OSDs; nil for all.

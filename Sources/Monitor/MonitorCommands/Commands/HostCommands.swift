@@ -28,7 +28,7 @@ enum HostCommands {
             guard let record = draft.map.osds[osd] else { return false }
             return record.isIn == !isUndone || record.isAutomaticallyOut
         }
-        let room = DrainedRoom(without: Set(host.osds), view)
+        let room = DrainCapacity(without: Set(host.osds), view)
         if !isUndone { try room.checkDown(host.name) }
         guard !osds.isEmpty else {
             return CommandResult(
@@ -60,7 +60,7 @@ extension ClusterView {
 }
 
 /// Checks whether the other OSDs can hold all copies without the given ones.
-struct DrainedRoom {
+struct DrainCapacity {
     private let view: ClusterView
     private let rest: OSDMap
     private let osds: Set<OSDID>

@@ -6,9 +6,9 @@ import Wire
 /// `osd find`, `osd metadata`, `versions` and `fsid`: which daemons run, and where.
 enum InventoryCommands {
     struct Find: ClusterCommand {
-        typealias Answer = OSDPlace
+        typealias Answer = OSDLocation
         static let entry = CommandEntry(
-            "osd find", "Show where an OSD is.", script: ScriptForm(.all, ScriptMap.find), .read(find))
+            "osd find", "Show where an OSD is.", script: CephForm(.all, CephMapReports.find), .read(find))
         @Argument(help: "A number, or osd.N.") var osd: String
         var arguments: [String: String] { ["ids": osd] }
     }
@@ -17,7 +17,7 @@ enum InventoryCommands {
         CommandResult(try place(view, arguments))
     }
 
-    static func place(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> OSDPlace {
+    static func place(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> OSDLocation {
         let id = try arguments.osd()
         let record = try view.map.existing(id)
         var location: [String: String] = [:]
@@ -27,7 +27,7 @@ enum InventoryCommands {
             location[view.map.crush.types[bucket.type] ?? "\(bucket.type)"] = view.map.crush.name(of: bucket.id)
             item = bucket.id
         }
-        return OSDPlace(
+        return OSDLocation(
             osd: id.rawValue, addr: record.endpoint?.description ?? "", osdFsid: record.uuid.description,
             host: record.machine ?? location["host"] ?? "", crushLocation: location)
     }
@@ -36,7 +36,7 @@ enum InventoryCommands {
         typealias Answer = [OSDMetadata]
         static let entry = CommandEntry(
             "osd metadata", "Show the hosts, directories, devices and versions of OSDs.",
-            script: ScriptForm(.allOfCeph, ScriptMap.metadata),
+            script: CephForm(.allOfCeph, CephMapReports.metadata),
             .read(metadata))
         @Argument(help: "Numbers, or osd.N. Default: all.") var osds: [String] = []
         var arguments: [String: String] { osds.isEmpty ? [:] : ["ids": osds.joined(separator: " ")] }
@@ -64,7 +64,7 @@ enum InventoryCommands {
         typealias Answer = VersionCounts
         static let entry = CommandEntry(
             "versions", "Show which versions of the daemons run.",
-            script: ScriptForm(.allOfCeph, ScriptStatus.versions), .read(versions))
+            script: CephForm(.allOfCeph, CephStatusReports.versions), .read(versions))
     }
 
     static func versions(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {

@@ -85,16 +85,16 @@ enum KeyValueCommands {
     }
 
     struct List: ClusterCommand {
-        typealias Answer = ScriptAnswer
+        typealias Answer = CephReport
         static let entry = CommandEntry("config-key ls", "Show the keys.", aliases: ["list"], .read(list))
     }
 
     static func list(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        CommandResult(ScriptAnswer(view.records.under(Bytes(prefix)).map { String($0.key) }))
+        CommandResult(CephReport(view.records.under(Bytes(prefix)).map { String($0.key) }))
     }
 
     struct Dump: ClusterCommand {
-        typealias Answer = ScriptAnswer
+        typealias Answer = CephReport
         static let entry = CommandEntry("config-key dump", "Show the keys with their values.", .read(dump))
         @Argument(help: "What the keys begin with.") var start: String?
         var arguments: [String: String] { start.map { ["key": $0] } ?? [:] }
@@ -106,7 +106,7 @@ enum KeyValueCommands {
             $0.0.hasPrefix(start)
         }
         return CommandResult(
-            ScriptAnswer(
+            CephReport(
                 JSONFields(
                     found.map { name, value in
                         let isText = !value.array.contains { $0 < 0x20 && $0 != 0x0a && $0 != 0x09 || $0 >= 0x7f }

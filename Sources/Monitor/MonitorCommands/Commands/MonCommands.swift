@@ -12,7 +12,7 @@ enum MonCommands {
         typealias Answer = QuorumReport
         static let entry = CommandEntry(
             "mon dump", "Show the voting monitors, and those that could get a vote.",
-            script: ScriptForm(.programsAndCeph, ScriptStatus.monitorDump), .read(dump))
+            script: CephForm(.programsAndCeph, CephStatusReports.monitorDump), .read(dump))
         @Argument(help: "The epoch to show. Only the newest is there.") var epoch: UInt64?
         var arguments: [String: String] { epoch.map { ["epoch": "\($0)"] } ?? [:] }
     }
@@ -21,7 +21,7 @@ enum MonCommands {
         typealias Answer = QuorumStatus
         static let entry = CommandEntry(
             "quorum_status", "Show the monitors of the quorum, and the leader.",
-            script: ScriptForm(.all, ScriptStatus.quorum), .read(status))
+            script: CephForm(.all, CephStatusReports.quorum), .read(status))
     }
 
     static func status(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
@@ -66,7 +66,7 @@ enum MonCommands {
             throw CommandFailure(EIO, "the first map cannot be read: \(error)")
         }
         var result = CommandResult("")
-        result.output = MonitorPrimer(firstMap: first, key: key).encoded
+        result.output = BootstrapState(firstMap: first, key: key).encoded
         return result
     }
 

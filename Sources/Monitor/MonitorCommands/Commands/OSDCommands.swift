@@ -121,7 +121,7 @@ enum OSDCommands {
     struct In: ClusterCommand {
         static let entry = CommandEntry(
             "osd in", "Mark OSDs in, so that they get data again; `all` for all of them.",
-            script: ScriptForm(.allOfCeph), .change(markIn))
+            script: CephForm(.allOfCeph), .change(markIn))
         @OptionGroup var osds: ChosenOSDs
         var arguments: [String: String] { osds.arguments }
     }
@@ -134,7 +134,7 @@ enum OSDCommands {
 
     struct Out: ClusterCommand {
         static let entry = CommandEntry(
-            "osd out", "Mark OSDs out, so that their data moves to others.", script: ScriptForm(.allOfCeph),
+            "osd out", "Mark OSDs out, so that their data moves to others.", script: CephForm(.allOfCeph),
             .change(markOut))
         @OptionGroup var osds: ChosenOSDs
         var arguments: [String: String] { osds.arguments }
@@ -232,7 +232,7 @@ enum OSDCommands {
     struct Stat: ClusterCommand {
         typealias Answer = OSDCounts
         static let entry = CommandEntry(
-            "osd stat", "Show how many OSDs there are.", script: ScriptForm(.programs, ScriptStatus.osdStat),
+            "osd stat", "Show how many OSDs there are.", script: CephForm(.programs, CephStatusReports.osdStat),
             .read(stat))
         func text(_ counts: OSDCounts) -> String { "\(counts.text); epoch: e\(counts.epoch)" }
     }
@@ -244,7 +244,7 @@ enum OSDCommands {
     struct Dump: ClusterCommand {
         typealias Answer = MapDump
         static let entry = CommandEntry(
-            "osd dump", "Show the map.", script: ScriptForm(.programs, ScriptMap.dump), .read(dump))
+            "osd dump", "Show the map.", script: CephForm(.programs, CephMapReports.dump), .read(dump))
     }
 
     static func dump(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {

@@ -9,7 +9,7 @@ enum OSDSafety {
     struct OkToStop: ClusterCommand {
         static let entry = CommandEntry(
             "osd ok-to-stop", "Say whether all data stays available if OSDs are stopped.",
-            script: ScriptForm(.programsAndCeph, okToStopForScripts), .read(okToStop))
+            script: CephForm(.programsAndCeph, okToStopForScripts), .read(okToStop))
         @OptionGroup var osds: ChosenOSDs
         @Option(help: ArgumentHelp("For scripts written for Ceph: no others are looked for.", visibility: .hidden))
         var max: Int?
@@ -41,7 +41,7 @@ enum OSDSafety {
     struct SafeToDestroy: ClusterCommand {
         static let entry = CommandEntry(
             "osd safe-to-destroy", "Say whether all data of OSDs is complete elsewhere.",
-            script: ScriptForm(.programsAndCeph, safeToDestroyForScripts), .read(safeToDestroy))
+            script: CephForm(.programsAndCeph, safeToDestroyForScripts), .read(safeToDestroy))
         @OptionGroup var osds: ChosenOSDs
         var arguments: [String: String] { osds.arguments }
     }

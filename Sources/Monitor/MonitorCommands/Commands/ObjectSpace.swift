@@ -6,10 +6,10 @@ import Wire
 /// `rados df`: what each pool holds, and how clients have used it.
 enum ObjectSpace {
     struct Free: ClusterCommand {
-        typealias Answer = ScriptAnswer
+        typealias Answer = CephReport
         static let entry = CommandEntry(
             "rados df", "Show what pools hold, and what was read and written.", asked: "df", root: "stats",
-            script: ScriptForm(.all), .read(SpaceCommands.free))
+            script: CephForm(.all), .read(SpaceCommands.free))
         @Option(name: .shortAndLong, help: "Only this pool.") var pool: Name?
         var arguments: [String: String] {
             var arguments = ["what": "objects"]
@@ -52,7 +52,7 @@ enum ObjectSpace {
         ]
         let table = Layout.table([("POOL_NAME", .left)] + titles.map { ($0, .right) }, rows)
         return CommandResult(
-            ScriptAnswer(
+            CephReport(
                 [
                     "pools": fields, "total_objects": total, "total_used": counts.bytesUsed >> 10,
                     "total_avail": counts.bytesAvail >> 10, "total_space": counts.bytesTotal >> 10,
@@ -67,7 +67,7 @@ enum ObjectSpace {
         var (objects, bytes, copies) = (UInt64(0), UInt64(0), UInt64(0))
         var (degraded, unfound) = (UInt64(0), UInt64(0))
 
-        mutating func add(_ counts: GroupStatistics.Counts) {
+        mutating func add(_ counts: PGStatistics.Counts) {
             objects &+= counts.objects
             bytes &+= counts.bytes
             copies &+= counts.copies

@@ -106,7 +106,7 @@ enum PoolApplicationCommands {
     }
 
     struct Get: ClusterCommand {
-        typealias Answer = ScriptAnswer
+        typealias Answer = CephReport
         static let entry = CommandEntry(
             "osd pool application get", "Show the applications of pools, with their notes.", .read(get))
         @Argument(help: "A pool's name. Default: all.") var name: String?
@@ -123,22 +123,22 @@ enum PoolApplicationCommands {
         guard arguments.optional("pool") != nil else {
             var all: JSONFields = [:]
             for pool in view.map.poolsInOrder { all[pool.name.text] = purposes(of: pool, view.records) }
-            return CommandResult(ScriptAnswer(all))
+            return CommandResult(CephReport(all))
         }
         let pool = try view.map.existingPool(arguments.name("pool"))
         guard let application = arguments.optional("app") else {
-            return CommandResult(ScriptAnswer(purposes(of: pool, view.records)))
+            return CommandResult(CephReport(purposes(of: pool, view.records)))
         }
         guard pool.application == application else {
             throw CommandFailure(ENOENT, "pool '\(pool.name)' is not for \(Text.short(application))")
         }
         guard let key = arguments.optional("key") else {
-            return CommandResult(ScriptAnswer(noted(of: pool, view.records)))
+            return CommandResult(CephReport(noted(of: pool, view.records)))
         }
         guard let value = view.records.option(notes(application) + key, of: pool.id) else {
             throw CommandFailure(ENOENT, "'\(Text.short(key))' is not noted of pool '\(pool.name)'")
         }
-        return CommandResult(ScriptAnswer(value, text: value))
+        return CommandResult(CephReport(value, text: value))
     }
 
     /// The purpose of a pool, with the notes of programs.

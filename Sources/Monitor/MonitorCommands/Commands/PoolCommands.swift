@@ -32,7 +32,7 @@ enum PoolCommands {
 
         var arguments: [String: String] {
             get throws {
-                var new = try NewPoolWords(words)
+                var new = try NewPoolArguments(words)
                 try new.addOptions(groupCount: pgNum, rule: rule)
                 var arguments = ["pool": name].adding("yes-i-really-mean-it", if: yesIReallyMeanIt)
                 arguments["pg_num"] = new.groupCount.map(String.init)
@@ -240,7 +240,7 @@ enum PoolCommands {
         typealias Answer = [PoolReport]
         static let entry = CommandEntry(
             "osd pool ls", "Show the pools; `ls detail` shows everything of each.",
-            script: ScriptForm(.programsOfCeph, listForScripts), .read(list))
+            script: CephForm(.programsOfCeph, listForScripts), .read(list))
         @Argument(help: "`detail` for everything.") var detail: Detail?
         var arguments: [String: String] { detail == nil ? [:] : ["detail": "detail"] }
         func text(_ pools: [PoolReport]) -> String {
@@ -257,14 +257,14 @@ enum PoolCommands {
         _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
         let pools = view.map.poolsInOrder
-        guard arguments.optional("detail") != nil else { return CommandResult(ScriptAnswer(pools.map(\.name))) }
-        return CommandResult(ScriptAnswer(pools.map { view.fields(of: $0, numberedAs: "pool_id") }))
+        guard arguments.optional("detail") != nil else { return CommandResult(CephReport(pools.map(\.name))) }
+        return CommandResult(CephReport(pools.map { view.fields(of: $0, numberedAs: "pool_id") }))
     }
 
     struct Get: ClusterCommand {
         typealias Answer = PoolReport
         static let entry = CommandEntry(
-            "osd pool get", "Show a variable of a pool.", script: ScriptForm(.all, PoolOptions.get), .read(get))
+            "osd pool get", "Show a variable of a pool.", script: CephForm(.all, PoolOptions.get), .read(get))
         @Argument(help: "Its name.") var name: String
         @Argument(
             help: "size, min_size, pg_num, pgp_num, crush_rule, application, nodelete, nosizechange, nopgchange or all."

@@ -131,7 +131,7 @@ enum PoolOptions {
         var fields: JSONFields =
             arguments.isOfCeph ? ["pool": pool.name, "pool_id": pool.id.rawValue] : JSONFields(PoolReport(pool))
         for value in values where arguments.isOfCeph || kind(value.name) != nil { fields[value.name] = value.json }
-        return CommandResult(ScriptAnswer(fields, text: text))
+        return CommandResult(CephReport(fields, text: text))
     }
 }
 

@@ -5,20 +5,20 @@ import Wire
 /// `osd pool stats` and similar: the client traffic of pools, and their numbers of groups.
 enum PoolTraffic {
     struct Names: ClusterCommand {
-        typealias Answer = ScriptAnswer
+        typealias Answer = CephReport
         static let entry = CommandEntry("osd lspools", "Show the pools with their numbers.", .read(names))
     }
 
     static func names(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
         let pools = view.map.poolsInOrder
         return CommandResult(
-            ScriptAnswer(
+            CephReport(
                 pools.map { ["poolnum": $0.id.rawValue, "poolname": $0.name] as JSONFields },
                 text: pools.map { "\($0.id) \($0.name)\n" }.joined()))
     }
 
     struct Stats: ClusterCommand {
-        typealias Answer = ScriptAnswer
+        typealias Answer = CephReport
         static let entry = CommandEntry(
             "osd pool stats", "Show the I/O of clients and the recovery in each pool.", .read(stats))
         @Argument(help: "The pool. Default: all.") var name: Name?
@@ -62,11 +62,11 @@ enum PoolTraffic {
             if lines.isEmpty { lines = ["nothing is going on"] }
             text += "pool \(pool.name) id \(pool.id)\n" + lines.map { "  \($0)\n" }.joined() + "\n"
         }
-        return CommandResult(ScriptAnswer(found, text: text))
+        return CommandResult(CephReport(found, text: text))
     }
 
     struct Scaling: ClusterCommand {
-        typealias Answer = ScriptAnswer
+        typealias Answer = CephReport
         static let entry = CommandEntry(
             "osd pool autoscale-status", "Show pools by their shares of the cluster and their groups.", isShown: false,
             .read(scaling))
@@ -97,6 +97,6 @@ enum PoolTraffic {
             ("POOL", .left), ("SIZE", .right), ("RATE", .right), ("RAW CAPACITY", .right), ("RATIO", .right),
             ("PG_NUM", .right), ("AUTOSCALE", .left),
         ]
-        return CommandResult(ScriptAnswer(found, text: Layout.table(titles, rows)))
+        return CommandResult(CephReport(found, text: Layout.table(titles, rows)))
     }
 }

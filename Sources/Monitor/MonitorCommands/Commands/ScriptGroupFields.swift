@@ -4,13 +4,13 @@ import Protocol
 import Wire
 
 /// What `pg dump` tells programs of groups, pools and OSDs, with all the fields that Ceph has.
-extension ScriptGroups {
+extension CephPGReports {
     /// With more groups than this, fields are left out whose value is the same for all: an answer has a limit.
     private static let most = 15_000
 
     // MARK: Groups
 
-    static func fields(of states: [GroupState], _ view: ClusterView) -> [JSONFields] {
+    static func fields(of states: [PGState], _ view: ClusterView) -> [JSONFields] {
         let now = CephFields.time(view.wallSeconds), isWhole = states.count <= most
         return states.map { state in
             let fields = fields(of: state, view, now: now, isWhole: isWhole)
@@ -20,7 +20,7 @@ extension ScriptGroups {
 
     /// Primaries report every few seconds, and what their last report says holds until now.
     private static func fields(
-        of state: GroupState, _ view: ClusterView, now: String, isWhole: Bool
+        of state: PGState, _ view: ClusterView, now: String, isWhole: Bool
     ) -> JSONFields {
         let placement = state.group.placement, said = state.said ?? []
         func time(if holds: Bool) -> String { holds && state.said != nil ? now : CephFields.never }
@@ -45,7 +45,7 @@ extension ScriptGroups {
         ]
     }
 
-    private static func contents(of said: GroupStatistics, isWhole: Bool) -> JSONFields {
+    private static func contents(of said: PGStatistics, isWhole: Bool) -> JSONFields {
         let own: JSONFields = [
             "num_objects_inconsistent": said.inconsistent, "num_scrub_errors": said.scrubErrors,
             "last_scrub_stamp": said.lastScrub, "last_deep_scrub_stamp": said.lastDeepScrub,
@@ -54,7 +54,7 @@ extension ScriptGroups {
         return isWhole ? all.with(CephFields.contentsOfGroup) : all
     }
 
-    private static func sum(_ counts: GroupStatistics.Counts) -> JSONFields {
+    private static func sum(_ counts: PGStatistics.Counts) -> JSONFields {
         [
             "num_bytes": counts.bytes, "num_objects": counts.objects, "num_object_copies": counts.copies,
             "num_objects_degraded": counts.degraded, "num_objects_misplaced": counts.misplaced,
@@ -89,7 +89,7 @@ extension ScriptGroups {
     }
 
     /// What all copies take.
-    private static func stored(_ counts: GroupStatistics.Counts, in pool: Pool) -> JSONFields {
+    private static func stored(_ counts: PGStatistics.Counts, in pool: Pool) -> JSONFields {
         let bytes = counts.bytes &* UInt64(pool.size)
         return ["allocated": bytes, "data_stored": bytes]
     }

@@ -33,9 +33,9 @@ extension OSDSafety {
         ]
         do throws(CommandFailure) { _ = try okToStop(view, arguments) } catch {
             throw CommandFailure(
-                error.errno == EAGAIN ? EBUSY : error.errno, error.message, answer: ScriptAnswer(fields))
+                error.errno == EAGAIN ? EBUSY : error.errno, error.message, answer: CephReport(fields))
         }
-        return CommandResult(ScriptAnswer(fields))
+        return CommandResult(CephReport(fields))
     }
 
     /// In JSON, the lists are the answer, and an OSD that is not safe is not an error.
@@ -54,14 +54,14 @@ extension OSDSafety {
             "safe_to_destroy": safe.map(\.rawValue), "active": active.map(\.rawValue), "missing_stats": [Int](),
             "stored_pgs": stored.map(\.rawValue),
         ]
-        if arguments.isForProgram { return CommandResult(ScriptAnswer(fields)) }
+        if arguments.isForProgram { return CommandResult(CephReport(fields)) }
         let names = osds.map { "\($0.rawValue)" }.joined(separator: ",")
         if there.isEmpty {
             return CommandResult(
-                ScriptAnswer(
+                CephReport(
                     fields, text: "", note: "OSD(s) \(names) are safe to destroy without reducing data durability."))
         }
         let message = try safeToDestroy(view, arguments).message
-        return CommandResult(ScriptAnswer(fields, text: "", note: message))
+        return CommandResult(CephReport(fields, text: "", note: message))
     }
 }

@@ -14,7 +14,7 @@ enum SettingCommands {
         static let entry = CommandEntry(
             "config set", "Set an option of daemons or clients, also for later starts.",
             discussion: "`nacre config ls` names the options, `nacre config help OPTION` says what they do.",
-            script: ScriptForm(.allOfCeph), .change(set))
+            script: CephForm(.allOfCeph), .change(set))
         @Argument(help: whoHelp) var who: String
         @Argument(help: "The option.") var name: String
         @Argument(help: "Its value.") var value: String
@@ -71,7 +71,7 @@ enum SettingCommands {
 
     struct Remove: ClusterCommand {
         static let entry = CommandEntry(
-            "config rm", "Remove a setting.", aliases: ["remove"], script: ScriptForm(.allOfCeph), .change(remove)
+            "config rm", "Remove a setting.", aliases: ["remove"], script: CephForm(.allOfCeph), .change(remove)
         )
         @Argument(help: whoHelp) var who: String
         @Argument(help: "The option.") var name: String

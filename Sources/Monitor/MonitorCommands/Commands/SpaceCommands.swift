@@ -8,7 +8,7 @@ enum SpaceCommands {
         typealias Answer = SpaceReport
         static let entry = CommandEntry(
             "df", "Show how full the cluster and its pools are.", root: "stats",
-            script: ScriptForm(.programsOfCeph, freeForScripts), .read(free))
+            script: CephForm(.programsOfCeph, freeForScripts), .read(free))
         @Argument(help: "`detail` for the quotas, too.") var detail: Detail?
         func text(_ report: SpaceReport) -> String { report.text(withQuotas: detail != nil) }
     }
@@ -31,7 +31,7 @@ enum SpaceCommands {
         }
         let classes = report.statsByClass.sorted { $0.key < $1.key }.map { ($0.key, JSONFields($0.value)) }
         return CommandResult(
-            ScriptAnswer(["stats": stats, "stats_by_class": JSONFields(classes), "pools": pools] as JSONFields))
+            CephReport(["stats": stats, "stats_by_class": JSONFields(classes), "pools": pools] as JSONFields))
     }
 
     static func free(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {

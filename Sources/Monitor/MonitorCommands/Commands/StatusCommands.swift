@@ -7,7 +7,7 @@ enum StatusCommands {
         typealias Answer = ClusterStatus
         static let entry = CommandEntry(
             "status", "Show the state of the cluster, and why data is unavailable.", aliases: ["-s"],
-            root: "status", script: ScriptForm(.programs, ScriptStatus.status), .read(status))
+            root: "status", script: CephForm(.programs, CephStatusReports.status), .read(status))
     }
 
     static func status(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
@@ -20,7 +20,7 @@ enum StatusCommands {
     struct Monitors: ClusterCommand {
         typealias Answer = [MonitorReport]
         static let entry = CommandEntry(
-            "mon stat", "Show the monitors.", script: ScriptForm(.allOfCeph, ScriptStatus.monitorStat),
+            "mon stat", "Show the monitors.", script: CephForm(.allOfCeph, CephStatusReports.monitorStat),
             .read(monitors))
         func text(_ monitors: [MonitorReport]) -> String { monitors.line }
     }

@@ -30,7 +30,7 @@ enum UpmapCommands {
             throw CommandFailure(EINVAL, error.description)
         }
         if draft.map.exceptions.upmapItems[group] != items {
-            var changes = GroupExceptions()
+            var changes = PGExceptions()
             changes.upmapItems[group] = items
             draft.set(changes)
         }
@@ -51,7 +51,7 @@ enum UpmapCommands {
     ) throws(CommandFailure) -> CommandResult {
         let (group, _) = try group(arguments, draft.map)
         if draft.map.exceptions.upmapItems[group] != nil {
-            var changes = GroupExceptions()
+            var changes = PGExceptions()
             changes.upmapItems[group] = []
             draft.set(changes)
         }

@@ -39,7 +39,7 @@ struct ClusterFigures {
     let space: SpaceReport
     let data: DataCounts
     /// The groups of each pool.
-    let groups: [(pool: Pool, states: [GroupState])]
+    let groups: [(pool: Pool, states: [PGState])]
     let osds: [(id: OSDID, record: OSDRecord, said: OSDStatistics?)]
 
     init(_ view: ClusterView) {

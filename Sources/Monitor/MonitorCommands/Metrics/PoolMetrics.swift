@@ -51,7 +51,7 @@ extension ClusterMetric {
                 for (pool, states) in figures.groups { text.add([("pool_id", "\(pool.id)")], UInt64(states.count)) }
             }
         ]
-        + GroupStatistics.State.named.map { state, word in
+        + PGStatistics.State.named.map { state, word in
             ClusterMetric("ceph_pg_\(word)", .gauge, "Placement groups whose state contains \(word)") {
                 figures, text in
                 for (pool, states) in figures.groups {

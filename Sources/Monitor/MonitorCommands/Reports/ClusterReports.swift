@@ -19,7 +19,7 @@ public struct ClusterStatus: Report, Hashable, Sendable {
     /// The OSDs.
     public var osdmap: OSDCounts
     /// Pools, groups and usage.
-    public var pgmap: GroupCounts
+    public var pgmap: PGCounts
     /// The gateways; absent from monitors of earlier releases.
     public var gateways: GatewayCounts?
 }
@@ -51,7 +51,7 @@ public struct OSDCounts: Report, Hashable, Sendable {
 }
 
 /// The answer to `pg stat`: pools, groups and usage in numbers.
-public struct GroupCounts: Report, Hashable, Sendable {
+public struct PGCounts: Report, Hashable, Sendable {
     /// Groups in one state.
     public struct State: Codable, Hashable, Sendable {
         /// The state.
@@ -89,7 +89,7 @@ public struct GroupCounts: Report, Hashable, Sendable {
 }
 
 /// The answer to `pg dump`.
-public struct GroupDump: Report, Hashable, Sendable {
+public struct PGDump: Report, Hashable, Sendable {
     /// One placement group.
     public struct Group: Codable, Hashable, Sendable {
         /// Its name.

@@ -60,7 +60,7 @@ public struct DataReport: Report, Hashable, Sendable {
     }
 }
 
-extension GroupCounts {
+extension PGCounts {
     private enum CodingKeys: String, CodingKey {
         case numPools, numPgs, pgsByState, waiting, bytesUsed, bytesAvail, bytesTotal
     }
@@ -92,7 +92,7 @@ extension GroupCounts {
     }
 }
 
-extension GroupDump {
+extension PGDump {
     /// The contents of a group, and when they were scrubbed.
     public struct GroupData: Codable, Hashable, Sendable {
         /// Objects.
@@ -115,7 +115,7 @@ extension GroupDump {
         public var lastDeepScrubStamp: UInt64
 
         /// Converts the report of a primary.
-        public init(_ said: GroupStatistics) {
+        public init(_ said: PGStatistics) {
             numObjects = said.counts.objects
             numBytes = said.counts.bytes
             numObjectsDegraded = said.counts.degraded

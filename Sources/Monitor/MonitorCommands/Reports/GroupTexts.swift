@@ -1,4 +1,4 @@
-extension GroupCounts: ReadableReport {
+extension PGCounts: ReadableReport {
     package var text: String {
         let states = pgsByState.map { "\($0.count) \($0.stateName)" }.joined(separator: ", ")
         return (["\(numPgs) pgs: \(states); \(data.objects), \(usage)"] + data.deviations).joined(separator: "; ")
@@ -10,7 +10,7 @@ extension GroupCounts: ReadableReport {
     }
 }
 
-extension GroupDump: ReadableReport {
+extension PGDump: ReadableReport {
     package var text: String {
         func set(_ osds: [Int32]) -> String { "[\(osds.map(String.init).joined(separator: ","))]" }
         let rows = pgStats.map { group in
@@ -27,7 +27,7 @@ extension GroupDump: ReadableReport {
     }
 }
 
-extension GroupDump {
+extension PGDump {
     /// The groups with their contents, as `pg ls` shows them.
     package var listing: String {
         func set(_ osds: [Int32]) -> String { "[\(osds.map(String.init).joined(separator: ","))]" }

@@ -1,5 +1,5 @@
 /// The answer to `osd find`.
-package struct OSDPlace: ReadableReport {
+package struct OSDLocation: ReadableReport {
     /// Its number.
     var osd: Int32
     /// The address where it serves; empty before its first boot.

@@ -1,6 +1,6 @@
 import Wire
 
-/// A value that can be part of the JSON of a `ScriptAnswer`.
+/// A value that can be part of the JSON of a `CephReport`.
 package protocol JSONPart {
     /// Adds the value to a text.
     func writeJSON(to text: inout String)

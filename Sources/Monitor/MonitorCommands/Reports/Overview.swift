@@ -41,7 +41,7 @@ package struct Overview: Report, Hashable, Sendable {
     package var health: HealthReport
     package var monitors: [MonitorReport]
     package var osdmap: OSDCounts
-    package var pgmap: GroupCounts
+    package var pgmap: PGCounts
     package var gateways: GatewayCounts
     package var hosts: [Host]
     /// The busiest first.

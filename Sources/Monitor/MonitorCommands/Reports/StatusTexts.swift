@@ -28,7 +28,7 @@ extension ClusterStatus: ReadableReport {
     }
 }
 
-extension GroupCounts.Waiting {
+extension PGCounts.Waiting {
     /// Why groups do not serve, as a sentence.
     fileprivate var text: String {
         let others = count == 1 ? "" : " and \(count - 1) more: each"

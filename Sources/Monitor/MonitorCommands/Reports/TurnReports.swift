@@ -1,4 +1,4 @@
-extension [HostTurn] {
+extension [MaintenanceLock] {
     package var text: String {
         guard let turn = first else { return "no host has the turn" }
         let daemons = turn.monitors.map { "mon.\($0)" } + turn.osds.map { "osd.\($0)" }
@@ -8,7 +8,7 @@ extension [HostTurn] {
 }
 
 /// The answer to a host that asks for its turn, or that has it and reports that it is still at work.
-package struct TurnAnswer: Report, Hashable, Sendable {
+package struct MaintenanceLockReport: Report, Hashable, Sendable {
     /// Whether the host has the turn.
     package var isGranted: Bool
     /// What must happen before the host gets the turn, or before it may stop another daemon.

@@ -4,7 +4,7 @@ import Wire
 
 /// The numbers of objects and copies in all groups, and the speed of recovery.
 package struct DataCounts {
-    package var counts = GroupStatistics.Counts()
+    package var counts = PGStatistics.Counts()
     package var scrubErrors: UInt64 = 0
     package var objectsPerSecond = 0.0
     package var bytesPerSecond = 0.0
@@ -21,7 +21,7 @@ package struct DataCounts {
     }
 
     /// Nothing is recovered.
-    package init(_ states: [GroupState]) {
+    package init(_ states: [PGState]) {
         for said in states.compactMap(\.statistics) {
             counts.objects &+= said.counts.objects
             counts.bytes &+= said.counts.bytes
@@ -52,7 +52,7 @@ extension ClusterView {
     typealias AddCheck = (String, HealthReport.Severity, String, Int, [String]) -> Void
 
     /// Reports problems with data: bad copies, and objects that no available OSD has.
-    func checkData(_ states: [GroupState], _ add: AddCheck) {
+    func checkData(_ states: [PGState], _ add: AddCheck) {
         let damaged = states.filter { $0.statistics.map { $0.inconsistent > 0 } ?? false }
         let errors = damaged.reduce(0) { $0 + Int($1.statistics?.scrubErrors ?? 0) }
         add("OSD_SCRUB_ERRORS", .error, "\(errors) scrub errors", errors, [])
@@ -78,7 +78,7 @@ extension ClusterView {
     }
 
     /// The missing copies, as part of a line; empty when there are none.
-    func degradedText(_ counts: GroupStatistics.Counts) -> String {
+    func degradedText(_ counts: PGStatistics.Counts) -> String {
         guard counts.degraded > 0, counts.copies > 0 else { return "" }
         let share = Double(min(counts.degraded, counts.copies)) / Double(counts.copies) * 100
         let thousandths = Int((share * 1000).rounded())

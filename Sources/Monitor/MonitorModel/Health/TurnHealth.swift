@@ -8,7 +8,7 @@ extension ClusterView {
     private static let longSilence: UInt64 = 900_000
 
     /// The daemons of a host that do not serve. Those that were removed from the cluster are not missed.
-    package func missing(of turn: HostTurn) -> [String] {
+    package func missing(of turn: MaintenanceLock) -> [String] {
         // One that was marked out is not waited for.
         let osds = turn.osds.filter { map.osds[OSDID($0)].map { $0.isIn && !$0.isUp } ?? false }
         let monitors = quorum.filter { $0.isMember && !$0.isReady && turn.monitors.contains($0.monitor.name) }
@@ -32,7 +32,7 @@ extension ClusterView {
     }
 
     /// Whether all daemons of a host serve again, after the restart that it has announced.
-    package func hasReturned(_ turn: HostTurn, wasAway: Bool) -> Bool {
+    package func hasReturned(_ turn: MaintenanceLock, wasAway: Bool) -> Bool {
         guard missing(of: turn).isEmpty else { return false }
         guard let epoch = turn.restartsAfter else { return true }
         let osds = turn.osds.compactMap { map.osds[OSDID($0)] }.filter(\.isIn)
@@ -41,7 +41,7 @@ extension ClusterView {
 
     /// Why no daemon should be stopped now, as lines; empty when the cluster is whole. The daemons of a host that asks for
     /// its turn are left out, because it may have to restart them to repair them.
-    package func troubles(besides host: HostTurn? = nil) -> [String] {
+    package func troubles(besides host: MaintenanceLock? = nil) -> [String] {
         let down = map.osdsInOrder.filter { !$0.record.isUp && $0.record.isIn }.map(\.id)
         let away = quorum.filter { $0.isMember && !$0.isReady }.map(\.monitor.name)
         let osds = down.filter { host?.osds.contains($0.rawValue) != true }
@@ -55,7 +55,7 @@ extension ClusterView {
     }
 }
 
-extension GroupState {
+extension PGState {
     /// Whether it lacks copies that it could have. A group for which there are too few OSDs would never be whole.
     fileprivate var isIncomplete: Bool {
         guard isServing, let said else { return true }

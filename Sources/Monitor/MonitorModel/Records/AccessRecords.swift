@@ -18,11 +18,11 @@ extension MonitorRecords {
             let secret = isFormer ? formerKey(of: name) : entry.secret
         else { return nil }
         let capabilities = Capabilities(words: entry.capabilities)
-        return Admission(secret: secret, peer: ProvenPeer(entity: name.text, capabilities: capabilities))
+        return Admission(secret: secret, peer: AuthenticatedPeer(entity: name.text, capabilities: capabilities))
     }
 
     /// The current capabilities of an entity, which may differ from those at the time it connected. None if it was removed.
-    package func capabilities(of peer: ProvenPeer) -> Capabilities {
+    package func capabilities(of peer: AuthenticatedPeer) -> Capabilities {
         EntityName(peer.entity).flatMap { entity($0) }.map { Capabilities(words: $0.capabilities) } ?? Capabilities([:])
     }
 }

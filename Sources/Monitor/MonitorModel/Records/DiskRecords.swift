@@ -44,7 +44,7 @@ extension MonitorRecords {
     }
 }
 
-extension StorePlace {
+extension StoreLocation {
     /// The device as commands take it.
     package var devicePath: String { device.hasPrefix("/") ? device : "/dev/\(device)" }
 }

@@ -10,7 +10,7 @@ import Wire
 /// | `auth-required` | empty; exists once authentication is enabled |
 /// | `service-keys/` + word of the service | `ServiceKeys` |
 /// | `service-turns` | how many more times these rotate without waiting for their regular time |
-/// | `host-turn` | `HostTurn` as JSON; exists while a host has the turn to stop its daemons |
+/// | `host-turn` | `MaintenanceLock` as JSON; exists while a host has the turn to stop its daemons |
 /// | `host-removal` | `HostRemoval`; exists while a host is being removed |
 /// | `mon-volunteers/` + name | its address, or empty; exists for each monitor that gets a vote as soon as there are enough |
 /// | `config/` + option + `/` + target | the value that is set |

@@ -7,17 +7,17 @@ extension MonitorRecords {
     static func place(_ osd: OSDID) -> Bytes { Bytes("osd-place/\(osd.rawValue)") }
 
     /// The directory of an OSD on its machine, and the device.
-    package func place(of osd: OSDID) -> StorePlace? {
+    package func place(of osd: OSDID) -> StoreLocation? {
         guard let text = self[Self.place(osd)].map({ String($0) }), let end = text.firstIndex(of: " ") else {
             return nil
         }
-        return StorePlace(directory: String(text[text.index(after: end)...]), device: String(text[..<end]))
+        return StoreLocation(directory: String(text[text.index(after: end)...]), device: String(text[..<end]))
     }
 }
 
 extension MapDraft {
     /// Records where an OSD has its store.
-    package mutating func note(_ place: StorePlace, of osd: OSDID) {
+    package mutating func note(_ place: StoreLocation, of osd: OSDID) {
         if records.place(of: osd) != place {
             setRecord(MonitorRecords.place(osd), to: Bytes("\(place.device) \(place.directory)"))
         }

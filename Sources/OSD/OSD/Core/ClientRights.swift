@@ -13,22 +13,22 @@ import Wire
 /// remembered.
 struct ClientRights {
     private final class Client {
-        let peer: ProvenPeer
+        let peer: AuthenticatedPeer
         /// By pool, since the last map.
         var known: [PoolID: PoolRights] = [:]
         /// The last client instance that it sent a request as, and that belongs to it.
         var run: UInt64 = 0
 
-        init(_ peer: ProvenPeer) { self.peer = peer }
+        init(_ peer: AuthenticatedPeer) { self.peer = peer }
     }
 
     private var clients: [SessionID: Client] = [:]
-    private var runs = KnownRuns()
+    private var runs = KnownInstances()
 
     /// Checked with every request: true while there is nothing to look up.
     var isEmpty: Bool { clients.isEmpty }
 
-    mutating func opened(_ session: SessionID, by peer: ProvenPeer) { clients[session] = Client(peer) }
+    mutating func opened(_ session: SessionID, by peer: AuthenticatedPeer) { clients[session] = Client(peer) }
 
     mutating func closed(_ session: SessionID) { clients[session] = nil }
 
@@ -68,7 +68,7 @@ struct ClientRights {
 /// The owners of client instances. Requests are identified by instance, so an entity that could use another's instance
 /// id could make the other's writes look done. The first entity that uses an instance id owns it. Others learn of the
 /// id only from what the instance does.
-private struct KnownRuns {
+private struct KnownInstances {
     /// In the order in which they appeared; once the ring is full, the oldest is at `oldest`.
     private struct Ring {
         var runs: [UInt64] = []

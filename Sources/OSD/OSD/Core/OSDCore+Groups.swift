@@ -6,7 +6,7 @@ import Storage
 import Wire
 
 /// The services that groups need from their OSD.
-extension OSDCore: GroupHost {
+extension OSDCore: PGHost {
     public var osd: OSDID { id }
 
     public var nowMilliseconds: UInt64 { environment.nowMilliseconds }
@@ -43,11 +43,11 @@ extension OSDCore: GroupHost {
 
     public func isUp(_ osd: OSDID) -> Bool { map?.isUp(osd) ?? false }
 
-    public func send(_ message: GroupMessage, to osd: OSDID) {
+    public func send(_ message: PGMessage, to osd: OSDID) {
         if let session = session(of: message.group, to: osd) { send(.group(message), to: session) }
     }
 
-    public func send(_ message: GroupMessage, to osds: [OSDID]) {
+    public func send(_ message: PGMessage, to osds: [OSDID]) {
         recipients.removeAll(keepingCapacity: true)
         for osd in osds { if let session = session(to: osd) { recipients.append(session) } }
         if !hasStopped { environment.send(.group(message), to: recipients) }
@@ -81,11 +81,11 @@ extension OSDCore: GroupHost {
         if case .client(let name)? = sessions.name(on: client) { name } else { nil }
     }
 
-    public func commit(_ transaction: Transaction, for group: GroupSlot) {
+    public func commit(_ transaction: Transaction, for group: PGSlot) {
         submit { $0.submit(transaction, token: UInt64(group.index)) }
     }
 
-    public func commit(_ change: Overwrite, for group: GroupSlot) {
+    public func commit(_ change: Overwrite, for group: PGSlot) {
         submit { $0.submit(change, token: UInt64(group.index)) }
     }
 
@@ -98,12 +98,12 @@ extension OSDCore: GroupHost {
         if let reason = environment.store.stopReason { stop(after: reason) }
     }
 
-    public func read(_ object: ObjectID, offset: UInt64, length: Int, number: UInt32, for group: GroupSlot) {
+    public func read(_ object: ObjectID, offset: UInt64, length: Int, number: UInt32, for group: PGSlot) {
         let token = UInt64(group.index) << 32 | UInt64(number)
         environment.store.read(object, offset: offset, length: length, token: token)
     }
 
-    public func load(_ need: StoreNeed, number: UInt32, for group: GroupSlot) -> Bool {
+    public func load(_ need: StoreNeed, number: UInt32, for group: PGSlot) -> Bool {
         let isLoaded = environment.store.load(need, token: UInt64(group.index) << 32 | UInt64(number))
         if let reason = environment.store.stopReason { stop(after: reason) }
         return isLoaded
@@ -138,7 +138,7 @@ extension OSDCore: GroupHost {
         // The smallest key after `after` is `after` plus a zero byte.
         let from = after.isEmpty ? prefix : max(Bytes(after.array + [0]), prefix)
         let entries = ask { () throws(StoreError) in
-            try environment.store.omap(object, from: from, limit: limit, bytes: GroupLimits.omapPage)
+            try environment.store.omap(object, from: from, limit: limit, bytes: PGLimits.omapPage)
         }
         return OmapPage((entries ?? []).filter { $0.key.array.starts(with: prefix.array) }, limit: limit)
     }

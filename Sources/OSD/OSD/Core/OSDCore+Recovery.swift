@@ -3,18 +3,18 @@ import Protocol
 import Wire
 
 /// The OSD's limits on how much its groups recover at a time, so that clients keep their share.
-struct RecoveryTurns {
+struct RecoveryReservations {
     private struct Side {
-        var waiting: [GroupSlot] = []
-        var granted: Set<GroupSlot> = []
+        var waiting: [PGSlot] = []
+        var granted: Set<PGSlot> = []
     }
 
     /// By the kind's number.
-    private var sides = [Side](repeating: Side(), count: TurnKind.allCases.count)
+    private var sides = [Side](repeating: Side(), count: ReservationKind.allCases.count)
     /// True when no group has or wants a turn.
     private var isIdle = true
     private var underway = 0
-    private var starved: [GroupSlot] = []
+    private var starved: [PGSlot] = []
     /// How much is allowed at a time.
     var settings = OSDSettings()
     /// Client operations since the last tick.
@@ -27,19 +27,19 @@ struct RecoveryTurns {
         clientOperations = 0
     }
 
-    private subscript(kind: TurnKind) -> Side {
+    private subscript(kind: ReservationKind) -> Side {
         get { sides[Int(kind.rawValue)] }
         set { sides[Int(kind.rawValue)] = newValue }
     }
 
     /// A group that already has its turn is granted it again.
-    mutating func request(_ kind: TurnKind, _ slot: GroupSlot) {
+    mutating func request(_ kind: ReservationKind, _ slot: PGSlot) {
         isIdle = false
         self[kind].granted.remove(slot)
         if !self[kind].waiting.contains(slot) { self[kind].waiting.append(slot) }
     }
 
-    mutating func release(_ kind: TurnKind, _ slot: GroupSlot) {
+    mutating func release(_ kind: ReservationKind, _ slot: PGSlot) {
         guard !isIdle else { return }
         self[kind].granted.remove(slot)
         self[kind].waiting.removeAll { $0 == slot }
@@ -47,8 +47,8 @@ struct RecoveryTurns {
     }
 
     /// The groups that get a turn now.
-    mutating func grant(_ kind: TurnKind) -> [GroupSlot] {
-        var result: [GroupSlot] = []
+    mutating func grant(_ kind: ReservationKind) -> [PGSlot] {
+        var result: [PGSlot] = []
         let limit =
             switch kind {
             case .filling, .beingFilled: settings.fills
@@ -63,7 +63,7 @@ struct RecoveryTurns {
         return result
     }
 
-    mutating func begin(_ slot: GroupSlot) -> Bool {
+    mutating func begin(_ slot: PGSlot) -> Bool {
         guard underway < (isBusy ? settings.recoveries.busy : settings.recoveries.idle) else {
             if !starved.contains(slot) { starved.append(slot) }
             return false
@@ -78,7 +78,7 @@ struct RecoveryTurns {
     }
 
     /// Groups that were refused because of the limit, and may try again.
-    mutating func takeStarved() -> [GroupSlot] {
+    mutating func takeStarved() -> [PGSlot] {
         guard !starved.isEmpty, underway < (isBusy ? settings.recoveries.busy : settings.recoveries.idle) else {
             return []
         }
@@ -89,7 +89,7 @@ struct RecoveryTurns {
 }
 
 /// Acting sets that this OSD's groups want, until an interval with them begins.
-struct ActingWishes {
+struct ActingRequests {
     var wanted: [PGID: [OSDID]] = [:]
     /// False when the monitor has to be told.
     var isTold = true
@@ -114,15 +114,15 @@ extension OSDCore {
         tellMonitor(.acting(id, incarnation: incarnation, requests))
     }
 
-    public func requestTurn(_ kind: TurnKind, for group: GroupSlot) { turns.request(kind, group) }
-    public func releaseTurn(_ kind: TurnKind, for group: GroupSlot) { turns.release(kind, group) }
-    public func beginRecovery(for group: GroupSlot) -> Bool { turns.begin(group) }
+    public func requestTurn(_ kind: ReservationKind, for group: PGSlot) { turns.request(kind, group) }
+    public func releaseTurn(_ kind: ReservationKind, for group: PGSlot) { turns.release(kind, group) }
+    public func beginRecovery(for group: PGSlot) -> Bool { turns.begin(group) }
     public func endRecovery() { turns.end() }
 
     public var areClientsQuiet: Bool { !turns.isBusy }
 
     /// Under load, background work gets its share of the time, however long its parts take.
-    public func pause(_ number: UInt32, after work: SharedWork, for group: GroupSlot, took: UInt64) -> Bool {
+    public func pause(_ number: UInt32, after work: SharedWork, for group: PGSlot, took: UInt64) -> Bool {
         let times =
             switch work {
             case .recovery: turns.settings.pausePerPart
@@ -135,7 +135,7 @@ extension OSDCore {
     }
 
     /// The pause that the environment was asked for is over.
-    public func pauseEnded(_ number: UInt32, for group: GroupSlot) {
+    public func pauseEnded(_ number: UInt32, for group: PGSlot) {
         hosted[group]?.pauseEnded(number)
     }
 
@@ -145,12 +145,12 @@ extension OSDCore {
     func grantTurns() {
         guard isServing else { return }
         // Removals are not urgent: if clients are busy, they continue with the next tick.
-        for kind in TurnKind.allCases where kind != .removing || !turns.isBusy { grantTurns(of: kind) }
+        for kind in ReservationKind.allCases where kind != .removing || !turns.isBusy { grantTurns(of: kind) }
         for slot in turns.takeStarved() { hosted[slot]?.recoveryMayGoOn() }
         takeScrubSteps()
     }
 
-    func grantTurns(of kind: TurnKind) {
+    func grantTurns(of kind: ReservationKind) {
         for slot in turns.grant(kind) { hosted[slot]?.turnGranted(kind) }
     }
 }

@@ -5,9 +5,9 @@ import Wire
 /// Groups that have work to do in steps, so that no turn of the event loop takes long.
 struct ScrubSteps {
     /// These continue with the next turn, because writes may wait for them.
-    var urgent: [GroupSlot] = []
+    var urgent: [PGSlot] = []
     /// Nothing waits for these; if clients are busy, they continue with the next tick.
-    var deferrable: [GroupSlot] = []
+    var deferrable: [PGSlot] = []
 }
 
 /// Scrubs, alongside the OSD's other work.
@@ -17,7 +17,7 @@ extension OSDCore {
         recovered.bytes &+= bytes
     }
 
-    public func requestScrubStep(for group: GroupSlot, isUrgent: Bool) {
+    public func requestScrubStep(for group: PGSlot, isUrgent: Bool) {
         if isUrgent {
             if !scrubSteps.urgent.contains(group) { scrubSteps.urgent.append(group) }
         } else if !scrubSteps.deferrable.contains(group) {

@@ -3,8 +3,8 @@ import Protocol
 import Wire
 
 /// What the monitor was last told of the groups.
-struct ToldStatistics {
-    var groups: [PGID: GroupStatistics] = [:]
+struct ReportedStatistics {
+    var groups: [PGID: PGStatistics] = [:]
     /// When it was last told of all groups.
     var wholeAt: UInt64?
 }

@@ -22,7 +22,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
     /// The address for its peers, if it is a different one.
     private let clusterEndpoint: Endpoint?
     private let machine: String?
-    let place: StorePlace?
+    let place: StoreLocation?
     /// The environment owns this object. Unsafe, because a counted reference would cost an atomic operation at every
     /// effect.
     unowned(unsafe) let environment: Environment
@@ -45,8 +45,8 @@ public final class OSDCore<Environment: OSDEnvironment> {
     /// Disks that have left the map, by their numbers.
     var removed: [OSDID: RemovedOSD] = [:]
     typealias Group = PlacementGroup<OSDCore<Environment>>
-    var hosted = HostedGroups<OSDCore<Environment>>()
-    var distant = DistantGroups()
+    var hosted = HostedPGs<OSDCore<Environment>>()
+    var distant = DistantPGs()
     var places = PlacementIndex()
     /// Groups of which this run has found data on its disk.
     var stored: Set<PGID> = []
@@ -69,8 +69,8 @@ public final class OSDCore<Environment: OSDEnvironment> {
     private var wantedUpThru = Epoch.none
     /// When the monitor was last told that, and for which epoch.
     private var lastAlive: (at: UInt64, epoch: Epoch)?
-    var turns = RecoveryTurns()
-    var pace = PaceWatch()
+    var turns = RecoveryReservations()
+    var pace = PerformanceTracker()
     var requests = RequestClock()
     var heartbeats = HeartbeatTable()
     var rejoining = Rejoining()
@@ -79,9 +79,9 @@ public final class OSDCore<Environment: OSDEnvironment> {
     /// True once it cannot continue: it sends and writes nothing more. The process takes a moment to end, and until
     /// then its groups treat data that the store could not read as absent.
     public private(set) var hasStopped = false
-    var acting = ActingWishes()
+    var acting = ActingRequests()
     var scrubSteps = ScrubSteps()
-    var told = ToldStatistics()
+    var told = ReportedStatistics()
     /// How far the journal of the store has come, as the monitors were told last; at first, when the store was opened.
     ///
     /// A machine can be set back with its memory, as a running virtual machine is by a snapshot. Its OSD does not
@@ -104,7 +104,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
 
     public init(
         id: OSDID, uuid: UniqueID, incarnation: UInt64, endpoint: Endpoint, clusterEndpoint: Endpoint? = nil,
-        machine: String? = nil, place: StorePlace? = nil,
+        machine: String? = nil, place: StoreLocation? = nil,
         environment: Environment
     ) {
         self.id = id
@@ -124,7 +124,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
     public func monitorFound() {
         lastBoot = nil
         lastAlive = nil
-        told = ToldStatistics()
+        told = ReportedStatistics()
         if isServing { isReportDue = true }
         sayAlive()
     }
@@ -189,7 +189,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
     /// already. `proven` is the authenticated identity of the peer, nil for one that was let in without authentication.
     /// `addresses` are those of its host, which the blocklist may name. It never applies to another OSD.
     public func opened(
-        _ session: SessionID, by peer: PeerName, proven: ProvenPeer? = nil, at addresses: [NumericAddress] = []
+        _ session: SessionID, by peer: PeerName, proven: AuthenticatedPeer? = nil, at addresses: [NumericAddress] = []
     ) {
         guard sessions.target(of: session) == nil else { return }
         if let proven { rights.opened(session, by: proven) }
@@ -200,7 +200,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
     }
 
     /// The OSD that a peer may speak for: only an OSD itself can do that.
-    private func osd(of peer: PeerName, _ proven: ProvenPeer?) -> OSDID? {
+    private func osd(of peer: PeerName, _ proven: AuthenticatedPeer?) -> OSDID? {
         guard case .osd(let osd, _) = peer, osd != id else { return nil }
         return proven.map { $0.entity == EntityName.osd(osd.rawValue).text } ?? true ? osd : nil
     }
@@ -292,9 +292,9 @@ public final class OSDCore<Environment: OSDEnvironment> {
             switch completion {
             case .committed(let token):
                 pace.commit(now: environment.nowMilliseconds)
-                hosted[GroupSlot(index: UInt32(token))]?.committed()
+                hosted[PGSlot(index: UInt32(token))]?.committed()
             case .read(let token, let result):
-                let group = hosted[GroupSlot(index: UInt32(token >> 32))]
+                let group = hosted[PGSlot(index: UInt32(token >> 32))]
                 switch result {
                 case .success(let data):
                     group?.readCompleted(UInt32(truncatingIfNeeded: token), .data(data))
@@ -306,7 +306,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
                     group?.readCompleted(UInt32(truncatingIfNeeded: token), .failed(error.description))
                 }
             case .loaded(let token):
-                hosted[GroupSlot(index: UInt32(token >> 32))]?.loadCompleted(UInt32(truncatingIfNeeded: token))
+                hosted[PGSlot(index: UInt32(token >> 32))]?.loadCompleted(UInt32(truncatingIfNeeded: token))
             case .failed(let error):
                 stop(after: error)
             }

@@ -16,9 +16,9 @@ public protocol OSDEnvironment: AnyObject {
     /// The object classes that requests can call.
     var classes: ObjectClasses { get }
     /// The times that control when the OSD acts.
-    var times: LifeTimes { get }
+    var times: FailureTimeouts { get }
     /// How much a group keeps and does at a time.
-    var tuning: GroupTuning { get }
+    var tuning: PGTuning { get }
     /// A monotonic clock.
     var nowMilliseconds: UInt64 { get }
     /// The same in microseconds.
@@ -52,7 +52,7 @@ public protocol OSDEnvironment: AnyObject {
     /// Logs a line about a problem for the administrator.
     func warn(_ text: String)
     /// Has the core's `pauseEnded` called with these values, after so many milliseconds.
-    func endPause(_ number: UInt32, for group: GroupSlot, afterMilliseconds: UInt64)
+    func endPause(_ number: UInt32, for group: PGSlot, afterMilliseconds: UInt64)
     /// Reports that something rare has happened; tests count these.
     func occurred(_ branch: RareBranch)
 }

@@ -39,7 +39,7 @@ extension OSDCore {
         environment.requestTurn()
     }
 
-    public var tuning: GroupTuning {
+    public var tuning: PGTuning {
         var tuning = environment.tuning
         if let seconds = turns.settings.scrubInterval { tuning.scrubInterval = seconds }
         if let seconds = turns.settings.deepScrubInterval { tuning.deepScrubInterval = seconds }

@@ -10,15 +10,15 @@ import Protocol
 import SecureTransport
 import Wire
 
-/// The door for Ceph's clients, on this OSD's own port. What they want is the business of `CephGuests`. Confined to
+/// The door for Ceph's clients, on this OSD's own port. What they want is the business of `CephClientHandler`. Confined to
 /// the OSD's event loop.
 final class CephFront {
     private unowned let messenger: Messenger<OSDShell>
     private let gatekeeper: TicketGatekeeper
     private let lookups: (any CephLookups)?
     private let logger: Logger
-    private var door: CephDoor!
-    private(set) var guests: CephGuests<OSDShell>!
+    private var door: CephListener!
+    private(set) var guests: CephClientHandler<OSDShell>!
 
     /// Opens the door.
     init(
@@ -27,14 +27,14 @@ final class CephFront {
     ) {
         self.lookups = lookups
         (self.messenger, self.gatekeeper, self.logger) = (messenger, gatekeeper, logger)
-        guests = CephGuests(core, self)
-        door = CephDoor(
+        guests = CephClientHandler(core, self)
+        door = CephListener(
             of: CephDaemon(
                 .osd, number: Int64(core.id.rawValue), nonce: CephOSDMap.nonce(of: core.incarnation),
                 seals: messenger.sealsFrames),
             gatekeeper: self, owner: self,
             on: messenger.loop, logger: logger)
-        messenger.guest = GuestProtocol(firstByte: CephDoor.firstByte) { [unowned door] in try door!.accept($0) }
+        messenger.guest = ForeignProtocol(firstByte: CephListener.firstByte) { [unowned door] in try door!.accept($0) }
     }
 
     /// Ends all connections.
@@ -74,7 +74,7 @@ extension CephFront: CephConnections {
     func report(_ line: String) { logger.notice("\(line)") }
 }
 
-extension CephFront: CephDoorOwner {
+extension CephFront: CephListenerOwner {
     func opened(_ session: SessionID, by client: CephClient) {
         if !guests.opened(session, by: client) { door.close(session) }
     }
@@ -94,5 +94,5 @@ extension CephFront: CephGatekeeper {
 
     func admission(for label: Bytes) -> Admission? { gatekeeper.admission(for: label) }
 
-    func isStillValid(_ peer: ProvenPeer) -> Bool { gatekeeper.isStillValid(peer) }
+    func isStillValid(_ peer: AuthenticatedPeer) -> Bool { gatekeeper.isStillValid(peer) }
 }

@@ -87,7 +87,7 @@ final class OSDShell {
             core = OSDCore(
                 id: identity.osd, uuid: identity.store, incarnation: incarnation, endpoint: endpoint ?? bound,
                 clusterEndpoint: cluster, machine: configuration.machine,
-                place: StorePlace(of: directory.path), environment: self)
+                place: StoreLocation(of: directory.path), environment: self)
             monitor.start()
             tick()
             return core.endpoint
@@ -154,7 +154,7 @@ extension OSDShell: OSDEnvironment {
     var imageUse: Bytes { ceph?.guests.imageUse ?? .empty }
 
     func send(_ message: Message, to session: SessionID) {
-        if CephDoor.owns(session) {
+        if CephListener.owns(session) {
             ceph?.guests.send(message, to: session)
         } else {
             messenger.send(message, to: session)
@@ -168,11 +168,11 @@ extension OSDShell: OSDEnvironment {
     }
 
     func close(_ session: SessionID) {
-        if CephDoor.owns(session) { ceph?.guests.close(session) } else { messenger.close(session) }
+        if CephListener.owns(session) { ceph?.guests.close(session) } else { messenger.close(session) }
     }
 
     func setReading(_ isReading: Bool, from session: SessionID) {
-        if CephDoor.owns(session) { return ceph?.setReading(isReading, from: session) ?? () }
+        if CephListener.owns(session) { return ceph?.setReading(isReading, from: session) ?? () }
         if isReading { messenger.resumeReading(session) } else { messenger.pauseReading(session) }
     }
 
@@ -193,11 +193,11 @@ extension OSDShell: OSDEnvironment {
         loop.assumeIsolated().scheduleTask(in: .milliseconds(100)) { [self] in whenStopped?(reason) }
     }
 
-    var tuning: GroupTuning { GroupTuning() }
+    var tuning: PGTuning { PGTuning() }
 
-    var times: LifeTimes { LifeTimes() }
+    var times: FailureTimeouts { FailureTimeouts() }
 
-    func endPause(_ number: UInt32, for group: GroupSlot, afterMilliseconds milliseconds: UInt64) {
+    func endPause(_ number: UInt32, for group: PGSlot, afterMilliseconds milliseconds: UInt64) {
         loop.assumeIsolated().scheduleTask(in: .milliseconds(Int64(milliseconds))) { [self] in
             guard !isStopped else { return }
             core.pauseEnded(number, for: group)

@@ -31,8 +31,8 @@ extension StoreDirectory {
         if let only, !groups.contains(only) {
             throw StoreError(.notFound, "the store in \(path) has no group \(only)")
         }
-        var export = GroupExport(
-            owner: TransferOwner(store: store), ownership: GroupOwnership(groups),
+        var export = PGExport(
+            owner: TransferOwner(store: store), ownership: PGOwnership(groups),
             writer: try ExportStream.Writer(from: store.identity, write))
         for group in only.map({ [$0] }) ?? groups { try export.write(group, progress) }
         return try export.finish()
@@ -56,7 +56,7 @@ extension StoreDirectory {
         try check.read(try ExportStream.Reader(try open()))
         let store = try openStore()
         try check.compare(with: store, path)
-        var groupImport = GroupImport(owner: TransferOwner(store: store))
+        var groupImport = PGImport(owner: TransferOwner(store: store))
         return try groupImport.run(try ExportStream.Reader(try open()), progress)
     }
 }
@@ -126,9 +126,9 @@ struct TransferOwner {
 }
 
 /// Writes groups into a stream.
-struct GroupExport {
+struct PGExport {
     var owner: TransferOwner
-    let ownership: GroupOwnership
+    let ownership: PGOwnership
     var writer: ExportStream.Writer
     private var summary = TransferSummary()
 
@@ -137,7 +137,7 @@ struct GroupExport {
     private static let omapEntries = 64
     private static let groupKeys = 1024
 
-    init(owner: TransferOwner, ownership: GroupOwnership, writer: ExportStream.Writer) {
+    init(owner: TransferOwner, ownership: PGOwnership, writer: ExportStream.Writer) {
         self.owner = owner
         self.ownership = ownership
         self.writer = writer
@@ -148,7 +148,7 @@ struct GroupExport {
         summary.groups += 1
         var after: ObjectID?
         while true {
-            let found = try owner.store.list(GroupOwnership.range(of: group), after: after, limit: Self.listed)
+            let found = try owner.store.list(PGOwnership.range(of: group), after: after, limit: Self.listed)
             for object in found where ownership.group(of: object) == group {
                 try write(object)
                 summary.objects += 1
@@ -265,7 +265,7 @@ struct ImportCheck {
                 sharedBits = UInt32.bitWidth
             case .object(let found, let size, _):
                 small = size <= UInt64(StoreLimits.smallObject) ? size : nil
-                guard let group, GroupOwnership.mayHold(group, found) else { throw Self.disordered("object \(found)") }
+                guard let group, PGOwnership.mayHold(group, found) else { throw Self.disordered("object \(found)") }
                 object = found
                 lastUnit = nil
                 objects += 1
@@ -331,7 +331,7 @@ struct ImportCheck {
             let said = try store.groupValue(other, ObjectRange.groupKey)
             let covered =
                 try said.map { value throws(StoreError) in try Self.range(of: other, value) }
-                ?? GroupOwnership.range(of: other)
+                ?? PGOwnership.range(of: other)
             guard let index = ranges.firstIndex(where: { $0.overlaps(covered) }) else { continue }
             let reason =
                 said == nil
@@ -366,7 +366,7 @@ struct ImportCheck {
 }
 
 /// Puts the groups of a checked stream into a store.
-struct GroupImport {
+struct PGImport {
     var owner: TransferOwner
     private var summary = TransferSummary()
 

@@ -52,7 +52,7 @@ struct DeviceWork: Equatable {
 }
 
 /// How long the device has made no progress with its work.
-struct DeviceWatch {
+struct DeviceTracker {
     private var works: [(work: DeviceWork, seconds: Int)] = []
     /// Seconds counted so far.
     private(set) var seconds = 0

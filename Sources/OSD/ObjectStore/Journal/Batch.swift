@@ -26,13 +26,13 @@ final class Batch {
     /// Their units, if these belong to one object each.
     var besideUnits: [UInt32] = []
     /// The parts among them of units that small objects share.
-    var besideParts: [UnitPlace] = []
+    var besideParts: [UnitExtent] = []
     /// The memory of these writes, until they are complete.
     var besideBuffers: [BlockBuffer] = []
     /// Bytes of these writes.
     var besideBytes = 0
     /// Places this batch frees.
-    var freed: [UnitPlace] = []
+    var freed: [UnitExtent] = []
     /// Stretches of units that become holes once this batch is committed and the commit point covers it.
     var holes: [UInt32] = []
     /// Device operations to wait for; the record's own writes count from sealing on.

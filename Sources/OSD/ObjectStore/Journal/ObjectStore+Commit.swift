@@ -93,13 +93,13 @@ extension ObjectStore {
     }
 
     /// The numbers of a place's blocks in the file.
-    private func blocks(of place: UnitPlace) -> Range<UInt64> {
+    private func blocks(of place: UnitExtent) -> Range<UInt64> {
         let first = firstBlock(of: place)
         return first..<first + UInt64(place.count)
     }
 
     /// The content of a freed place is no longer needed.
-    private func forget(_ place: UnitPlace) {
+    private func forget(_ place: UnitExtent) {
         let blocks = blocks(of: place)
         if kept.mayHave(anyOf: blocks) { for block in blocks { kept.remove(block) } }
         if journalled.mayHave(anyOf: blocks) { for block in blocks { journalled.removeValue(for: block) } }

@@ -118,7 +118,7 @@ extension ObjectStore {
     }
 
     /// Whether a write to the place may be in flight.
-    func isComingHome(_ place: UnitPlace) -> Bool {
+    func isComingHome(_ place: UnitExtent) -> Bool {
         guard let blocks = writeBack?.blocks, let last = blocks.last else { return false }
         let first = firstBlock(of: place), end = first + UInt64(place.count)
         guard first <= last.home else { return false }

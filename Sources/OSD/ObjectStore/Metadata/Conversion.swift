@@ -32,7 +32,7 @@ package struct Conversion {
 
     /// True if the map has the place's references. Otherwise only a shared place has a key for them.
     @inline(__always)
-    package func isMapped(_ place: UnitPlace) -> Bool { MapPage.number(of: place) < storedPages }
+    package func isMapped(_ place: UnitExtent) -> Bool { MapPage.number(of: place) < storedPages }
 
     /// True while superblocks are to be written for the sake of their version.
     var isMarkDue: Bool { isAllowed && !isMarked }

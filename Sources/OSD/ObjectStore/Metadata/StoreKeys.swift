@@ -148,7 +148,7 @@ package enum StoreKeys {
         return try reader.readU64().byteSwapped
     }
 
-    static func references(_ place: UnitPlace) -> Bytes {
+    static func references(_ place: UnitExtent) -> Bytes {
         tagged(referencesTag, 6) { writer in
             writer.writeU32(place.unit.byteSwapped)
             if place.isPart { writer.writeU8(place.part) }
@@ -156,12 +156,12 @@ package enum StoreKeys {
     }
 
     /// The place in a key that `references` made.
-    package static func referencedPlace(_ key: Bytes) throws(WireError) -> UnitPlace {
+    package static func referencedPlace(_ key: Bytes) throws(WireError) -> UnitExtent {
         var reader = ByteReader(key)
         _ = try reader.readU8()
         let unit = try reader.readU32().byteSwapped
-        guard reader.remaining > 0 else { return UnitPlace(unit: unit) }
-        let place = try UnitPlace(unit: unit, part: try reader.readU8())
+        guard reader.remaining > 0 else { return UnitExtent(unit: unit) }
+        let place = try UnitExtent(unit: unit, part: try reader.readU8())
         try reader.expectEnd()
         return place
     }

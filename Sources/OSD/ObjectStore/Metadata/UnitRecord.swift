@@ -20,7 +20,7 @@ package struct UnitRecord: Equatable {
     }
 
     /// Has space for all blocks that are present. If there are layers, it is a whole unit.
-    package private(set) var place: UnitPlace
+    package private(set) var place: UnitExtent
     /// Bit n: block n holds data.
     package private(set) var present: UInt16 = 0
     /// Checksums of its blocks; those of absent blocks mean nothing. Many thousands of these records are kept in
@@ -28,7 +28,7 @@ package struct UnitRecord: Equatable {
     package var checksums = InlineArray<16, UInt32>(repeating: 0)
     package private(set) var layers: [Layer] = []
 
-    init(place: UnitPlace) { self.place = place }
+    init(place: UnitExtent) { self.place = place }
 
     package static func == (left: UnitRecord, right: UnitRecord) -> Bool {
         guard left.place == right.place, left.present == right.present, left.layers == right.layers else {
@@ -61,8 +61,8 @@ package struct UnitRecord: Equatable {
 
     /// The place that holds a block, or would get it.
     @inline(__always)
-    package func place(of block: Int) -> UnitPlace {
-        for layer in layers where layer.blocks & (1 << UInt16(block)) != 0 { return UnitPlace(unit: layer.unit) }
+    package func place(of block: Int) -> UnitExtent {
+        for layer in layers where layer.blocks & (1 << UInt16(block)) != 0 { return UnitExtent(unit: layer.unit) }
         return place
     }
 
@@ -74,26 +74,26 @@ package struct UnitRecord: Equatable {
     }
 
     /// Passes each place to `body`. The record holds one reference to each.
-    package func forEachPlace<Failure: Error>(_ body: (UnitPlace) throws(Failure) -> Void) throws(Failure) {
+    package func forEachPlace<Failure: Error>(_ body: (UnitExtent) throws(Failure) -> Void) throws(Failure) {
         try body(place)
-        for layer in layers { try body(UnitPlace(unit: layer.unit)) }
+        for layer in layers { try body(UnitExtent(unit: layer.unit)) }
     }
 
     /// New blocks go to this unit from now on. The former place becomes a layer.
     mutating func addLayer(writingTo unit: UInt32) {
         precondition(!place.isPart, "part \(place) becomes a layer")
         layers.append(Layer(unit: place.unit, blocks: ownBlocks))
-        place = UnitPlace(unit: unit)
+        place = UnitExtent(unit: unit)
     }
 
     /// Removes a place without blocks, and returns it. Nil if there is none, or it is the only place.
-    mutating func removeEmptyPlace() -> UnitPlace? {
+    mutating func removeEmptyPlace() -> UnitExtent? {
         guard let last = layers.last else { return nil }
         if let index = layers.firstIndex(where: { $0.blocks == 0 }) {
-            return UnitPlace(unit: layers.remove(at: index).unit)
+            return UnitExtent(unit: layers.remove(at: index).unit)
         }
         guard ownBlocks == 0 else { return nil }
-        defer { place = UnitPlace(unit: last.unit) }
+        defer { place = UnitExtent(unit: last.unit) }
         layers.removeLast()
         return place
     }
@@ -103,7 +103,7 @@ package struct UnitRecord: Equatable {
         let moved = blocks(in: source) | blocks(in: target)
         layers.removeAll { $0.unit == source || $0.unit == target }
         if place.unit == source || place.unit == target {
-            place = UnitPlace(unit: target)
+            place = UnitExtent(unit: target)
         } else {
             layers.append(Layer(unit: target, blocks: moved))
         }
@@ -133,7 +133,7 @@ package struct UnitRecord: Equatable {
 
     package init(_ bytes: Bytes) throws(WireError) {
         var reader = ByteReader(bytes)
-        place = UnitPlace(unit: try reader.readU32())
+        place = UnitExtent(unit: try reader.readU32())
         present = try reader.readU16()
         for block in 0..<StoreLimits.blocksPerUnit where has(block) { checksums[block] = try reader.readU32() }
         guard reader.remaining > 0 else { return }
@@ -142,7 +142,7 @@ package struct UnitRecord: Equatable {
             try readLayers(from: &reader)
             return
         }
-        place = try UnitPlace(unit: place.unit, part: part)
+        place = try UnitExtent(unit: place.unit, part: part)
         guard present >> UInt16(place.count) == 0 else { throw WireError("blocks behind the end of part \(place)") }
         try reader.expectEnd()
     }

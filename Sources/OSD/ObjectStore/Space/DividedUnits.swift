@@ -28,7 +28,7 @@ package struct DividedUnits {
         }
 
         /// Whether exactly this part is in use.
-        func has(_ place: UnitPlace) -> Bool {
+        func has(_ place: UnitExtent) -> Bool {
             starts & (1 << UInt16(place.first)) != 0
                 && DividedUnits.part(of: place.unit, at: Int(place.first), used: used, starts: starts) == place
         }
@@ -62,15 +62,15 @@ package struct DividedUnits {
     }
 
     /// Whether exactly this part is in use.
-    package func isUsed(_ place: UnitPlace) -> Bool { divisions[UInt64(place.unit)]?.has(place) ?? false }
+    package func isUsed(_ place: UnitExtent) -> Bool { divisions[UInt64(place.unit)]?.has(place) ?? false }
 
     // MARK: - Taking and giving back
 
     /// Takes `count` adjacent blocks; nil when no unit has them, and another has to be divided.
-    package mutating func allocate(_ count: Int) -> UnitPlace? {
+    package mutating func allocate(_ count: Int) -> UnitExtent? {
         for room in count...StoreLimits.blocksPerUnit {
             guard let unit = byRoom[room].last, let first = divisions[UInt64(unit)]?.firstFree(count) else { continue }
-            let place = UnitPlace(unit: unit, first: first, count: count)
+            let place = UnitExtent(unit: unit, first: first, count: count)
             return claim(place) ? place : nil
         }
         return nil
@@ -83,7 +83,7 @@ package struct DividedUnits {
     }
 
     /// Claims a given part. False when one of its blocks is in use.
-    package mutating func claim(_ place: UnitPlace) -> Bool {
+    package mutating func claim(_ place: UnitExtent) -> Bool {
         guard var division = divisions[UInt64(place.unit)], division.used & place.blocks == 0 else { return false }
         remove(division, of: place.unit)
         division.used |= place.blocks
@@ -93,7 +93,7 @@ package struct DividedUnits {
     }
 
     /// Frees a part. True when no other part of the unit is in use; the unit is then no longer divided.
-    package mutating func release(_ place: UnitPlace) -> Bool {
+    package mutating func release(_ place: UnitExtent) -> Bool {
         guard var division = divisions[UInt64(place.unit)], isUsed(place) else {
             preconditionFailure("part \(place) is not in use")
         }
@@ -125,24 +125,24 @@ package struct DividedUnits {
 
     // MARK: - References
 
-    private static func key(_ place: UnitPlace) -> UInt64 { UInt64(place.unit) << 8 | UInt64(place.part) }
+    private static func key(_ place: UnitExtent) -> UInt64 { UInt64(place.unit) << 8 | UInt64(place.part) }
 
     /// The number of references to a part; 0 if it is not in use.
-    package func references(_ place: UnitPlace) -> UInt32 {
+    package func references(_ place: UnitExtent) -> UInt32 {
         guard let division = divisions[UInt64(place.unit)], division.has(place), division.dropped & place.blocks == 0
         else { return 0 }
         return division.shared & place.blocks == 0 ? 1 : (more[Self.key(place)] ?? 0) + 1
     }
 
     /// Adds references to a part that has one.
-    package mutating func share(_ place: UnitPlace, times: UInt32 = 1) {
+    package mutating func share(_ place: UnitExtent, times: UInt32 = 1) {
         precondition(references(place) > 0, "part \(place) is shared and has no reference")
         more[Self.key(place), default: 0] += times
         divisions[UInt64(place.unit)]?.shared |= 1 << UInt16(place.first)
     }
 
     /// Drops a reference that the part has.
-    package mutating func dropReference(to place: UnitPlace) {
+    package mutating func dropReference(to place: UnitExtent) {
         guard let others = more[Self.key(place)] else {
             divisions[UInt64(place.unit)]?.dropped |= place.blocks
             return
@@ -154,9 +154,9 @@ package struct DividedUnits {
     // MARK: - Encoding
 
     /// The part that begins at a block, according to the masks of a unit.
-    static func part(of unit: UInt32, at first: Int, used: UInt16, starts: UInt16) -> UnitPlace {
+    static func part(of unit: UInt32, at first: Int, used: UInt16, starts: UInt16) -> UnitExtent {
         let ends = (UInt32(starts | ~used) | 1 << UInt32(StoreLimits.blocksPerUnit)) >> UInt32(first + 1)
-        return UnitPlace(unit: unit, first: first, count: ends.trailingZeroBitCount + 1)
+        return UnitExtent(unit: unit, first: first, count: ends.trailingZeroBitCount + 1)
     }
 
     /// Writes the parts with references of a divided unit, as `MapPage` describes it.

@@ -16,10 +16,10 @@ package enum MapPage {
     static let units = 32
 
     /// The page that has the place.
-    package static func number(of place: UnitPlace) -> UInt32 { place.unit / UInt32(units) }
+    package static func number(of place: UnitExtent) -> UInt32 { place.unit / UInt32(units) }
 
     /// Passes each place of a stored page to `body`, with its number of references.
-    package static func forEachPlace(key: Bytes, value: Bytes, _ body: (UnitPlace, UInt32) throws(WireError) -> Void)
+    package static func forEachPlace(key: Bytes, value: Bytes, _ body: (UnitExtent, UInt32) throws(WireError) -> Void)
         throws(WireError)
     {
         let page = try StoreKeys.shortNumber(key)
@@ -29,16 +29,16 @@ package enum MapPage {
             let unit = page * UInt32(units) + index
             switch try reader.readU8() {
             case 0: break
-            case Units.manyMark: try body(UnitPlace(unit: unit), try readCount(&reader))
+            case Units.manyMark: try body(UnitExtent(unit: unit), try readCount(&reader))
             case Units.dividedMark: try forEachPart(of: unit, &reader, body)
-            case let count: try body(UnitPlace(unit: unit), UInt32(count))
+            case let count: try body(UnitExtent(unit: unit), UInt32(count))
             }
         }
         try reader.expectEnd()
     }
 
     private static func forEachPart(
-        of unit: UInt32, _ reader: inout ByteReader, _ body: (UnitPlace, UInt32) throws(WireError) -> Void
+        of unit: UInt32, _ reader: inout ByteReader, _ body: (UnitExtent, UInt32) throws(WireError) -> Void
     ) throws(WireError) {
         let (used, starts, shared) = (try reader.readU16(), try reader.readU16(), try reader.readU16())
         guard starts & ~used == 0, shared & ~starts == 0 else {

@@ -135,7 +135,7 @@ extension ObjectStore {
     private func moves(among places: [UInt32], _ index: Int, of versions: [CachedObject]) -> [Move] {
         let uses = places.compactMap { place -> (place: UInt32, users: [CachedObject], blocks: UInt16)? in
             let users = versions.filter { ($0.unit(index)?.blocks(in: place) ?? 0) != 0 }
-            guard users.count == space.units.references(UnitPlace(unit: place)) else { return nil }
+            guard users.count == space.units.references(UnitExtent(unit: place)) else { return nil }
             return (place, users, blocks(in: place, index, of: users))
         }
         guard let target = uses.max(by: { $0.blocks.nonzeroBitCount < $1.blocks.nonzeroBitCount }) else { return [] }
@@ -156,7 +156,7 @@ extension ObjectStore {
 
     /// Leaves everything as it is if a block does not verify. Its repair replaces the object.
     private func apply(_ move: Move, _ batch: Batch) throws(StoreError) {
-        let source = UnitPlace(unit: move.source), target = UnitPlace(unit: move.target)
+        let source = UnitExtent(unit: move.source), target = UnitExtent(unit: move.target)
         var copies: [(block: Int, content: BlockReference, checksum: UInt32)] = []
         var copied: UInt16 = 0
         for user in move.users {

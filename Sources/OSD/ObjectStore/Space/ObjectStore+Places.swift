@@ -5,20 +5,20 @@
 /// that is written bit by bit is copied at most four times, and never again once it has a whole unit.
 extension ObjectStore {
     /// The number in the file of a place's first block.
-    func firstBlock(of place: UnitPlace) -> UInt64 { firstBlock(of: place.unit) + UInt64(place.first) }
+    func firstBlock(of place: UnitExtent) -> UInt64 { firstBlock(of: place.unit) + UInt64(place.first) }
 
     /// A free place for blocks `0 ..< needed` of a unit of the object. It replaces `before`, which is not suitable.
-    func allocatePlace(for object: CachedObject, _ index: Int, blocks needed: Int, insteadOf before: UnitPlace? = nil)
-        throws(StoreError) -> UnitPlace
+    func allocatePlace(for object: CachedObject, _ index: Int, blocks needed: Int, insteadOf before: UnitExtent? = nil)
+        throws(StoreError) -> UnitExtent
     {
         let blockSize = UInt64(StoreLimits.blockSize)
         let size = object.record?.size ?? 0
         guard index == 0, size <= UInt64(StoreLimits.smallObject),
             needed * StoreLimits.blockSize <= StoreLimits.smallObject
-        else { return UnitPlace(unit: try allocate(1).first) }
+        else { return UnitExtent(unit: try allocate(1).first) }
         var count = max(needed, Int((size + blockSize - 1) / blockSize), 1)
         if let before, needed > before.count { count = max(count, 2 * Int(before.count)) }
-        guard count < StoreLimits.blocksPerUnit else { return UnitPlace(unit: try allocate(1).first) }
+        guard count < StoreLimits.blocksPerUnit else { return UnitExtent(unit: try allocate(1).first) }
         counters.smallPlaces += 1
         if let found = space.allocatePart(count) {
             noteAllocated(found)

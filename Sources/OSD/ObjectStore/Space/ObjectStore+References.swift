@@ -8,16 +8,16 @@ import Wire
 /// the same place.
 extension ObjectStore {
     /// A place was allocated.
-    func noteAllocated(_ place: UnitPlace) { if conversion.isMapped(place) { notePage(of: place) } }
+    func noteAllocated(_ place: UnitExtent) { if conversion.isMapped(place) { notePage(of: place) } }
 
     /// Adds a reference to a place.
-    func share(_ place: UnitPlace) throws(StoreError) {
+    func share(_ place: UnitExtent) throws(StoreError) {
         try space.addReference(to: place)
         if conversion.isMapped(place) { notePage(of: place) } else { changedShares.append(place) }
     }
 
     /// Gives up a reference to a place. The last one frees it.
-    func release(_ place: UnitPlace, _ batch: Batch) throws(StoreError) {
+    func release(_ place: UnitExtent, _ batch: Batch) throws(StoreError) {
         let left = try space.dropReference(to: place)
         if left == 0 { batch.freed.append(place) }
         if conversion.isMapped(place) { notePage(of: place) } else if left > 0 { changedShares.append(place) }
@@ -28,7 +28,7 @@ extension ObjectStore {
         try unit.forEachPlace { place throws(StoreError) in try release(place, batch) }
     }
 
-    private func notePage(of place: UnitPlace) {
+    private func notePage(of place: UnitExtent) {
         let page = MapPage.number(of: place)
         if changedPages.last != page { changedPages.append(page) }
     }
@@ -57,10 +57,10 @@ extension ObjectStore {
     /// Finds the places that are in use.
     func findPlaces() throws(StoreError) {
         // The file may have been truncated.
-        var beyondEnd: [(place: UnitPlace, references: UInt32)] = []
+        var beyondEnd: [(place: UnitExtent, references: UInt32)] = []
         // Shared places that must have a key.
         var shared = 0
-        func claim(_ place: UnitPlace, _ references: UInt32) throws(WireError) {
+        func claim(_ place: UnitExtent, _ references: UInt32) throws(WireError) {
             guard Int(place.unit) < space.units.count else { return beyondEnd.append((place, references)) }
             try space.claim(place, references: references)
             if !conversion.isMapped(place), space.units.references(place) == 2 { shared += 1 }

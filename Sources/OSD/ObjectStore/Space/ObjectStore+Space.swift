@@ -11,7 +11,7 @@ extension ObjectStore {
     /// Up to `wanted` adjacent units, at least one. All of them are physically allocated.
     func allocate(_ wanted: Int) throws(StoreError) -> (first: UInt32, count: Int) {
         let (first, count) = try takeUnits(wanted)
-        for unit in first..<first + UInt32(count) { noteAllocated(UnitPlace(unit: unit)) }
+        for unit in first..<first + UInt32(count) { noteAllocated(UnitExtent(unit: unit)) }
         return (first, count)
     }
 

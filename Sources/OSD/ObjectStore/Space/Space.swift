@@ -6,7 +6,7 @@ import Wire
 struct Space {
     private(set) var units = Units()
     /// Places freed by committed batches. They can be used again when the commit point allows it.
-    private var pendingFree = Queue<(lsn: UInt64, place: UnitPlace)>()
+    private var pendingFree = Queue<(lsn: UInt64, place: UnitExtent)>()
     private var holes = Holes()
 
     /// Where the data region begins in the file.
@@ -123,34 +123,34 @@ struct Space {
     mutating func allocate(_ wanted: Int) -> (first: UInt32, count: Int)? { units.allocate(wanted) }
 
     /// Takes a part of `count` blocks in a unit that small objects share; nil when none of these has space.
-    mutating func allocatePart(_ count: Int) -> UnitPlace? { units.allocatePart(count) }
+    mutating func allocatePart(_ count: Int) -> UnitExtent? { units.allocatePart(count) }
 
     /// Lets small objects share a unit that was just allocated, and takes a part of it.
-    mutating func divide(_ unit: UInt32, for count: Int) -> UnitPlace { units.divide(unit, for: count) }
+    mutating func divide(_ unit: UInt32, for count: Int) -> UnitExtent { units.divide(unit, for: count) }
 
     /// Adds references to a place, at open. Throws when they cannot be right.
-    mutating func claim(_ place: UnitPlace, references: UInt32) throws(WireError) {
+    mutating func claim(_ place: UnitExtent, references: UInt32) throws(WireError) {
         guard units.claim(place, references: references) else {
             throw WireError("another object has a part of unit \(place); recreate this OSD from its peers")
         }
     }
 
     /// Adds a reference to a place that a unit's record names.
-    mutating func addReference(to place: UnitPlace) throws(StoreError) {
+    mutating func addReference(to place: UnitExtent) throws(StoreError) {
         _ = try references(place)
         units.addReference(to: place)
     }
 
     /// Drops the reference of a unit's record to a place. Returns how many are left; with none, the caller has to free
     /// the place.
-    mutating func dropReference(to place: UnitPlace) throws(StoreError) -> UInt32 {
+    mutating func dropReference(to place: UnitExtent) throws(StoreError) -> UInt32 {
         let count = try references(place)
         units.dropReference(to: place)
         return count - 1
     }
 
     /// If a disk has lost what it reported as flushed, a record may name a place that is free.
-    private func references(_ place: UnitPlace) throws(StoreError) -> UInt32 {
+    private func references(_ place: UnitExtent) throws(StoreError) -> UInt32 {
         let count = units.references(place)
         guard count > 0 else {
             throw StoreError(.failed, "metadata store: unit \(place) is freed twice; recreate this OSD from its peers")
@@ -169,7 +169,7 @@ struct Space {
 
     /// The oldest freed place, if the commit point allows it to be used again.
     @inline(__always)
-    func nextFreed(markedUpTo mark: UInt64) -> UnitPlace? {
+    func nextFreed(markedUpTo mark: UInt64) -> UnitExtent? {
         guard let (lsn, place) = pendingFree.first, lsn <= mark else { return nil }
         return place
     }

@@ -38,10 +38,10 @@ struct Units {
     }
 
     /// Takes a part of `count` blocks in a unit that small objects share; nil when none of these has space.
-    mutating func allocatePart(_ count: Int) -> UnitPlace? { divided.allocate(count) }
+    mutating func allocatePart(_ count: Int) -> UnitExtent? { divided.allocate(count) }
 
     /// Lets small objects share a unit that was just allocated, and takes a part of it.
-    mutating func divide(_ unit: UInt32, for count: Int) -> UnitPlace {
+    mutating func divide(_ unit: UInt32, for count: Int) -> UnitExtent {
         divided.divide(unit)
         counts[Int(unit)] = Self.dividedMark
         guard let found = divided.allocate(count) else { preconditionFailure("a whole unit has no \(count) blocks") }
@@ -50,7 +50,7 @@ struct Units {
 
     /// Adds references to a place, at open, and takes the place if it is free. False when another object has a part of
     /// it, which is corruption.
-    mutating func claim(_ place: UnitPlace, references: UInt32) -> Bool {
+    mutating func claim(_ place: UnitExtent, references: UInt32) -> Bool {
         let wasFree = map.claim(place.unit)
         guard place.isPart else {
             guard counts[Int(place.unit)] != Self.dividedMark else { return false }
@@ -68,7 +68,7 @@ struct Units {
     }
 
     /// Frees a place that is in use and has no references.
-    mutating func release(_ place: UnitPlace) {
+    mutating func release(_ place: UnitExtent) {
         guard !place.isPart || divided.release(place) else { return }
         map.release(place.unit)
         counts[Int(place.unit)] = 0
@@ -83,10 +83,10 @@ struct Units {
 
     /// Inlined, because a call would copy all of this for each write.
     @inline(__always)
-    func isShared(_ place: UnitPlace) -> Bool { sharedUnits + divided.shared > 0 && references(place) > 1 }
+    func isShared(_ place: UnitExtent) -> Bool { sharedUnits + divided.shared > 0 && references(place) > 1 }
 
     /// 0 for a place that no object has, or that does not exist.
-    func references(_ place: UnitPlace) -> UInt32 {
+    func references(_ place: UnitExtent) -> UInt32 {
         guard Int(place.unit) < counts.count else { return 0 }
         return switch counts[Int(place.unit)] {
         case Self.dividedMark: place.isPart ? divided.references(place) : 0
@@ -97,12 +97,12 @@ struct Units {
     }
 
     /// Adds a reference to a place that has one.
-    mutating func addReference(to place: UnitPlace) {
+    mutating func addReference(to place: UnitExtent) {
         if place.isPart { divided.share(place) } else { setCount(of: place.unit, to: references(place) + 1) }
     }
 
     /// Drops a reference that the place has.
-    mutating func dropReference(to place: UnitPlace) {
+    mutating func dropReference(to place: UnitExtent) {
         if place.isPart {
             divided.dropReference(to: place)
         } else {

@@ -309,7 +309,7 @@ extension ObjectStore {
                 for n in 0..<count {
                     let index = first + done / unitSize + n
                     let number = place + UInt32(n)
-                    var unit = UnitRecord(place: UnitPlace(unit: number))
+                    var unit = UnitRecord(place: UnitExtent(unit: number))
                     let home = firstBlock(of: unit.place)
                     for block in 0..<StoreLimits.blocksPerUnit {
                         // Copies and checksums block by block, while the block is in the innermost CPU cache.

@@ -53,7 +53,7 @@ extension ObjectStore {
         let from = Source(number: record.number, size: record.size, units: (0..<source.unitCount).map(source.unit))
         let unitSize = UInt64(StoreLimits.unitSize)
         // When an object is cloned onto itself, a unit may be freed before it is copied.
-        var held: [UnitPlace] = []
+        var held: [UnitExtent] = []
         if source === copy {
             for index in Int(offset / unitSize)...Int((end - 1) / unitSize) {
                 from.unit(index)?.forEachPlace { held.append($0) }

@@ -12,13 +12,13 @@ struct KnownRequests: Sendable {
         var epoch: Epoch
         var errno: Int32
 
-        init(_ number: UInt64, _ outcome: GroupLog.Outcome) {
+        init(_ number: UInt64, _ outcome: PGLog.Outcome) {
             self.number = number
             (counter, epoch, errno) = (outcome.version.counter, outcome.version.epoch, outcome.errno)
         }
 
-        var outcome: GroupLog.Outcome {
-            GroupLog.Outcome(version: Version(epoch: epoch, counter: counter), errno: errno)
+        var outcome: PGLog.Outcome {
+            PGLog.Outcome(version: Version(epoch: epoch, counter: counter), errno: errno)
         }
     }
 
@@ -26,7 +26,7 @@ struct KnownRequests: Sendable {
     private var clients: [UInt64: Deque<Known>] = [:]
 
     /// The result of a request; nil when the request is not known.
-    func outcome(of request: RequestID) -> GroupLog.Outcome? {
+    func outcome(of request: RequestID) -> PGLog.Outcome? {
         guard let known = clients[request.client], let last = known.last, request.number <= last.number else {
             return nil
         }
@@ -35,7 +35,7 @@ struct KnownRequests: Sendable {
     }
 
     /// Records the result of a request, and replaces any earlier one.
-    mutating func note(_ outcome: GroupLog.Outcome, of request: RequestID) {
+    mutating func note(_ outcome: PGLog.Outcome, of request: RequestID) {
         clients[request.client, default: []].put(Known(request.number, outcome))
     }
 

@@ -27,7 +27,7 @@ public struct LogMerge: Sendable {
     /// - Parameters:
     ///   - memberLog: the member's entries; they need not reach back further than the point where the histories diverge.
     ///   - memberMissing: what the member was lacking already.
-    public init(member info: GroupInfo, memberLog: [LogEntry], memberMissing: MissingSet, authority: GroupLog) {
+    public init(member info: PGInfo, memberLog: [LogEntry], memberMissing: MissingSet, authority: PGLog) {
         rewindTo = .zero
         entries = []
         missing = [:]
@@ -47,11 +47,11 @@ public struct LogMerge: Sendable {
             settled: &settled)
         follow(settled: settled)
         // A copy that was absent several times may lack more objects than a message can name.
-        if missing.count > GroupLimits.missingObjects { startAnew(authority) }
+        if missing.count > PGLimits.missingObjects { startAnew(authority) }
     }
 
     /// Uses nothing of the member's history: its copy is compared object by object.
-    private mutating func startAnew(_ authority: GroupLog) {
+    private mutating func startAnew(_ authority: PGLog) {
         position = .nothing
         rewindTo = .zero
         entries = Array(authority.entries)
@@ -60,7 +60,7 @@ public struct LogMerge: Sendable {
     }
 
     /// The newest version that is in both histories; nil when no such version is known.
-    private static func commonPoint(_ info: GroupInfo, _ memberLog: [LogEntry], _ authority: GroupLog) -> Version? {
+    private static func commonPoint(_ info: PGInfo, _ memberLog: [LogEntry], _ authority: PGLog) -> Version? {
         if authority.reaches(info.lastUpdate) { return info.lastUpdate }
         for entry in memberLog.reversed() where authority.reaches(entry.version) { return entry.version }
         return authority.reaches(info.logTail) ? info.logTail : nil

@@ -9,14 +9,14 @@ public enum Authority {
     /// complete members have stored themselves. A candidate must be complete and must have stored that activation. Its
     /// log then has every write that was acknowledged before the activation, and every one since. Among the candidates,
     /// the newest last update wins, then the longest log, then a copy that lacks nothing, then `me`.
-    public static func choose(_ infos: [OSDID: GroupInfo], preferring me: OSDID) -> OSDID? {
+    public static func choose(_ infos: [OSDID: PGInfo], preferring me: OSDID) -> OSDID? {
         var started = Epoch.none
         for info in infos.values {
             started = max(started, info.historyLastEpochStarted)
             if info.isComplete { started = max(started, info.lastEpochStarted) }
         }
         let candidates = infos.filter { $0.value.isComplete && $0.value.lastEpochStarted >= started }
-        func isBetter(_ a: (key: OSDID, value: GroupInfo), _ b: (key: OSDID, value: GroupInfo)) -> Bool {
+        func isBetter(_ a: (key: OSDID, value: PGInfo), _ b: (key: OSDID, value: PGInfo)) -> Bool {
             if a.value.lastUpdate != b.value.lastUpdate { return a.value.lastUpdate > b.value.lastUpdate }
             if a.value.logTail != b.value.logTail { return a.value.logTail < b.value.logTail }
             if (a.value.missingCount == 0) != (b.value.missingCount == 0) { return a.value.missingCount == 0 }
@@ -32,7 +32,7 @@ public enum Authority {
     ///
     /// If the answer becomes the acting set of the next interval, the same infos give the same answer.
     public static func actingCandidates(
-        _ infos: [OSDID: GroupInfo], authority: OSDID, interval: Interval
+        _ infos: [OSDID: PGInfo], authority: OSDID, interval: Interval
     ) -> [OSDID] {
         guard let best = infos[authority] else { preconditionFailure("no info of the authority \(authority)") }
         func isUsable(_ osd: OSDID) -> Bool {

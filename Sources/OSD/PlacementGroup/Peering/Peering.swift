@@ -8,14 +8,14 @@ import Wire
 struct Peering {
     typealias History = (entries: [LogEntry], missing: MissingSet)
 
-    private(set) var infos: [OSDID: GroupInfo] = [:]
+    private(set) var infos: [OSDID: PGInfo] = [:]
     /// Members whose answer is outstanding.
     private(set) var awaiting: Set<OSDID> = []
     /// The newest activation that is valid: all members of some acting set know of it, or a complete copy has stored
     /// it.
     private(set) var started = Epoch.none
     private(set) var authority: OSDID?
-    private(set) var authorityLog = GroupLog()
+    private(set) var authorityLog = PGLog()
     /// Logs and missing sets of members whose history diverged from the authority's, or that lacked objects already.
     private(set) var logs: [OSDID: History] = [:]
     /// Until when members of older intervals may still serve reads.
@@ -40,7 +40,7 @@ struct Peering {
 
     /// An OSD reports its copy. False if this was known.
     @discardableResult
-    mutating func note(_ info: GroupInfo, of osd: OSDID) -> Bool { infos.updateValue(info, forKey: osd) != info }
+    mutating func note(_ info: PGInfo, of osd: OSDID) -> Bool { infos.updateValue(info, forKey: osd) != info }
 
     /// The OSD's copy is removed.
     mutating func forget(_ osd: OSDID) { infos[osd] = nil }
@@ -63,7 +63,7 @@ struct Peering {
     mutating func choose(_ osd: OSDID) { authority = osd }
 
     /// The log of the authority is known.
-    mutating func adopt(_ log: GroupLog) { authorityLog = log }
+    mutating func adopt(_ log: PGLog) { authorityLog = log }
 
     /// A member has sent its log.
     mutating func note(_ history: History, of osd: OSDID) {
@@ -74,7 +74,7 @@ struct Peering {
     /// All members have stored the history: the logs are not needed any more.
     mutating func dropLogs() {
         logs.removeAll()
-        authorityLog = GroupLog()
+        authorityLog = PGLog()
     }
 
     // MARK: Who serves

@@ -76,7 +76,7 @@ extension PlacementGroup {
     }
 
     private func activation(for osd: OSDID, _ merge: LogMerge) -> Activation {
-        var result = GroupInfo(group: id, cutAt: interval)
+        var result = PGInfo(group: id, cutAt: interval)
         result.lastUpdate = peering.authorityLog.head
         result.logTail = merge.rewindTo
         result.lastBackfill = merge.position
@@ -114,7 +114,7 @@ extension PlacementGroup {
         if log.entries.count > tuning.logCut {
             steps += trimLog(to: log.entries.version(at: log.entries.count - tuning.logKept))
         }
-        steps.append(.setGroupKeys(id, entries: [GroupKeys.entry(info), GroupKeys.entry(range)]))
+        steps.append(.setGroupKeys(id, entries: [PGKeys.entry(info), PGKeys.entry(range)]))
         if primary != me { enter(.replica(activated: true)) }
         commit(Transaction(steps), .activation(interval: interval, primary: primary))
     }
@@ -232,7 +232,7 @@ extension PlacementGroup {
     /// The OSD has granted the turn for the next step.
     func continueRemoval() {
         guard isRemoving, phase == .stray else { return endRemoval() }
-        let objects = host.objects(in: range, after: nil, limit: GroupLimits.removals)
+        let objects = host.objects(in: range, after: nil, limit: PGLimits.removals)
         if objects.isEmpty {
             endRemoval()
             copy = LocalCopy(of: id, cutAt: interval)

@@ -57,18 +57,18 @@ extension PlacementGroup {
         let trimmed = parts.map(\.trimming.trimmed)
         trimming.trimmed = isWhole ? trimmed.dropFirst().reduce(trimmed[0]) { $0.intersection($1) } : SnapIntervals()
 
-        var keys = [GroupKeys.entry(info), GroupKeys.entry(damage.record)]
-        keys.append(GroupKeys.entry(ObjectRange(of: id, in: pool)))
-        keys += missing.values.map { GroupKeys.entry($0) } + damage.entries
-        keys += trimming.trimmed.runs.map { GroupKeys.trimmed($0) }
-        let older = isWhole ? GroupKeys.requests(Version(epoch: version.epoch, counter: 0)) : GroupKeys.requestsEnd
+        var keys = [PGKeys.entry(info), PGKeys.entry(damage.record)]
+        keys.append(PGKeys.entry(ObjectRange(of: id, in: pool)))
+        keys += missing.values.map { PGKeys.entry($0) } + damage.entries
+        keys += trimming.trimmed.runs.map { PGKeys.trimmed($0) }
+        let older = isWhole ? PGKeys.requests(Version(epoch: version.epoch, counter: 0)) : PGKeys.requestsEnd
         let ended = parts.filter { $0 !== self }.map { Transaction.Operation.removeGroup($0.id) }
         commit(
             Transaction(
                 [
-                    .removeGroupKeys(id, from: GroupKeys.logStart, to: GroupKeys.requestsStart),
-                    .removeGroupKeys(id, from: GroupKeys.requestsStart, to: older),
-                    .removeGroupKeys(id, from: GroupKeys.trimmedStart, to: GroupKeys.inconsistentEnd),
+                    .removeGroupKeys(id, from: PGKeys.logStart, to: PGKeys.requestsStart),
+                    .removeGroupKeys(id, from: PGKeys.requestsStart, to: older),
+                    .removeGroupKeys(id, from: PGKeys.trimmedStart, to: PGKeys.inconsistentEnd),
                     .setGroupKeys(id, entries: keys),
                 ] + ended), .note)
     }
@@ -80,15 +80,15 @@ extension PlacementGroup {
         while !rest.isEmpty {
             number += 1
             let upTo = Version(epoch: epoch, counter: number)
-            let batch = GroupLog.Batch(upTo: upTo, requests: Array(rest.prefix(GroupLimits.requestsTogether)))
+            let batch = PGLog.Batch(upTo: upTo, requests: Array(rest.prefix(PGLimits.requestsTogether)))
             commit(Transaction([copy.remember(batch)]), .note)
-            rest = rest.dropFirst(GroupLimits.requestsTogether)
+            rest = rest.dropFirst(PGLimits.requestsTogether)
         }
     }
 
     /// The requests that the parts remember, up to the limit for one group: the newest of each part.
     private static func remembered(by parts: [PlacementGroup]) -> [RecordedRequest] {
-        let share = GroupLimits.requestsMerged / max(1, parts.count)
+        let share = PGLimits.requestsMerged / max(1, parts.count)
         let all = parts.flatMap { part in
             let logged = part.log.entries.lazy.filter { $0.request != .none }.map {
                 RecordedRequest(request: $0.request, version: $0.version, errno: $0.errno)

@@ -40,7 +40,7 @@ extension PlacementGroup {
     var targets: [OSDID] { up.filter { !acting.contains($0) } }
 
     /// Answers a peering query once everything this member has written is durable.
-    func answerQuery(_ question: GroupMessage, to osd: OSDID) {
+    func answerQuery(_ question: PGMessage, to osd: OSDID) {
         guard commits.isEmpty else {
             deferred.append((osd, question))
             return
@@ -53,7 +53,7 @@ extension PlacementGroup {
         }
     }
 
-    func receivedInfo(_ info: GroupInfo, _ leases: [LeasePromise], from osd: OSDID) {
+    func receivedInfo(_ info: PGInfo, _ leases: [LeasePromise], from osd: OSDID) {
         guard isPrimary, info.group == id, info.lastEpochStarted <= interval,
             info.historyLastEpochStarted <= interval, info.historyLastEpochClean <= interval
         else { return }
@@ -126,7 +126,7 @@ extension PlacementGroup {
         return theirs.isComplete && theirs.missingCount == 0 && theirs.lastUpdate == best.lastUpdate
     }
 
-    func receivedLog(_ info: GroupInfo, _ entries: [LogEntry], _ missing: [MissingObject], from osd: OSDID) {
+    func receivedLog(_ info: PGInfo, _ entries: [LogEntry], _ missing: [MissingObject], from osd: OSDID) {
         guard peering.awaiting.contains(osd), info.group == id else { return }
         let ordered = zip(entries, entries.dropFirst()).allSatisfy { $0.version < $1.version }
         guard ordered, entries.first.map({ $0.version > info.logTail }) ?? true,
@@ -136,7 +136,7 @@ extension PlacementGroup {
         switch phase {
         case .gettingAuthority(let authority) where authority == osd:
             peering.note((entries, lacking), of: osd)
-            authorityKnown(GroupLog(tail: info.logTail, entries: entries))
+            authorityKnown(PGLog(tail: info.logTail, entries: entries))
         case .gettingLogs:
             peering.note((entries, lacking), of: osd)
             if peering.awaiting.isEmpty { membersKnown() }
@@ -146,7 +146,7 @@ extension PlacementGroup {
     }
 
     /// GetMissing: members whose history does not end inside the authoritative one have to report where it diverged.
-    private func authorityKnown(_ log: GroupLog) {
+    private func authorityKnown(_ log: PGLog) {
         peering.adopt(log)
         enter(.gettingLogs)
         var asked = Set<OSDID>()

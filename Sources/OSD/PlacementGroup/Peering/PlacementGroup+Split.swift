@@ -39,12 +39,12 @@ extension PlacementGroup {
         scrub = Scrub()
         damage = whole.damage.part(of: id, where: isOwn)
         trimming.trimmed = whole.trimming.trimmed
-        var keys = [GroupKeys.entry(info), GroupKeys.entry(range), GroupKeys.entry(damage.record)]
-        keys += trimming.trimmed.runs.map { GroupKeys.trimmed($0) }
-        keys += log.trimmed.map { GroupKeys.entry($0) } + log.entries.map { GroupKeys.entry($0) }
-        keys += missing.values.map { GroupKeys.entry($0) } + damage.entries
+        var keys = [PGKeys.entry(info), PGKeys.entry(range), PGKeys.entry(damage.record)]
+        keys += trimming.trimmed.runs.map { PGKeys.trimmed($0) }
+        keys += log.trimmed.map { PGKeys.entry($0) } + log.entries.map { PGKeys.entry($0) }
+        keys += missing.values.map { PGKeys.entry($0) } + damage.entries
         // What an interrupted attempt left behind must not be mixed with the new keys.
-        commit(Transaction([.removeGroupKeys(id, from: GroupKeys.info, to: GroupKeys.inconsistentEnd)]), .note)
+        commit(Transaction([.removeGroupKeys(id, from: PGKeys.info, to: PGKeys.inconsistentEnd)]), .note)
         addToIndex(whole.index.lazy.filter { isOwn($0.clone) }.map(\.key))
         commit(Transaction([.setGroupKeys(id, entries: keys)]), .note)
     }
@@ -54,14 +54,14 @@ extension PlacementGroup {
     func addToIndex(_ keys: some Sequence<Bytes>) {
         var rest = keys.map { KeyValue($0, .empty) }[...]
         while !rest.isEmpty {
-            commit(Transaction([.setGroupKeys(id, entries: Array(rest.prefix(GroupLimits.keysTogether)))]), .note)
-            rest = rest.dropFirst(GroupLimits.keysTogether)
+            commit(Transaction([.setGroupKeys(id, entries: Array(rest.prefix(PGLimits.keysTogether)))]), .note)
+            rest = rest.dropFirst(PGLimits.keysTogether)
         }
     }
 
     /// The index of snapshots.
     var index: [(key: Bytes, clone: ObjectID)] {
-        host.groupKeys(id, from: GroupKeys.snapsStart, to: GroupKeys.snapsEnd).map {
+        host.groupKeys(id, from: PGKeys.snapsStart, to: PGKeys.snapsEnd).map {
             ($0.key, indexed(by: $0.key).clone)
         }
     }
@@ -78,15 +78,15 @@ extension PlacementGroup {
     private func cut(to pool: Pool, at epoch: Epoch) {
         func isOwn(_ object: ObjectID) -> Bool { pool.group(ofHash: object.hash) == id }
         var steps: [Transaction.Operation] = []
-        func remove(_ key: Bytes) { steps.append(GroupKeys.removal(of: key, in: id)) }
-        for object in missing.keys.sorted() where !isOwn(object) { remove(GroupKeys.missing(object)) }
-        for object in damage.objects.keys.sorted() where !isOwn(object) { remove(GroupKeys.inconsistent(object)) }
+        func remove(_ key: Bytes) { steps.append(PGKeys.removal(of: key, in: id)) }
+        for object in missing.keys.sorted() where !isOwn(object) { remove(PGKeys.missing(object)) }
+        for object in damage.objects.keys.sorted() where !isOwn(object) { remove(PGKeys.inconsistent(object)) }
         steps += removals(fromIndex: index.map { ($0.key, isOwn($0.clone)) })
         let foreign = log.entries.filter { !isOwn($0.object) }
         copy.cut(at: epoch, where: isOwn)
         damage.cut(where: isOwn)
-        var keys = foreign.map { GroupKeys.entry($0.withoutMeaning) }
-        keys += [GroupKeys.entry(info), GroupKeys.entry(ObjectRange(of: id, in: pool))]
+        var keys = foreign.map { PGKeys.entry($0.withoutMeaning) }
+        keys += [PGKeys.entry(info), PGKeys.entry(ObjectRange(of: id, in: pool))]
         steps.append(.setGroupKeys(id, entries: keys))
         commit(Transaction(steps), .note)
     }

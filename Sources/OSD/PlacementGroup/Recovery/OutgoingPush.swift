@@ -117,7 +117,7 @@ struct OutgoingPush {
             return true
         }
         rewritten.append(added)
-        if rewritten.count > GroupLimits.rewrittenRanges {
+        if rewritten.count > PGLimits.rewrittenRanges {
             let first = rewritten.map(\.lowerBound).min() ?? 0
             let last = rewritten.map(\.upperBound).max() ?? 0
             rewritten = [first..<last]

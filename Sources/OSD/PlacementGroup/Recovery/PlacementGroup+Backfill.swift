@@ -13,7 +13,7 @@ extension PlacementGroup {
     }
 
     /// The OSD grants this group a turn of this kind.
-    public func turnGranted(_ kind: TurnKind) {
+    public func turnGranted(_ kind: ReservationKind) {
         switch kind {
         case .scrubbing, .beingScrubbed: scrubTurnGranted(kind)
         case .removing: continueRemoval()
@@ -102,7 +102,7 @@ extension PlacementGroup {
     /// The objects that a member lacks, of those that its position covers.
     private func lacking(by osd: OSDID) -> [MissingObject] {
         let missing = members[osd]?.missing.values.sorted { $0.object < $1.object }
-        return Array(missing?.prefix(GroupLimits.missingObjects) ?? [])
+        return Array(missing?.prefix(PGLimits.missingObjects) ?? [])
     }
 
     /// This member's objects after `after`, with their versions.
@@ -162,7 +162,7 @@ extension PlacementGroup {
                 recovery.unfound.isGivenUpOn($0) || recovery.lacksRoom(for: $0, on: me)
             }),
             let index = members.index(of: backfill.target),
-            members[index].missing.count + backfill.pending.count <= GroupLimits.missingObjects
+            members[index].missing.count + backfill.pending.count <= PGLimits.missingObjects
         else { return }
         let target = backfill.target
         if backfill.boundary == nil {

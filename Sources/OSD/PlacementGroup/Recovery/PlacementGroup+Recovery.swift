@@ -94,7 +94,7 @@ extension PlacementGroup {
         return !isHeldWidely(object) || isBackfillEnding(without: object)
             || members.contains { member in
                 member.lacks(object)
-                    && member.missing.count + GroupLimits.entriesTogether > GroupLimits.missingObjects
+                    && member.missing.count + PGLimits.entriesTogether > PGLimits.missingObjects
             }
     }
 

@@ -4,7 +4,7 @@ import Wire
 
 /// The transfer of whole objects between members.
 extension PlacementGroup {
-    func receivedTransfer(_ body: GroupMessage.Body, from: OSDID) {
+    func receivedTransfer(_ body: PGMessage.Body, from: OSDID) {
         switch body {
         case .pull(let object, let need, let isOnlyCopy):
             guard from == primary, range.contains(object) else { return }
@@ -148,7 +148,7 @@ extension PlacementGroup {
         // read as zeros.
         if push.isReadAgain || !data.isAllZero { part.data = data }
         let page = host.omap(
-            of: key.object, after: push.omapAfter, prefix: .empty, limit: GroupLimits.partEntries)
+            of: key.object, after: push.omapAfter, prefix: .empty, limit: PGLimits.partEntries)
         part.omap = page.entries
         push.addOmap(page)
         part.isLast = push.isLocked && push.isThrough && !page.isCut
@@ -174,7 +174,7 @@ extension PlacementGroup {
 
     /// True when the next part need not wait for the confirmation of the last one.
     private func maySendNext(_ key: PushKey, _ push: OutgoingPush) -> Bool {
-        push.unanswered < (isUrgent(key, push) || host.areClientsQuiet ? GroupLimits.partsInFlight : 1)
+        push.unanswered < (isUrgent(key, push) || host.areClientsQuiet ? PGLimits.partsInFlight : 1)
     }
 
     /// The member has stored a part: the next follows, after a pause if clients need the time and none of them waits

@@ -3,7 +3,7 @@ import Storage
 import Wire
 
 /// Unfound objects that are being given up.
-struct GivingUp {
+struct UnfoundResolution {
     let decision: UnfoundDecision
     /// The request that gets the answer when this is done.
     let request: RequestID
@@ -117,15 +117,15 @@ extension PlacementGroup {
         let oldest = recovery.unfound.all.lazy.map { (lost[$0] ?? self.needed($0)).epoch }.min()
         let absent = oldest.map { absentHolders(since: $0) } ?? []
         guard absent.isEmpty else { return tell(.awaits(absent)) }
-        guard givingUp == nil, writes.count < GroupLimits.writesInFlight / 2 else {
+        guard givingUp == nil, writes.count < PGLimits.writesInFlight / 2 else {
             let underway = givingUp?.underway ?? 0
             return tell(.done(UnfoundCounts(left: UInt32(recovery.unfound.count + underway))))
         }
-        givingUp = GivingUp(decision, for: request.id, from: client)
+        givingUp = UnfoundResolution(decision, for: request.id, from: client)
         // A disk that failed to read an object a while ago may work again: an object is given up only if it was looked
         // for recently.
         let now = host.nowMilliseconds
-        recovery.searchForUnfound(notSince: now - min(now, GroupLimits.lookBeforeGivingUp))
+        recovery.searchForUnfound(notSince: now - min(now, PGLimits.lookBeforeGivingUp))
         // The fate of a version depends on those beside it: they must be present, and not in use.
         let coming = Set(
             recovery.lacking.union(backfills.current?.pending ?? []).filter { !recovery.unfound.isGivenUpOn($0) }
@@ -190,7 +190,7 @@ extension PlacementGroup {
 
     /// The clones that this copy has of an object, oldest first.
     private func clones(of head: ObjectID) -> [SnapID] {
-        let index = host.groupKeys(id, from: GroupKeys.snapsStart, to: GroupKeys.snapsEnd, limit: 1)
+        let index = host.groupKeys(id, from: PGKeys.snapsStart, to: PGKeys.snapsEnd, limit: 1)
         guard !index.isEmpty else { return [] }
         return host.objects(in: range, after: head.at(.none), limit: SnapLimits.clones + 1).prefix {
             $0.isSameObject(as: head) && $0.snap != .head

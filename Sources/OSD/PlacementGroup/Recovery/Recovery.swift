@@ -118,7 +118,7 @@ struct Recovery {
     mutating func endStarting() { isStarting = false }
 
     /// The next object in the queue, unless too many are being recovered.
-    var next: ObjectID? { underway.count < GroupLimits.recoveriesInFlight ? queue.first : nil }
+    var next: ObjectID? { underway.count < PGLimits.recoveriesInFlight ? queue.first : nil }
 
     /// False when the object is being recovered, or cannot be recovered at present.
     func mayStart(_ object: ObjectID) -> Bool {
@@ -334,7 +334,7 @@ struct Recovery {
     /// Some of the objects that members had no space for, in turn: they may be empty by now.
     mutating func nextWithoutRoom() -> [ObjectID] {
         let objects = noRoom.keys.filter { object in lookedAt.map { $0 < object } ?? true }.sorted()
-        let some = Array(objects.prefix(GroupLimits.emptiedLooks))
+        let some = Array(objects.prefix(PGLimits.emptiedLooks))
         lookedAt = some.count < objects.count ? some.last : nil
         return some
     }

@@ -60,7 +60,7 @@ struct UnfoundObjects {
             probeWait.left -= 1
             return nil
         }
-        probeWait.all = min(GroupLimits.longestProbeWait, max(1, probeWait.all * 2))
+        probeWait.all = min(PGLimits.longestProbeWait, max(1, probeWait.all * 2))
         probeWait.left = probeWait.all
         guard let next = all.filter({ object in probe.map { object > $0 } ?? true }).min() ?? all.min() else {
             return nil

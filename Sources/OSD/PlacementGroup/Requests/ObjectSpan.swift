@@ -20,14 +20,14 @@ struct ObjectSpan: Equatable {
             return
         }
         let last = offset + min(length, StorageLimits.objectSize) - 1
-        self.init(first: UInt32(offset / GroupLimits.blockSize), end: UInt32(last / GroupLimits.blockSize) + 1)
+        self.init(first: UInt32(offset / PGLimits.blockSize), end: UInt32(last / PGLimits.blockSize) + 1)
     }
 
     func overlaps(_ other: ObjectSpan) -> Bool { first < other.end && other.first < end }
 
     /// The same with all blocks from `size` on. A write that extends an object changes what reads find there.
     func including(from size: UInt64) -> ObjectSpan {
-        ObjectSpan(first: min(first, UInt32(size / GroupLimits.blockSize)), end: .max)
+        ObjectSpan(first: min(first, UInt32(size / PGLimits.blockSize)), end: .max)
     }
 }
 

@@ -10,7 +10,7 @@ extension PlacementGroup {
         guard let method = host.classes.method(call) else {
             return (.failed(errno: Errno.notSupported), execution.draft)
         }
-        guard call.changes || !method.changes, execution.fetched.count <= GroupLimits.classReads else {
+        guard call.changes || !method.changes, execution.fetched.count <= PGLimits.classReads else {
             return (.failed(errno: Errno.invalid), execution.draft)
         }
         let context = DraftContext(group: self, execution: execution, mayChange: method.changes)
@@ -30,7 +30,7 @@ extension PlacementGroup {
 }
 
 /// A draft, as a method of an object class sees it.
-private final class DraftContext<Host: GroupHost>: ObjectContext {
+private final class DraftContext<Host: PGHost>: ObjectContext {
     let group: PlacementGroup<Host>
     var execution: Execution
     let mayChange: Bool

@@ -5,7 +5,7 @@ import Wire
 /// Commands of administrators to one group.
 extension PlacementGroup {
     /// Executes a command, in any state of the group.
-    func administer(_ command: GroupCommand, _ request: OperationRequest, _ client: SessionID) {
+    func administer(_ command: PGCommand, _ request: OperationRequest, _ client: SessionID) {
         guard request.steps.count == 1 else { return answer(request, client, errno: Errno.invalid) }
         var output = Bytes.empty
         switch command {
@@ -29,11 +29,11 @@ extension PlacementGroup {
         return InconsistencyListing(objects: Array(page), hasMore: page.count < listed.count)
     }
 
-    private var report: GroupReport {
-        GroupReport(
+    private var report: PGReport {
+        PGReport(
             statistics: statistics, info: info, interval: interval, up: up, acting: acting, phase: "\(phase)",
             members: members.map { member in
-                GroupReport.Member(
+                PGReport.Member(
                     osd: member.osd, committed: member.committed, position: member.position,
                     missing: UInt32(member.osd == me ? missing.count : member.missing.count))
             }, logEntries: UInt32(log.entries.count), scrub: damage.record)

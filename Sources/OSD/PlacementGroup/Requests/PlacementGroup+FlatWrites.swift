@@ -18,12 +18,12 @@ extension PlacementGroup {
         guard let size = host.size(of: object), offset + UInt64(data.count) <= size,
             copy.log.outcome(of: request.id) == nil, postponed.obstacle(to: request) == nil
         else { return false }
-        if (offset | UInt64(data.count)) % GroupLimits.blockSize != 0 {
+        if (offset | UInt64(data.count)) % PGLimits.blockSize != 0 {
             guard let whole = host.widened(object, offset: offset, data: data) else { return false }
             (offset, data) = whole
         }
         guard let write = flatWrite(of: data, at: offset, size: size, for: request) else { return false }
-        let message = GroupMessage(group: id, interval: interval, body: .flatWrite(write))
+        let message = PGMessage(group: id, interval: interval, body: .flatWrite(write))
         let (version, span) = (write.entry.version, request.span)
         writes.append(
             PendingWrite(
@@ -75,14 +75,14 @@ extension PlacementGroup {
             version: entry.version, modified: request.dialect?.modified ?? host.wallNanoseconds, digests: digests,
             flags: before.flags)
         return FlatWrite(
-            entry, stored: GroupKeys.entry(entry), in: id, info: info.encoded, snapSet: changedSet, offset: offset,
+            entry, stored: PGKeys.entry(entry), in: id, info: info.encoded, snapSet: changedSet, offset: offset,
             data: data)
     }
 
     /// A replica's part.
     func replicate(_ write: FlatWrite, from osd: OSDID) {
         let version = write.entry.version
-        guard isNext(CollectionOfOne(write.entry), from: osd), GroupKeys.isLog(write.change.logEntry.key, of: version)
+        guard isNext(CollectionOfOne(write.entry), from: osd), PGKeys.isLog(write.change.logEntry.key, of: version)
         else { return }
         let span = ObjectSpan(offset: write.change.offset, length: UInt64(write.change.data.count))
         unconfirmed.add(version, to: write.entry.object, span: span)

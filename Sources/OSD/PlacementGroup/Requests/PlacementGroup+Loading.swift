@@ -78,7 +78,7 @@ extension PlacementGroup {
     /// Widens a single write to whole blocks, so that only the primary has to read the rest of them.
     func widenWrite(of request: OperationRequest, in operations: inout [Transaction.Operation]) {
         guard request.steps.count == 1, case .write(let offset, let data) = request.steps[0],
-            (offset | UInt64(data.count)) % GroupLimits.blockSize != 0, !others.isEmpty,
+            (offset | UInt64(data.count)) % PGLimits.blockSize != 0, !others.isEmpty,
             let whole = host.widened(request.object, offset: offset, data: data)
         else { return }
         for index in operations.indices {
@@ -90,7 +90,7 @@ extension PlacementGroup {
     // MARK: Other members
 
     /// True if the message can be handled now. Otherwise it must wait first in the backlog.
-    func isLoaded(for message: GroupMessage) -> Bool {
+    func isLoaded(for message: PGMessage) -> Bool {
         switch message.body {
         case .replicate(_, let transaction, _), .replicateTogether(_, let transaction, _):
             load(.operations(transaction.operations), for: .backlog)

@@ -30,13 +30,13 @@ extension PlacementGroup {
             notifications[number]?.client = client
             return
         }
-        guard notifications.count < GroupLimits.notifications else {
+        guard notifications.count < PGLimits.notifications else {
             return answer(request, client, errno: Errno.busy)
         }
         // The interval keeps the numbers of this primary distinct from those of the next.
         nextNotification += 1
         let number = UInt64(interval.rawValue) << 32 | nextNotification & UInt64(UInt32.max)
-        let timeout = timeoutMilliseconds == 0 ? GroupLimits.notifyMilliseconds : timeoutMilliseconds
+        let timeout = timeoutMilliseconds == 0 ? PGLimits.notifyMilliseconds : timeoutMilliseconds
         let notification = Notification(
             object: draft.object, request: request.id, client: client, payload: payload,
             deadline: host.nowMilliseconds + UInt64(timeout), awaited: liveWatchers(in: draft))

@@ -88,7 +88,7 @@ extension PlacementGroup {
     ) {
         let prior = before.version
         // Members would not read more at a time.
-        guard draft.operations.count <= GroupLimits.draftOperations else {
+        guard draft.operations.count <= PGLimits.draftOperations else {
             return order(
                 [], kind: .error, prior: prior, outputs: [], errno: Errno.tooLarge, for: request, from: client)
         }
@@ -265,7 +265,7 @@ extension ObjectOperation {
 
     /// True when it clears a part of a block. If snapshots share the block, the rest of it must be written again.
     fileprivate var cutsBlock: Bool {
-        let block = GroupLimits.blockSize
+        let block = PGLimits.blockSize
         return switch self {
         case .zero(let offset, let length): offset % block != 0 || (offset &+ length) % block != 0
         case .truncate(let size): size % block != 0

@@ -17,7 +17,7 @@ struct PendingWrite {
     /// The cookie of the client's watch that it registers or renews.
     var watch: UInt64?
     /// The message to the other members, kept to resend it if a session is lost.
-    var message: GroupMessage
+    var message: PGMessage
     /// Members that got only the log entry.
     var loggedOnly: [OSDID] = []
     /// Listings that include the effects of this write and earlier ones; they are sent when these can no longer be
@@ -51,7 +51,7 @@ extension PlacementGroup {
             errno: errno)
         let trimTo = copy.log.trimTarget(committed: leastCommitted, host.tuning)
         let transaction = Transaction(operations)
-        let message = GroupMessage(
+        let message = PGMessage(
             group: id, interval: interval,
             body: earlier.isEmpty
                 ? .replicate(entry: entry, operations: transaction, trimTo: trimTo)
@@ -98,7 +98,7 @@ extension PlacementGroup {
     /// Replicates a write during recovery. Members that do not have the objects yet get only the log entries. A
     /// complete copy gets such entries only when the members that store the data have it on disk, and later writes wait
     /// behind them. Its log may become the history of the next interval, and must not name data that no disk has.
-    private func replicatePartly(_ message: GroupMessage, _ entries: [LogEntry]) {
+    private func replicatePartly(_ message: PGMessage, _ entries: [LogEntry]) {
         transfers.changed(by: message.body.operations, entries)
         let last = writes.count - 1
         var whole: [OSDID] = []
@@ -180,7 +180,7 @@ extension PlacementGroup {
         guard member.isFull, !member.isComplete else { return false }
         if backfills.isEnding(on: member.osd) { return false }
         // With slightly more missing objects, writes to them would wait.
-        return member.missing.count + 2 * GroupLimits.entriesTogether <= GroupLimits.missingObjects
+        return member.missing.count + 2 * PGLimits.entriesTogether <= PGLimits.missingObjects
     }
 
     /// True when the member has the same state of the objects as this one, so that it can apply changes to them, and
@@ -284,9 +284,9 @@ extension PlacementGroup {
     private func mayApply(_ operation: Transaction.Operation) -> Bool {
         switch operation {
         case .setGroupKeys(id, let entries):
-            entries.allSatisfy { $0.key >= GroupKeys.snapsStart && $0.key < GroupKeys.snapsEnd }
+            entries.allSatisfy { $0.key >= PGKeys.snapsStart && $0.key < PGKeys.snapsEnd }
         case .removeGroupKeys(id, let from, let to):
-            from >= GroupKeys.snapsStart && from < GroupKeys.snapsEnd && to <= GroupKeys.snapsEnd
+            from >= PGKeys.snapsStart && from < PGKeys.snapsEnd && to <= PGKeys.snapsEnd
         case .clone(let object, let target), .cloneRange(let object, let target, _, _, _):
             range.contains(object) && range.contains(target)
         default:
@@ -350,7 +350,7 @@ extension PlacementGroup {
         }
         if scrub.awaitsCommits { beginExaminations() }
         // Admits requests that waited for the number of writes in progress to drop.
-        while !requests.early.isEmpty, writes.count < GroupLimits.writesInFlight / 2, phase == .active,
+        while !requests.early.isEmpty, writes.count < PGLimits.writesInFlight / 2, phase == .active,
             !isPausedForMerge,
             let (request, client) = requests.takeEarly()
         {
@@ -372,7 +372,7 @@ extension PlacementGroup {
     }
 }
 
-extension GroupMessage.Body {
+extension PGMessage.Body {
     /// The store operations of a write.
     fileprivate var operations: [Transaction.Operation] {
         switch self {
@@ -382,7 +382,7 @@ extension GroupMessage.Body {
     }
 
     /// The log entries of a write alone.
-    fileprivate var withoutOperations: GroupMessage.Body {
+    fileprivate var withoutOperations: PGMessage.Body {
         switch self {
         case .replicate(let entry, _, let trimTo):
             .replicate(entry: entry, operations: Transaction(), trimTo: trimTo)

@@ -12,10 +12,10 @@ extension PlacementGroup {
         // including reads: after the merge another OSD may be the primary of these objects, and it does not wait for
         // this one's leases to end.
         if phase == .active, requests.early.isEmpty, !isPausedForMerge,
-            !request.isWrite || writes.count < GroupLimits.writesInFlight
+            !request.isWrite || writes.count < PGLimits.writesInFlight
         {
             admit(request, client)
-        } else if requests.early.count < GroupLimits.waitingRequests {
+        } else if requests.early.count < PGLimits.waitingRequests {
             requests.waitForService(request, client)
             host.waits(request, from: client, for: phase == .active && !isPausedForMerge ? .writes : .group)
         } else {

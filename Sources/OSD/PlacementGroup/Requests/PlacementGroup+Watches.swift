@@ -152,7 +152,7 @@ extension PlacementGroup {
     /// Stores that watches have ended, so that the next primary does not consider them alive. If the object is in use,
     /// this happens later.
     private func forgetWatches(of object: ObjectID) {
-        guard requests.isIdle(object), writes.count < GroupLimits.writesInFlight, requests.early.isEmpty,
+        guard requests.isIdle(object), writes.count < PGLimits.writesInFlight, requests.early.isEmpty,
             !mayBlock || (!isLacking(object) && !scrub.isExamined(object))
         else { return }
         let before = objectInfo(of: object)

@@ -18,11 +18,11 @@ struct KnownDamage {
     /// - Parameter keys: the group's keys in a range, in order.
     init(of group: PGID, stored keys: (_ from: Bytes, _ to: Bytes) -> [KeyValue]) throws(WireError) {
         self.group = group
-        for pair in keys(GroupKeys.scrub, GroupKeys.scrubEnd) {
+        for pair in keys(PGKeys.scrub, PGKeys.scrubEnd) {
             var reader = ByteReader(pair.value)
             record = try ScrubRecord(from: &reader)
         }
-        for pair in keys(GroupKeys.inconsistentStart, GroupKeys.inconsistentEnd) {
+        for pair in keys(PGKeys.inconsistentStart, PGKeys.inconsistentEnd) {
             var reader = ByteReader(pair.value)
             let found = try InconsistentObject(from: &reader)
             objects[found.object] = found
@@ -30,7 +30,7 @@ struct KnownDamage {
     }
 
     /// The stored objects.
-    var entries: [KeyValue] { objects.values.map { GroupKeys.entry($0) } }
+    var entries: [KeyValue] { objects.values.map { PGKeys.entry($0) } }
 
     // MARK: The list
 
@@ -39,8 +39,8 @@ struct KnownDamage {
         for object in gone { objects[object] = nil }
         for finding in findings { objects[finding.object] = finding }
         record.serial += 1
-        let entries = findings.map { GroupKeys.entry($0) } + [GroupKeys.entry(record)]
-        return gone.map { GroupKeys.removal(of: GroupKeys.inconsistent($0), in: group) }
+        let entries = findings.map { PGKeys.entry($0) } + [PGKeys.entry(record)]
+        return gone.map { PGKeys.removal(of: PGKeys.inconsistent($0), in: group) }
             + [.setGroupKeys(group, entries: entries)]
     }
 
@@ -49,8 +49,8 @@ struct KnownDamage {
         self.record = record
         objects = Dictionary(listed.map { ($0.object, $0) }, uniquingKeysWith: { $1 })
         return [
-            .removeGroupKeys(group, from: GroupKeys.inconsistentStart, to: GroupKeys.inconsistentEnd),
-            .setGroupKeys(group, entries: listed.map { GroupKeys.entry($0) } + [GroupKeys.entry(record)]),
+            .removeGroupKeys(group, from: PGKeys.inconsistentStart, to: PGKeys.inconsistentEnd),
+            .setGroupKeys(group, entries: listed.map { PGKeys.entry($0) } + [PGKeys.entry(record)]),
         ]
     }
 
@@ -91,7 +91,7 @@ struct KnownDamage {
 
     private mutating func keepingRecord() -> Transaction.Operation {
         record.serial += 1
-        return .setGroupKeys(group, entries: [GroupKeys.entry(record)])
+        return .setGroupKeys(group, entries: [PGKeys.entry(record)])
     }
 
     // MARK: Splits and merges

@@ -115,7 +115,7 @@ extension PlacementGroup {
         let version = version(of: object)
         guard !info.isEmpty, version != .zero, missing[object] == nil else { return }
         guard info.lastBackfill.covers(object) else { return invalidateVersions(of: [object]) }
-        guard missing.count < GroupLimits.missingObjects else { return }
+        guard missing.count < PGLimits.missingObjects else { return }
         _ = markOwnCopyCorrupt(object, need: version)
     }
 
@@ -129,8 +129,8 @@ extension PlacementGroup {
     /// Removes the versions of bad objects in the range where only versions are compared, so that they differ from
     /// every other copy.
     private func invalidateVersions(of objects: [ObjectID]) {
-        for start in stride(from: 0, to: objects.count, by: GroupLimits.removals) {
-            let piece = objects[start..<min(start + GroupLimits.removals, objects.count)]
+        for start in stride(from: 0, to: objects.count, by: PGLimits.removals) {
+            let piece = objects[start..<min(start + PGLimits.removals, objects.count)]
             commit(Transaction(piece.map { .removeAttribute($0, name: ObjectInfo.attribute) }), .note)
         }
     }
@@ -147,7 +147,7 @@ extension PlacementGroup {
 
     /// The primary reports that this member's copy of an object is bad.
     func markCorrupt(_ lacking: MissingObject) {
-        guard phase == .replica(activated: true), mayLack(lacking), missing.count < GroupLimits.missingObjects else {
+        guard phase == .replica(activated: true), mayLack(lacking), missing.count < PGLimits.missingObjects else {
             return
         }
         _ = markOwnCopyCorrupt(lacking.object, need: lacking.need)

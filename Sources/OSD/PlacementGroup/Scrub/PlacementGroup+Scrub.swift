@@ -59,7 +59,7 @@ extension PlacementGroup {
     // MARK: Turns
 
     /// The OSD has granted a turn: for this group's own scrub, or for the scrub of another primary.
-    func scrubTurnGranted(_ kind: TurnKind) {
+    func scrubTurnGranted(_ kind: ReservationKind) {
         if kind == .scrubbing {
             guard mayScrub, scrub.stage == .waitingHere else {
                 return host.releaseTurn(.scrubbing, for: slot)

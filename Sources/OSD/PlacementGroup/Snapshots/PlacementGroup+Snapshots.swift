@@ -90,7 +90,7 @@ extension PlacementGroup {
     func existing(_ objects: [ObjectID], at snap: SnapID) -> [ObjectID] {
         if snap == .none { return objects.filter { $0.snap == .head } }
         let hasClones = !host.groupKeys(
-            id, from: GroupKeys.snapsStart, to: GroupKeys.snapsEnd, limit: 1
+            id, from: PGKeys.snapsStart, to: PGKeys.snapsEnd, limit: 1
         ).isEmpty
         guard hasClones || snap != .head || objects.contains(where: { $0.snap != .head }) else { return objects }
         return objects.filter { object in
@@ -179,7 +179,7 @@ extension PlacementGroup {
             .clone(head, to: clone),
             .setAttribute(clone, name: Self.snapshotsAttribute, value: made.record.encoded),
             .removeAttribute(clone, name: Self.watchersAttribute),
-            .setGroupKeys(id, entries: made.record.snaps.map { KeyValue(GroupKeys.snap($0, clone), .empty) }),
+            .setGroupKeys(id, entries: made.record.snaps.map { KeyValue(PGKeys.snap($0, clone), .empty) }),
         ]
         setInfo(of: clone, [.hasSnapshots], &changes, modified: objectInfo(of: head).modified)
         changes.entries.append(
@@ -281,7 +281,7 @@ extension PlacementGroup {
     }
 
     func removalFromIndex(of clone: ObjectID, _ snap: SnapID) -> Transaction.Operation {
-        GroupKeys.removal(of: GroupKeys.snap(snap, clone), in: id)
+        PGKeys.removal(of: PGKeys.snap(snap, clone), in: id)
     }
 
     /// Adds a clone that another member sends to the index.
@@ -293,7 +293,7 @@ extension PlacementGroup {
         else { return [] }
         return [
             .setGroupKeys(
-                id, entries: record.snaps.map { KeyValue(GroupKeys.snap($0, part.object), .empty) })
+                id, entries: record.snaps.map { KeyValue(PGKeys.snap($0, part.object), .empty) })
         ]
     }
 }

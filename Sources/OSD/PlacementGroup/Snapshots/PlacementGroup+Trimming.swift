@@ -38,10 +38,10 @@ extension PlacementGroup {
         guard let wanted = snapshots?.trimming, !wanted.isEmpty, isClean, !isPausedForMerge, requests.early.isEmpty,
             let snap = nextToTrim()
         else { return }
-        while trimming.underway.count < SnapLimits.trimsInFlight, writes.count < GroupLimits.writesInFlight {
+        while trimming.underway.count < SnapLimits.trimsInFlight, writes.count < PGLimits.writesInFlight {
             // More than are trimmed at once, so that a clone that is being read does not delay the others.
             let entries = host.groupKeys(
-                id, from: GroupKeys.snap(snap.rawValue), to: GroupKeys.snap(snap.rawValue + 1),
+                id, from: PGKeys.snap(snap.rawValue), to: PGKeys.snap(snap.rawValue + 1),
                 limit: SnapLimits.trimsInFlight * 8)
             guard let clone = entries.lazy.map({ self.indexed(by: $0.key).clone }).first(where: { mayTrim($0) }),
                 host.beginRecovery(for: slot)
@@ -61,7 +61,7 @@ extension PlacementGroup {
         var next: SnapID?
         for run in left.runs.prefix(SnapLimits.runsPassed) {
             let rest = host.groupKeys(
-                id, from: GroupKeys.snap(run.lowerBound), to: GroupKeys.snap(run.upperBound + 1), limit: 1)
+                id, from: PGKeys.snap(run.lowerBound), to: PGKeys.snap(run.upperBound + 1), limit: 1)
             next = rest.first.map { indexed(by: $0.key).snap }
             let end = next?.rawValue ?? run.upperBound + 1
             if end > run.lowerBound { emptied.append(run.lowerBound...end - 1) }
@@ -74,7 +74,7 @@ extension PlacementGroup {
     /// The snapshot and the clone of a key of the snapshot index. A key that cannot be read means a broken store.
     func indexed(by key: Bytes) -> (snap: SnapID, clone: ObjectID) {
         do {
-            return try GroupKeys.clone(ofIndex: key)
+            return try PGKeys.clone(ofIndex: key)
         } catch {
             preconditionFailure("group \(id): a key of the snapshots' index cannot be read: \(error)")
         }
@@ -89,9 +89,9 @@ extension PlacementGroup {
     private func noteTrimmed(_ emptied: [ClosedRange<UInt64>]) {
         for run in emptied { trimming.trimmed.insert(run) }
         // Each run is merged with its neighbours: a run that followed it no longer has its own key.
-        var steps = emptied.map { GroupKeys.removal(of: GroupKeys.trimmed($0.upperBound + 1), in: id) }
+        var steps = emptied.map { PGKeys.removal(of: PGKeys.trimmed($0.upperBound + 1), in: id) }
         let runs = emptied.compactMap { trimming.trimmed.run(of: SnapID($0.lowerBound)) }
-        steps.append(.setGroupKeys(id, entries: runs.map { GroupKeys.trimmed($0) }))
+        steps.append(.setGroupKeys(id, entries: runs.map { PGKeys.trimmed($0) }))
         commit(Transaction(steps), .note)
     }
 

@@ -24,14 +24,14 @@ package enum VersionCheck {
                 } else {
                     let record = try CloneRecord(decoding: attributes["snapset"] ?? .empty)
                     problems += check(object, record, trimmed)
-                    for snap in record.snaps { expected.insert(GroupKeys.snap(snap, object)) }
+                    for snap in record.snaps { expected.insert(PGKeys.snap(snap, object)) }
                 }
             } catch {
                 problems.append("\(object): what it says of snapshots cannot be read: \(error)")
             }
         }
         problems += checkSets(attributes)
-        let index = Set(keys.lazy.map(\.key).filter { $0 >= GroupKeys.snapsStart && $0 < GroupKeys.snapsEnd })
+        let index = Set(keys.lazy.map(\.key).filter { $0 >= PGKeys.snapsStart && $0 < PGKeys.snapsEnd })
         if index != expected {
             problems.append("the index has \(index.count) keys, the clones are for \(expected.count) snapshots")
         }

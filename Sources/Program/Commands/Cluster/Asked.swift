@@ -22,7 +22,7 @@ struct Asked<Command: ClusterCommand>: AsyncParsableCommand {
         name: [.short, .customLong("out-file"), .customLong("out")],
         help: ArgumentHelp("The file for the answer. Default: standard output.", valueName: "file"))
     var output: String?
-    @OptionGroup var asking: AskingOptions
+    @OptionGroup var asking: ClientOptions
 
     /// Errors that can be found without a cluster are reported before connecting.
     func validate() throws { _ = try command.arguments }

@@ -20,7 +20,7 @@ struct AuthCommand: AsyncParsableCommand {
                 The administrator's key is written to the file that --keyring names. The default is \
                 /etc/nacre/nacre.client.admin.keyring, or the keyring of the service `nacre` on its host.
                 """)
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         func run() async throws {
             try await asking.administrate {
                 try await $0.enableAuthentication(keyring: asking.identity.keyring, cluster: asking.cluster.cluster)
@@ -31,7 +31,7 @@ struct AuthCommand: AsyncParsableCommand {
     struct Disable: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "disable", abstract: "Stop requiring keys, in a cluster on one host.")
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         func run() async throws { try await asking.administrate { try await $0.disableAuthentication() } }
     }
 }

@@ -18,7 +18,7 @@ struct BalanceCommand: AsyncParsableCommand {
     @Option(help: ArgumentHelp("The map to look at, with --dry-run.", valueName: "file")) var map: String?
     @Option(name: .customLong("pool"), help: "Only this pool; may be given several times.") var pools: [String] = []
     @Option(help: "The most copies to move at a time.") var maxMoves: Int?
-    @OptionGroup var asking: AskingOptions
+    @OptionGroup var asking: ClientOptions
 
     func run() async throws {
         if let maxMoves, maxMoves < 1 {

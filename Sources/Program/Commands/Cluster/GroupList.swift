@@ -6,7 +6,7 @@ import Wire
 /// Groups with their objects, as `nacre pg ls` shows them.
 extension Administration {
     /// All groups as the monitor knows them.
-    func groups() async throws(CommandError) -> GroupDump { try await report("pg dump") }
+    func groups() async throws(CommandError) -> PGDump { try await report("pg dump") }
 
     /// Shows groups with their contents. This can be limited to one pool or to some states.
     func groupList(
@@ -14,14 +14,14 @@ extension Administration {
     ) async throws(CommandError) {
         let words = states.flatMap { $0.split(separator: "+").map(String.init) }
         if let wrong = words.first(where: { Int64($0) == nil && !Self.isState($0) }) {
-            let all = GroupStatistics.State.named.map(\.word).sorted().joined(separator: ", ")
+            let all = PGStatistics.State.named.map(\.word).sorted().joined(separator: ", ")
             throw CommandError(errno: EINVAL, "'\(wrong)' is no state of groups: there are \(all)", isUsage: true)
         }
         if Calling.current.program.isOfCeph, output.format != .plain {
             var arguments = ["states": states.joined(separator: " ")]
             (arguments["poolstr"], arguments["ids"], arguments["primary"]) = (pool?.text, osd, "\(isPrimary)")
             // Monitors of earlier releases do not know this command.
-            if let answer: ScriptAnswer = try? await report("pg ls", arguments) {
+            if let answer: CephReport = try? await report("pg ls", arguments) {
                 return output.show(text: output.text(answer, as: XMLNames("report")))
             }
         }
@@ -36,7 +36,7 @@ extension Administration {
             let numbers = try await poolNumber(pool)
             dump.pgStats.removeAll { !$0.pgid.hasPrefix("\(numbers).") }
         }
-        let filter = GroupFilter(states)
+        let filter = PGFilter(states)
         dump.pgStats.removeAll { !filter.admits($0.state, inPool: Int64($0.pgid.prefix { $0 != "." })) }
         output.show(dump) { $0.listing }
     }
@@ -47,7 +47,7 @@ extension Administration {
             "activating", "backfill_unfound", "creating", "failed_repair", "forced_backfill", "forced_recovery",
             "laggy", "recovery_wait", "snaptrim_error", "stale",
         ]
-        return GroupStatistics.State.isWord(word) || others.contains(word)
+        return PGStatistics.State.isWord(word) || others.contains(word)
     }
 
     private func poolNumber(_ name: Name) async throws(CommandError) -> Int64 {

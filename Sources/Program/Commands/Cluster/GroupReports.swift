@@ -191,7 +191,7 @@ struct UnfoundOutcome: Report {
 }
 
 /// The answer to `pg query`.
-struct GroupQuery: Report {
+struct PGQuery: Report {
     struct Info: Codable {
         var lastUpdate: String
         var logTail: String
@@ -226,11 +226,11 @@ struct GroupQuery: Report {
     var acting: [Int32]
     var waitingFor: [Int32]
     var info: Info
-    var stats: GroupDump.GroupData
+    var stats: PGDump.GroupData
     var scrub: Scrubs
     var members: [Peer]
 
-    init(_ report: GroupReport) {
+    init(_ report: PGReport) {
         pgid = report.info.group.description
         state = report.statistics.state.text
         recoveryState = report.phase
@@ -244,7 +244,7 @@ struct GroupQuery: Report {
             historyLastEpochStarted: report.info.historyLastEpochStarted.rawValue,
             historyLastEpochClean: report.info.historyLastEpochClean.rawValue,
             sameIntervalSince: report.interval.rawValue)
-        stats = GroupDump.GroupData(report.statistics)
+        stats = PGDump.GroupData(report.statistics)
         scrub = Scrubs(
             lastScrub: "\(report.scrub.last.version)", lastScrubStamp: report.scrub.last.seconds,
             lastDeepScrub: "\(report.scrub.lastDeep.version)", lastDeepScrubStamp: report.scrub.lastDeep.seconds,

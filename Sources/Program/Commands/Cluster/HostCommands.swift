@@ -20,7 +20,7 @@ struct HostCommand: AsyncParsableCommand {
                 """)
         @Argument(help: "Its name, as `host ls` has it.") var host: String
         @Flag(help: "Give it data again.") var undo = false
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
 
         func run() async throws {
             try await asking.administrate { monitor in
@@ -78,7 +78,7 @@ struct HostCommand: AsyncParsableCommand {
                 """, aliases: ["remove"])
         @Argument(help: "Its name, as `host ls` has it.") var host: String
         @Flag(help: "Give up the data that only its OSDs have.") var yesIReallyMeanIt = false
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         func run() async throws {
             func key() -> KeyChoice { asking.identity.key(of: asking.cluster.cluster) }
             var steps = try HostRemovalSteps(host: host, isForced: yesIReallyMeanIt, key: key(), output: asking.output)

@@ -11,7 +11,7 @@ struct TellCommand: AsyncParsableCommand {
             `nacre tell osd.3 config show`, `nacre tell 'osd.*' injectargs '--osd-max-backfills 1'`. The monitors \
             answer, and store what is set, so it also applies after a restart.
             """, aliases: ["daemon"])
-    @OptionGroup var asking: AskingOptions
+    @OptionGroup var asking: ClientOptions
     @Argument(parsing: .captureForPassthrough, help: "The daemon, such as osd.3 or osd.*, and what it is asked.")
     var words: [String]
 
@@ -59,7 +59,7 @@ extension Administration {
     private func answer(of name: String, _ words: String) async throws(CommandError) -> String {
         var arguments = ["who": name, "args": words]
         if Calling.current.program.isOfCeph { arguments["form"] = Calling.current.program.rawValue }
-        let answer: ScriptAnswer = try await report("tell", arguments)
+        let answer: CephReport = try await report("tell", arguments)
         return output.text(answer, as: XMLNames("report"))
     }
 

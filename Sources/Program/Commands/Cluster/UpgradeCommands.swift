@@ -41,7 +41,7 @@ struct TurnCommand: AsyncParsableCommand {
         func run() async throws {
             var status: Int32 = 0
             try await turn.administrate(command[0]) { own, output in
-                status = try await TurnedCommand(LocalServices(), own, output: output).run(command)
+                status = try await LockedCommand(LocalServices(), own, output: output).run(command)
             }
             if status != 0 { Glibc.exit(status) }
         }
@@ -52,11 +52,11 @@ struct TurnCommand: AsyncParsableCommand {
 struct TurnOptions: ParsableArguments {
     @Flag(help: "Stop daemons also if the other hosts cannot serve without them, so that disks wait.")
     var yesIReallyMeanIt = false
-    @OptionGroup var asking: AskingOptions
+    @OptionGroup var asking: ClientOptions
 
-    func administrate(_ purpose: String, _ body: (OwnTurn, Output) async throws -> Void) async throws {
+    func administrate(_ purpose: String, _ body: (OwnMaintenanceLock, Output) async throws -> Void) async throws {
         try await asking.administrate { asked in
-            let own = OwnTurn(
+            let own = OwnMaintenanceLock(
                 host: HostName.current, purpose: purpose, asked: asked, isForced: yesIReallyMeanIt
             ) { () throws(CommandError) in
                 do { try await Task.sleep(for: .seconds(1)) } catch { throw CommandError(error) }

@@ -8,7 +8,7 @@ struct WatchCommand: AsyncParsableCommand {
         commandName: "watch",
         abstract: "Show the state of the cluster, and then each new line of its log, until Ctrl-C.",
         aliases: ["-w", "--watch"])
-    @OptionGroup var asking: AskingOptions
+    @OptionGroup var asking: ClientOptions
 
     /// Returns only with an error.
     func run() async throws {

@@ -103,7 +103,7 @@ struct MapCommand: AsyncParsableCommand {
     @Option(help: "The device to use. Default: one that is free.") var device: String?
     @Flag(help: "Map all images in the map file that are not mapped yet.") var all = false
     @Option(help: "The map file.") var mapFile = "/etc/nacre/map"
-    @OptionGroup var asking: AskingOptions
+    @OptionGroup var asking: ClientOptions
 
     func run() async throws {
         if all { return try mapAll() }
@@ -154,7 +154,7 @@ struct MapCommand: AsyncParsableCommand {
     }
 }
 
-struct UnmapCommand: AsyncParsableCommand, NamesThings {
+struct UnmapCommand: AsyncParsableCommand, NamesTargets {
     static let configuration = CommandConfiguration(
         commandName: "unmap", abstract: "Unmap an image from its block device.",
         discussion: """
@@ -170,7 +170,7 @@ struct UnmapCommand: AsyncParsableCommand, NamesThings {
     var options: [String] = []
     @Flag(help: "Unmap all devices.") var all = false
     @OptionGroup var type: DeviceTypeOptions
-    @OptionGroup var asking: AskingOptions
+    @OptionGroup var asking: ClientOptions
 
     private var spec: ImageSpec {
         get throws(CommandError) {
@@ -199,7 +199,7 @@ struct UnmapCommand: AsyncParsableCommand, NamesThings {
 /// Shows all devices with images.
 struct DeviceListOptions: ParsableArguments {
     @OptionGroup var type: DeviceTypeOptions
-    @OptionGroup var asking: AskingOptions
+    @OptionGroup var asking: ClientOptions
 
     func show() {
         asking.output.show(DeviceTable().devices().map { DeviceRow($0) }) { rows in
@@ -235,7 +235,7 @@ extension DeviceCommand {
         @Option(help: "The device.") var device: String
         @Flag(help: "For scripts written for Ceph: the device never gets another image.") var force = false
         @OptionGroup var mapping: MappingOptions
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
 
         func run() async throws {
             let (spec, options) = (try target.imageOrSnapshotSpec, try mapping.parsed())
@@ -287,7 +287,7 @@ extension DeviceCommand {
         @Flag(help: "Allow a smaller size, which cuts off the end of the data.") var allowShrink = false
         @OptionGroup var machine: MachineOptions
         @OptionGroup var type: DeviceTypeOptions
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
 
         func run() async throws {
             let devices = HostDevices()

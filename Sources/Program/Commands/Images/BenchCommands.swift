@@ -17,7 +17,7 @@ struct BenchOptions: ParsableArguments {
             """)
     var ioPattern = ImageBench.Pattern.seq
     @Option(help: "The percentage of reads, for readwrite.") var rwMixRead = 50
-    @OptionGroup var asking: AskingOptions
+    @OptionGroup var asking: ClientOptions
 
     func run(_ kind: ImageBench.Kind) async throws {
         let spec = try target.imageSpec
@@ -28,7 +28,7 @@ struct BenchOptions: ParsableArguments {
             try await Interruption.noticed {
                 let pool = try await cluster.pool(spec.place)
                 // If the image is in use, writing must not take it from its virtual machine.
-                try await OpenedImage.with(spec.image, in: pool, toWrite: kind != .read) { image in
+                try await AsyncImage.with(spec.image, in: pool, toWrite: kind != .read) { image in
                     guard image.size >= bench.size else {
                         throw CommandError(
                             errno: EINVAL, "image '\(spec)' has \(image.size) bytes: give a smaller --io-size")

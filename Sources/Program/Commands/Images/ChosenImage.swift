@@ -61,7 +61,7 @@ extension Cluster {
 }
 
 /// The image that a command is about, if it also accepts an id.
-struct ChosenImageOptions: ParsableArguments, NamesThings {
+struct ChosenImageOptions: ParsableArguments, NamesTargets {
     @OptionGroup var target: ImageOptionsGroup
     @Option(help: "The image's id, also of one in the trash.") var imageId: String?
 
@@ -77,12 +77,12 @@ struct ChosenImageOptions: ParsableArguments, NamesThings {
 }
 
 /// The snapshot that a command is about, if it also accepts the image's id.
-struct ChosenSnapshotOptions: ParsableArguments, NamesThings {
+struct ChosenSnapshotOptions: ParsableArguments, NamesTargets {
     @OptionGroup var target: SnapshotOptionsGroup
     @Option(help: "The image's id, also of one in the trash.") var imageId: String?
 
     /// Protects the snapshot against removal, or ends the protection.
-    func protect(_ isProtected: Bool, _ asking: AskingOptions) async throws {
+    func protect(_ isProtected: Bool, _ asking: ClientOptions) async throws {
         let (image, snapshot) = try choice()
         try await asking.rbd { cluster in
             let (images, info) = try await cluster.find(image)

@@ -7,7 +7,7 @@ import RBD
 import Wire
 
 extension RBDCommand {
-    struct Clone: AsyncParsableCommand, NamesThings {
+    struct Clone: AsyncParsableCommand, NamesTargets {
         static let configuration = CommandConfiguration(
             commandName: "clone",
             abstract: "Create an image with the content of a snapshot. It takes no space until it is written.")
@@ -37,7 +37,7 @@ extension RBDCommand {
         @Flag(help: "Copy blocks of 4K instead of whole objects. That is faster, but Ceph's clients cannot use it.")
         var byBlocks = false
         @Flag(help: "For scripts written for Ceph: this is always the case.") var noProgress = false
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
 
         private var images: (source: (image: ImageSpec, snapshot: Name), child: ImageSpec) {
             get throws(CommandError) {
@@ -48,7 +48,7 @@ extension RBDCommand {
                 guard let snapshot = source.snapshot else {
                     throw CommandError(errno: EINVAL, "'\(source)' names no snapshot: give [pool/]image@snap")
                 }
-                words = try ImageAndWords.check(words, destination.dest == nil ? ["new image"] : [])[...]
+                words = try ImageArguments.check(words, destination.dest == nil ? ["new image"] : [])[...]
                 return ((source, snapshot), try destination.imageSpec(words.first))
             }
         }
@@ -81,7 +81,7 @@ extension RBDCommand {
         @Option(help: "The snapshot's number.") var snapId: UInt64?
         @Flag(name: .shortAndLong, help: "Also those without a name.") var all = false
         @Flag(help: "Also the clones of clones.") var descendants = false
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
 
         private struct Row: Report {
             /// The clone's pool.
@@ -131,7 +131,7 @@ extension RBDCommand {
             commandName: "flatten", abstract: "Give a clone all its data, so that it needs no parent.")
         @OptionGroup var target: ImageOptionsGroup
         @OptionGroup var progress: ProgressOptions
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         func run() async throws {
             let spec = try target.imageSpec
             try await asking.rbd { cluster in

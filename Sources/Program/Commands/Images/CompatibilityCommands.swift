@@ -8,7 +8,7 @@ import Wire
 struct ImageCheck: ParsableArguments {
     @OptionGroup var target: SnapshotOptionsGroup
     @Flag(help: "Show no progress.") var noProgress = false
-    @OptionGroup var asking: AskingOptions
+    @OptionGroup var asking: ClientOptions
 
     func run() async throws {
         let spec = try target.imageOrSnapshotSpec
@@ -98,7 +98,7 @@ extension RBDCommand {
                 commandName: "info", abstract: "Say that a pool is not mirrored.")
             @OptionGroup var place: PlaceGroup
             @Flag(name: .shortAndLong, help: "All there is to say, as without it.") var all = false
-            @OptionGroup var asking: AskingOptions
+            @OptionGroup var asking: ClientOptions
 
             private struct Answer: Report {
                 var mode = "disabled"

@@ -24,7 +24,7 @@ struct ConfigCommand: AsyncParsableCommand {
             static let configuration = CommandConfiguration(
                 commandName: "list", abstract: "Show the settings of all images.", aliases: ["ls"])
             @Argument(help: "global, client or client.NAME.") var entity: String
-            @OptionGroup var asking: AskingOptions
+            @OptionGroup var asking: ClientOptions
 
             private struct Row: Report {
                 var name: String
@@ -52,7 +52,7 @@ struct ConfigCommand: AsyncParsableCommand {
                 commandName: "get", abstract: "Show a value that is set for all images.")
             @Argument(help: "global, client or client.NAME.") var entity: String
             @Argument(help: "The setting's name.") var key: String
-            @OptionGroup var asking: AskingOptions
+            @OptionGroup var asking: ClientOptions
             func run() async throws {
                 try await asking.administrate { monitor in
                     guard let found = try await monitor.imageSettings(of: entity).first(where: { $0.name == key })
@@ -68,7 +68,7 @@ struct ConfigCommand: AsyncParsableCommand {
             @Argument(help: "global, client or client.NAME.") var entity: String
             @Argument(help: "The setting's name.") var key: String
             @Argument(help: "Its value.") var value: String
-            @OptionGroup var asking: AskingOptions
+            @OptionGroup var asking: ClientOptions
             func run() async throws {
                 do throws(RBDError) { try ImageSetting.check(key, value) } catch { throw CommandError(error) }
                 try await asking.administrate { try await $0.setImageSetting(key, to: value, of: entity) }
@@ -80,7 +80,7 @@ struct ConfigCommand: AsyncParsableCommand {
                 commandName: "remove", abstract: "Remove a value for all images.", aliases: ["rm"])
             @Argument(help: "global, client or client.NAME.") var entity: String
             @Argument(help: "The setting's name.") var key: String
-            @OptionGroup var asking: AskingOptions
+            @OptionGroup var asking: ClientOptions
             func run() async throws {
                 try await asking.administrate { try await $0.setImageSetting(key, to: nil, of: entity) }
             }
@@ -96,7 +96,7 @@ struct ConfigCommand: AsyncParsableCommand {
             static let configuration = CommandConfiguration(
                 commandName: "list", abstract: "Show the settings of a pool.", aliases: ["ls"])
             @Argument(help: "The pool's name.") var pool: Name
-            @OptionGroup var asking: AskingOptions
+            @OptionGroup var asking: ClientOptions
             func run() async throws { try await SettingsOwner.pool(pool).list(asking) }
         }
 
@@ -105,7 +105,7 @@ struct ConfigCommand: AsyncParsableCommand {
                 commandName: "get", abstract: "Show a value that is set for a pool.")
             @Argument(help: "The pool's name.") var pool: Name
             @Argument(help: "The setting's name.") var key: String
-            @OptionGroup var asking: AskingOptions
+            @OptionGroup var asking: ClientOptions
             func run() async throws { try await SettingsOwner.pool(pool).show(key, asking) }
         }
 
@@ -115,7 +115,7 @@ struct ConfigCommand: AsyncParsableCommand {
             @Argument(help: "The pool's name.") var pool: Name
             @Argument(help: "The setting's name.") var key: String
             @Argument(help: "Its value.") var value: String
-            @OptionGroup var asking: AskingOptions
+            @OptionGroup var asking: ClientOptions
             func run() async throws { try await SettingsOwner.pool(pool).set(key, to: value, asking) }
         }
 
@@ -124,7 +124,7 @@ struct ConfigCommand: AsyncParsableCommand {
                 commandName: "remove", abstract: "Remove a value of a pool.", aliases: ["rm"])
             @Argument(help: "The pool's name.") var pool: Name
             @Argument(help: "The setting's name.") var key: String
-            @OptionGroup var asking: AskingOptions
+            @OptionGroup var asking: ClientOptions
             func run() async throws { try await SettingsOwner.pool(pool).set(key, to: nil, asking) }
         }
     }
@@ -139,15 +139,15 @@ struct ConfigCommand: AsyncParsableCommand {
                 commandName: "list", abstract: "Show the settings of an image, and where each comes from.",
                 aliases: ["ls"])
             @OptionGroup var target: ImageOptionsGroup
-            @OptionGroup var asking: AskingOptions
+            @OptionGroup var asking: ClientOptions
             func run() async throws { try await SettingsOwner.image(try target.imageSpec).list(asking) }
         }
 
         struct Get: AsyncParsableCommand {
             static let configuration = CommandConfiguration(
                 commandName: "get", abstract: "Show a value that is set for an image itself.")
-            @OptionGroup var target: ImageAndWords
-            @OptionGroup var asking: AskingOptions
+            @OptionGroup var target: ImageArguments
+            @OptionGroup var asking: ClientOptions
             func run() async throws {
                 let (spec, words) = try target.split(["key"])
                 try await SettingsOwner.image(spec).show(words[0], asking)
@@ -157,8 +157,8 @@ struct ConfigCommand: AsyncParsableCommand {
         struct Set: AsyncParsableCommand {
             static let configuration = CommandConfiguration(
                 commandName: "set", abstract: "Set a value for an image.")
-            @OptionGroup var target: ImageAndWords
-            @OptionGroup var asking: AskingOptions
+            @OptionGroup var target: ImageArguments
+            @OptionGroup var asking: ClientOptions
             func run() async throws {
                 let (spec, words) = try target.split(["key", "value"])
                 try await SettingsOwner.image(spec).set(words[0], to: words[1], asking)
@@ -168,8 +168,8 @@ struct ConfigCommand: AsyncParsableCommand {
         struct Remove: AsyncParsableCommand {
             static let configuration = CommandConfiguration(
                 commandName: "remove", abstract: "Remove a value of an image.", aliases: ["rm"])
-            @OptionGroup var target: ImageAndWords
-            @OptionGroup var asking: AskingOptions
+            @OptionGroup var target: ImageArguments
+            @OptionGroup var asking: ClientOptions
             func run() async throws {
                 let (spec, words) = try target.split(["key"])
                 try await SettingsOwner.image(spec).set(words[0], to: nil, asking)
@@ -198,7 +198,7 @@ private enum SettingsOwner {
     }
 
     /// Shows all settings that have an effect, and those that were made for the image or the pool, with the source of each.
-    func list(_ asking: AskingOptions) async throws {
+    func list(_ asking: ClientOptions) async throws {
         try await asking.rbd { cluster in
             let (own, shared) = try await settings(in: cluster)
             let standard = ImageSetting.all.map { ($0.name, $0.standard) }
@@ -218,7 +218,7 @@ private enum SettingsOwner {
     }
 
     /// Shows the value that was set for this image or pool itself.
-    func show(_ key: String, _ asking: AskingOptions) async throws {
+    func show(_ key: String, _ asking: ClientOptions) async throws {
         try await asking.rbd { cluster in
             try ImageSetting.check(key)
             let (own, shared) = try await settings(in: cluster)
@@ -229,7 +229,7 @@ private enum SettingsOwner {
     }
 
     /// Changes a setting, or removes it if `value` is nil. Clients that have images open follow it immediately.
-    func set(_ key: String, to value: String?, _ asking: AskingOptions) async throws {
+    func set(_ key: String, to value: String?, _ asking: ClientOptions) async throws {
         // Errors that can be found without a cluster are reported before connecting.
         if let value { do throws(RBDError) { try ImageSetting.check(key, value) } catch { throw CommandError(error) } }
         try await asking.rbd { cluster in

@@ -4,13 +4,13 @@ import RBD
 import Wire
 
 /// The source and the destination of a copy.
-struct CopyOptions: ParsableArguments, NamesThings {
+struct CopyOptions: ParsableArguments, NamesTargets {
     @OptionGroup var source: SnapshotOptionsGroup
     @Argument(help: ArgumentHelp("The new image, as [pool/]image.", valueName: "dest-image-spec")) var target: String?
     @OptionGroup var destination: DestinationOptions
     @OptionGroup var layout: LayoutOptions
     @OptionGroup var progress: ProgressOptions
-    @OptionGroup var asking: AskingOptions
+    @OptionGroup var asking: ClientOptions
 
     private var specs: (old: ImageSpec, new: ImageSpec) {
         get throws(CommandError) {
@@ -79,7 +79,7 @@ extension RBDCommand {
         @OptionGroup var target: ImageOptionsGroup
         @OptionGroup var sparse: SparseOptions
         @OptionGroup var progress: ProgressOptions
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         func run() async throws {
             let (spec, grain) = (try target.imageSpec, try sparse.grain)
             try await asking.rbd { cluster in

@@ -5,7 +5,7 @@ import RBD
 import Wire
 
 extension RBDCommand {
-    struct Export: AsyncParsableCommand, NamesThings {
+    struct Export: AsyncParsableCommand, NamesTargets {
         static let configuration = CommandConfiguration(
             commandName: "export", abstract: "Write an image, or a snapshot of it, to a file.",
             discussion: "The file gets its name when it is complete. Holes of the image become holes of the file.")
@@ -17,7 +17,7 @@ extension RBDCommand {
         @Option(help: "The same.") var path: String?
         @Option(help: "1: the bytes of the image. 2: the image with its snapshots.") var exportFormat = ExportForm.raw
         @OptionGroup var progress: ProgressOptions
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         var things: [String] { get throws { [try target.specAndWord(file).0.description] } }
 
         func run() async throws {
@@ -87,7 +87,7 @@ extension RBDCommand {
         }
     }
 
-    struct ExportDiff: AsyncParsableCommand, NamesThings {
+    struct ExportDiff: AsyncParsableCommand, NamesTargets {
         static let configuration = CommandConfiguration(
             commandName: "export-diff", abstract: "Write the changes since a snapshot to a file.")
         @OptionGroup var target: SnapshotOptionsGroup
@@ -97,7 +97,7 @@ extension RBDCommand {
         @Option(help: "The earlier snapshot. Default: none, which shows all data of the image.") var fromSnap: Name?
         @Flag(help: "Write changed objects as a whole.") var wholeObject = false
         @OptionGroup var progress: ProgressOptions
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         var things: [String] { get throws { [try target.specAndWord(file).0.description] } }
 
         func run() async throws {
@@ -141,7 +141,7 @@ extension Cluster {
     /// one is being moved.
     func opened(_ spec: ImageSpec) async throws -> (ImageSpec, RADOSPool) {
         var found = spec
-        let (pool, name) = try await OpenedImage.leading(to: spec.image, in: try await pool(spec.place))
+        let (pool, name) = try await AsyncImage.leading(to: spec.image, in: try await pool(spec.place))
         found.image = name
         return (found, pool)
     }

@@ -8,8 +8,8 @@ extension RBDCommand {
             subcommands: [Enable.self, Disable.self])
 
         struct Choice: ParsableArguments {
-            @OptionGroup var target: ImageAndWords
-            @OptionGroup var asking: AskingOptions
+            @OptionGroup var target: ImageArguments
+            @OptionGroup var asking: ClientOptions
             func run(isOn: Bool) async throws {
                 let (spec, words) = try target.split(["feature"], orMore: true)
                 let features = try NewImage.features(named: words)

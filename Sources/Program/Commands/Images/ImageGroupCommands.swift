@@ -18,7 +18,7 @@ struct ImageGroupCommand: AsyncParsableCommand {
     struct Create: AsyncParsableCommand {
         static let configuration = CommandConfiguration(commandName: "create", abstract: "Create a group.")
         @OptionGroup var target: GroupOptions
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         func run() async throws {
             let group = try target.spec()
             try await asking.groups(in: group.place) { try await $0.create(group.image) }
@@ -29,7 +29,7 @@ struct ImageGroupCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "ls", abstract: "Show the groups of a pool.", aliases: ["list"])
         @OptionGroup var place: PlaceGroup
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         func run() async throws {
             let place = try place.spec
             try await asking.groups(in: place) { groups in
@@ -44,20 +44,20 @@ struct ImageGroupCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "rm", abstract: "Remove a group with its snapshots; its images stay.", aliases: ["remove"])
         @OptionGroup var target: GroupOptions
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         func run() async throws {
             let group = try target.spec()
             try await asking.groups(in: group.place) { try await $0.remove(group.image) }
         }
     }
 
-    struct Rename: AsyncParsableCommand, NamesThings {
+    struct Rename: AsyncParsableCommand, NamesTargets {
         static let configuration = CommandConfiguration(commandName: "rename", abstract: "Give a group another name.")
         @OptionGroup var target: GroupOptions
         @Option(help: "The pool of the new name: that of the old one.") var destPool: Name?
         @Option(help: "The namespace of the new name: that of the old one.") var destNamespace: Name?
         @Option(help: "The group's new name.") var destGroup: String?
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         private var specs: (old: ImageGroupSpec, new: ImageGroupSpec) {
             get throws(CommandError) {
                 let (group, words) = try target.split(destGroup == nil ? ["new name"] : [])
@@ -78,7 +78,7 @@ struct ImageGroupCommand: AsyncParsableCommand {
 }
 
 /// The group that a command is about, as a word or as options, and the other words that the command takes.
-struct GroupOptions: ParsableArguments, NamesThings {
+struct GroupOptions: ParsableArguments, NamesTargets {
     @Argument(
         help: ArgumentHelp("The group, as [pool/]group; then what else the command takes.", valueName: "group-spec"))
     var words: [String] = []
@@ -93,7 +93,7 @@ struct GroupOptions: ParsableArguments, NamesThings {
         let spec = try ImageSpec(
             spec: group == nil ? words.popFirst() : nil, pool: pool, namespace: namespace, image: group,
             snapshot: snapshot)
-        return (spec, try ImageAndWords.check(words, others, orMore: orMore))
+        return (spec, try ImageArguments.check(words, others, orMore: orMore))
     }
 
     var things: [String] { get throws { [try split([], orMore: true).group.description] } }
@@ -108,7 +108,7 @@ struct ImageGroupMembers: AsyncParsableCommand {
     struct Add: AsyncParsableCommand {
         static let configuration = CommandConfiguration(commandName: "add", abstract: "Put an image into a group.")
         @OptionGroup var target: MemberOptions
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         func run() async throws {
             let (group, image) = try target.specsOfOnePlace
             try await asking.groups(in: group.place) { try await $0.add(image.image, to: group.image) }
@@ -119,7 +119,7 @@ struct ImageGroupMembers: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "ls", abstract: "Show the images of a group.", aliases: ["list"])
         @OptionGroup var target: GroupOptions
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
 
         private struct Row: Report {
             var image: Name
@@ -146,7 +146,7 @@ struct ImageGroupMembers: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "rm", abstract: "Take an image out of a group.", aliases: ["remove"])
         @OptionGroup var target: MemberOptions
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         func run() async throws {
             let (group, image) = try target.specsOfOnePlace
             try await asking.groups(in: group.place) { try await $0.remove(image.image, from: group.image) }
@@ -155,7 +155,7 @@ struct ImageGroupMembers: AsyncParsableCommand {
 }
 
 /// A group and an image, as words or as options.
-struct MemberOptions: ParsableArguments, NamesThings {
+struct MemberOptions: ParsableArguments, NamesTargets {
     @Argument(help: ArgumentHelp("The group and the image, as [pool/]group and [pool/]image.", valueName: "spec"))
     var words: [String] = []
     @Option(name: .shortAndLong, help: "The pool of both.") var pool: Name?
@@ -175,7 +175,7 @@ struct MemberOptions: ParsableArguments, NamesThings {
             let imageSpec = try ImageSpec(
                 spec: image == nil ? words.popFirst() : nil, pool: imagePool ?? pool, namespace: imageNamespace,
                 image: image?.text)
-            _ = try ImageAndWords.check(words, [])
+            _ = try ImageArguments.check(words, [])
             return (groupSpec, imageSpec)
         }
     }
@@ -193,7 +193,7 @@ struct MemberOptions: ParsableArguments, NamesThings {
 }
 
 /// The snapshot of a group that a command is about.
-struct GroupSnapshotOptions: ParsableArguments, NamesThings {
+struct GroupSnapshotOptions: ParsableArguments, NamesTargets {
     @OptionGroup var target: GroupOptions
     @Option(help: "The snapshot's name.") var snap: Name?
 
@@ -228,7 +228,7 @@ struct ImageGroupSnapshots: AsyncParsableCommand {
             name: [.customLong("skip-quiesce"), .customLong("ignore-quiesce-error")],
             help: "For scripts written for Ceph: there are no hooks.")
         var isSoAnyway = false
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         func run() async throws {
             let (group, snapshot) = try target.spec
             try await asking.groups(in: group.place) { try await $0.createSnapshot(snapshot, of: group.image) }
@@ -239,7 +239,7 @@ struct ImageGroupSnapshots: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "ls", abstract: "Show the snapshots of a group.", aliases: ["list"])
         @OptionGroup var target: GroupOptions
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
 
         private struct Row: Report {
             var snapshot: Name
@@ -264,7 +264,7 @@ struct ImageGroupSnapshots: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "rm", abstract: "Remove a snapshot of a group.", aliases: ["remove"])
         @OptionGroup var target: GroupSnapshotOptions
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         func run() async throws {
             let (group, snapshot) = try target.spec
             try await asking.groups(in: group.place) { try await $0.removeSnapshot(snapshot, of: group.image) }
@@ -276,7 +276,7 @@ struct ImageGroupSnapshots: AsyncParsableCommand {
             commandName: "rename", abstract: "Give a snapshot of a group another name.")
         @OptionGroup var target: GroupSnapshotOptions
         @Option(help: "Its new name.") var destSnap: Name?
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         func run() async throws {
             let (spec, words) = try target.split(destSnap == nil ? ["new name"] : [])
             let name = destSnap ?? Name(words.first ?? "")
@@ -292,7 +292,7 @@ struct ImageGroupSnapshots: AsyncParsableCommand {
             commandName: "rollback", abstract: "Restore all images of a group to a snapshot.")
         @OptionGroup var target: GroupSnapshotOptions
         @OptionGroup var progress: ProgressOptions
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         func run() async throws {
             let (group, snapshot) = try target.spec
             try await asking.rbd { cluster in
@@ -306,7 +306,7 @@ struct ImageGroupSnapshots: AsyncParsableCommand {
     }
 }
 
-extension AskingOptions {
+extension ClientOptions {
     /// Runs a command on the groups of a pool or namespace.
     fileprivate func groups(in place: PoolSpec, _ body: (ImageGroups) async throws -> Void) async throws {
         try await images(in: place) { try await body(ImageGroups($0, pool: $0.poolID)) }

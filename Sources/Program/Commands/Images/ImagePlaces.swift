@@ -3,7 +3,7 @@ import RADOS
 import RBD
 import Wire
 
-extension AskingOptions {
+extension ClientOptions {
     /// Runs a command on images of the cluster.
     func rbd(_ body: (Cluster) async throws -> Void) async throws {
         try await withCluster { connection in

@@ -10,7 +10,7 @@ extension RBDCommand {
         static let configuration = CommandConfiguration(
             commandName: "watch", abstract: "Show the notifications of an image, until enter is pressed.")
         @OptionGroup var target: ImageOptionsGroup
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
 
         /// Shows each announced change of an image, until standard input has a line or ends.
         func run() async throws {

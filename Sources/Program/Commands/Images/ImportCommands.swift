@@ -5,7 +5,7 @@ import RBD
 import Wire
 
 extension RBDCommand {
-    struct Import: AsyncParsableCommand, NamesThings {
+    struct Import: AsyncParsableCommand, NamesTargets {
         static let configuration = CommandConfiguration(
             commandName: "import", abstract: "Create an image from a file.",
             discussion: "The image appears when it is complete. An export of format 2 is recognised by its beginning.")
@@ -22,7 +22,7 @@ extension RBDCommand {
         @OptionGroup var sparse: SparseOptions
         @Option(help: "1: the bytes of an image. 2: an image with its snapshots.") var exportFormat: ExportForm?
         @OptionGroup var progress: ProgressOptions
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         private var names: (path: String, image: ImageSpec) {
             get throws(CommandError) {
                 // With --path, the only word is the image.
@@ -74,7 +74,7 @@ extension RBDCommand {
         }
     }
 
-    struct ImportDiff: AsyncParsableCommand, NamesThings {
+    struct ImportDiff: AsyncParsableCommand, NamesTargets {
         static let configuration = CommandConfiguration(
             commandName: "import-diff", abstract: "Apply the changes in a file of `export-diff` to an image.",
             discussion: "If the command is interrupted, repeat it: the snapshot is taken at the end.")
@@ -85,7 +85,7 @@ extension RBDCommand {
         @OptionGroup var place: PlaceOptions
         @OptionGroup var sparse: SparseOptions
         @OptionGroup var progress: ProgressOptions
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         private var image: ImageSpec {
             get throws(CommandError) {
                 let found = try ImageSpec(
@@ -122,7 +122,7 @@ extension RBDCommand {
         @Option(help: "The same.") var path: String?
         @OptionGroup var progress: ProgressOptions
         /// Scripts pass the same options to every command.
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         func run() async throws {
             let (first, second, path) = (first, second, try FileArgument.required(file, path))
             try await progress.runInterruptible("Merging image diff") { _ in

@@ -12,7 +12,7 @@ extension RBDCommand {
             commandName: "ls", abstract: "Show the images of a pool.", aliases: ["list"])
         @OptionGroup var place: PlaceGroup
         @Flag(name: .shortAndLong, help: "Show a table.") var long = false
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
 
         /// If some images cannot be read, the others are shown first, and then the error names these.
         func run() async throws {
@@ -77,12 +77,12 @@ extension RBDCommand {
         }
     }
 
-    struct Info: AsyncParsableCommand, NamesThings {
+    struct Info: AsyncParsableCommand, NamesTargets {
         static let configuration = CommandConfiguration(
             commandName: "info", abstract: "Show the properties of an image, or of a snapshot of it.")
         @OptionGroup var target: SnapshotOptionsGroup
         @Option(help: "The image's id, also of one in the trash.") var imageId: String?
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
 
         private var image: ChosenImage {
             get throws(CommandError) {
@@ -125,7 +125,7 @@ extension RBDCommand {
     struct Status: AsyncParsableCommand {
         static let configuration = CommandConfiguration(commandName: "status", abstract: "Show who has an image open.")
         @OptionGroup var target: ImageOptionsGroup
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         func run() async throws {
             let spec = try target.imageSpec
             try await asking.images(in: spec.place) { images in

@@ -14,7 +14,7 @@ struct LockCommand: AsyncParsableCommand {
             commandName: "ls", abstract: "Show the locks of an image. The client that writes to it holds `auto`.",
             aliases: ["list"])
         @OptionGroup var target: ImageOptionsGroup
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
 
         private struct Row: Report {
             /// The id of the lock.
@@ -55,10 +55,10 @@ struct LockCommand: AsyncParsableCommand {
     struct Add: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "add", abstract: "Take an advisory lock: others can see it, but it stops no NBD client.")
-        @OptionGroup var target: ImageAndWords
+        @OptionGroup var target: ImageArguments
         @Option(help: ArgumentHelp("Share the lock with others that give the same tag.", valueName: "tag"))
         var shared: Name?
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
 
         /// Refused while a client writes the image, because the holder of a lock expects to be alone.
         func run() async throws {
@@ -73,8 +73,8 @@ struct LockCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "rm", abstract: "Take a lock away from its holder; `auto` ends its writes.",
             aliases: ["remove"])
-        @OptionGroup var target: ImageAndWords
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var target: ImageArguments
+        @OptionGroup var asking: ClientOptions
 
         func run() async throws {
             let (spec, words) = try target.split(["lock's name", "locker"])

@@ -13,7 +13,7 @@ struct MetadataCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "list", abstract: "Show the keys and values of an image.", aliases: ["ls"])
         @OptionGroup var target: ImageOptionsGroup
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         func run() async throws {
             let spec = try target.imageSpec
             try await asking.images(in: spec.place) { images in
@@ -33,8 +33,8 @@ struct MetadataCommand: AsyncParsableCommand {
 
     struct Get: AsyncParsableCommand {
         static let configuration = CommandConfiguration(commandName: "get", abstract: "Show the value of a key.")
-        @OptionGroup var target: ImageAndWords
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var target: ImageArguments
+        @OptionGroup var asking: ClientOptions
         func run() async throws {
             let (spec, words) = try target.split(["key"])
             try await asking.images(in: spec.place) { images in
@@ -49,8 +49,8 @@ struct MetadataCommand: AsyncParsableCommand {
 
     struct Set: AsyncParsableCommand {
         static let configuration = CommandConfiguration(commandName: "set", abstract: "Set the value of a key.")
-        @OptionGroup var target: ImageAndWords
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var target: ImageArguments
+        @OptionGroup var asking: ClientOptions
         func run() async throws {
             let (spec, words) = try target.split(["key", "value"])
             try await asking.images(in: spec.place) { images in
@@ -63,8 +63,8 @@ struct MetadataCommand: AsyncParsableCommand {
     struct Remove: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "remove", abstract: "Remove a key with its value.", aliases: ["rm"])
-        @OptionGroup var target: ImageAndWords
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var target: ImageArguments
+        @OptionGroup var asking: ClientOptions
         func run() async throws {
             let (spec, words) = try target.split(["key"])
             try await asking.images(in: spec.place) { images in

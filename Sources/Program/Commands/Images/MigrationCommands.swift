@@ -14,7 +14,7 @@ extension RBDCommand {
                 """,
             subcommands: [Prepare.self, Execute.self, Commit.self, Abort.self])
 
-        struct Prepare: AsyncParsableCommand, NamesThings {
+        struct Prepare: AsyncParsableCommand, NamesTargets {
             static let configuration = CommandConfiguration(
                 commandName: "prepare", abstract: "Create the new image to which another one will be moved.")
             @OptionGroup var source: ImageOptionsGroup
@@ -25,7 +25,7 @@ extension RBDCommand {
             var target: String?
             @OptionGroup var destination: DestinationOptions
             @OptionGroup var layout: LayoutOptions
-            @OptionGroup var asking: AskingOptions
+            @OptionGroup var asking: ClientOptions
             private var specs: (old: ImageSpec, new: ImageSpec?) {
                 get throws(CommandError) {
                     // If options name the image, the first word is the new image.
@@ -64,7 +64,7 @@ extension RBDCommand {
                 abstract: "Copy the data to the new image. Repeat it to copy what has changed since.")
             @OptionGroup var target: ImageOptionsGroup
             @OptionGroup var progress: ProgressOptions
-            @OptionGroup var asking: AskingOptions
+            @OptionGroup var asking: ClientOptions
             func run() async throws {
                 let spec = try target.imageSpec
                 try await asking.rbd { cluster in
@@ -81,7 +81,7 @@ extension RBDCommand {
             @OptionGroup var target: ImageOptionsGroup
             @Flag(help: "For scripts written for Ceph: images with clones are not moved.") var force = false
             @OptionGroup var progress: ProgressOptions
-            @OptionGroup var asking: AskingOptions
+            @OptionGroup var asking: ClientOptions
             func run() async throws {
                 let spec = try target.imageSpec
                 try await asking.rbd { cluster in
@@ -97,7 +97,7 @@ extension RBDCommand {
                 commandName: "abort", abstract: "Remove the new image. The old one stays unchanged.")
             @OptionGroup var target: ImageOptionsGroup
             @OptionGroup var progress: ProgressOptions
-            @OptionGroup var asking: AskingOptions
+            @OptionGroup var asking: ClientOptions
             func run() async throws {
                 let spec = try target.imageSpec
                 try await asking.rbd { cluster in

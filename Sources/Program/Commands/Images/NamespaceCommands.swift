@@ -13,7 +13,7 @@ struct NamespaceCommand: AsyncParsableCommand {
     struct Create: AsyncParsableCommand {
         static let configuration = CommandConfiguration(commandName: "create", abstract: "Create a namespace.")
         @OptionGroup var place: PlaceGroup
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         func run() async throws {
             let place = try place.spec
             try await asking.namespaces(of: place) { try await $0.create(place.namespace, inside: $1) }
@@ -24,7 +24,7 @@ struct NamespaceCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "ls", abstract: "Show the namespaces of a pool.", aliases: ["list"])
         @OptionGroup var target: PoolGroup
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
 
         private struct Row: Report {
             var name: Name
@@ -45,7 +45,7 @@ struct NamespaceCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "rm", abstract: "Remove a namespace that has no images.", aliases: ["remove"])
         @OptionGroup var place: PlaceGroup
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         func run() async throws {
             let place = try place.spec
             try await asking.namespaces(of: place) { try await $0.remove(place.namespace, inside: $1) }
@@ -53,7 +53,7 @@ struct NamespaceCommand: AsyncParsableCommand {
     }
 }
 
-extension AskingOptions {
+extension ClientOptions {
     /// Passes on the namespaces of a pool, and the inside of the named one.
     fileprivate func namespaces(
         of place: PoolSpec, _ body: (Namespaces, RADOSPool) async throws -> Void

@@ -9,7 +9,7 @@ public struct NewImage: Sendable {
     /// Its layout.
     public let options: ImageOptions
     /// The requested layout, for commands that take the rest from another image.
-    let wish: LayoutWish
+    let wish: LayoutRequest
 
     /// Parses the command line, whose values may have units. Throws if something is wrong, before the cluster is asked.
     public init(
@@ -29,7 +29,7 @@ public struct NewImage: Sendable {
         let settings = CephSettings.given
         let model = try settings.layout
         do throws(RBDError) {
-            var wish = LayoutWish()
+            var wish = LayoutRequest()
             if let objectSize { wish.order = try SizeText.parseObjectSize(objectSize) }
             if let order {
                 guard objectSize == nil || order == wish.order else {

@@ -21,7 +21,7 @@ struct PerformanceCommand: AsyncParsableCommand {
     }
 
     /// Which images are shown, and in which order.
-    struct Choice: ParsableArguments, NamesThings {
+    struct Choice: ParsableArguments, NamesTargets {
         @Argument(help: ArgumentHelp("The pool, as pool[/namespace]. Default: all.", valueName: "pool-spec"))
         var word: Name?
         @Option(name: .shortAndLong, help: "The pool's name.") var pool: Name?
@@ -40,7 +40,7 @@ struct PerformanceCommand: AsyncParsableCommand {
         private static let (firstPeriod, period) = (Duration.seconds(2), Duration.seconds(5))
 
         /// Shows the images in use, `iterations` times or without end. `before` is printed before each output.
-        func show(iterations: Int?, before: String = "", _ asking: AskingOptions) async throws {
+        func show(iterations: Int?, before: String = "", _ asking: ClientOptions) async throws {
             let place = try place
             try await asking.rbd { cluster in
                 var counted = try await CountedImages(in: place, of: cluster)
@@ -67,7 +67,7 @@ struct PerformanceCommand: AsyncParsableCommand {
             commandName: "iostat", abstract: "Show the I/O of the images in use every five seconds.")
         @OptionGroup var choice: Choice
         @Option(help: "How many times to show it. Default: until Ctrl-C.") var iterations: Int?
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         func run() async throws {
             guard iterations ?? 1 > 0 else {
                 throw CommandError(errno: EINVAL, "--iterations is \(iterations ?? 0): give 1 or more")
@@ -81,7 +81,7 @@ struct PerformanceCommand: AsyncParsableCommand {
             commandName: "iotop",
             abstract: "Show the I/O of the images in use on a screen that refreshes, until Ctrl-C.")
         @OptionGroup var choice: Choice
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         func run() async throws {
             // Moves the cursor to the upper left corner, and clears everything below.
             try await choice.show(iterations: nil, before: "\u{1b}[H\u{1b}[J", asking)

@@ -13,7 +13,7 @@ extension RBDCommand {
             static let configuration = CommandConfiguration(
                 commandName: "stats", abstract: "Show how many images and snapshots there are, and how large.")
             @OptionGroup var place: PlaceGroup
-            @OptionGroup var asking: AskingOptions
+            @OptionGroup var asking: ClientOptions
 
             func run() async throws {
                 let place = try place.spec
@@ -35,7 +35,7 @@ extension RBDCommand {
                 commandName: "init", abstract: "Prepare a pool for images.")
             @OptionGroup var target: PoolGroup
             @Flag(help: "For scripts written for Ceph: it is always shown.") var force = false
-            @OptionGroup var asking: AskingOptions
+            @OptionGroup var asking: ClientOptions
             func run() async throws {
                 let pool = try target.name
                 try await asking.administrate {

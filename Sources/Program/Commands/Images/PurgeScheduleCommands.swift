@@ -16,7 +16,7 @@ struct PurgeScheduleCommand: AsyncParsableCommand {
         subcommands: [Add.self, List.self, Remove.self, Status.self], aliases: ["purge schedule"])
 
     /// The trash that a command is about.
-    struct Place: ParsableArguments, NamesThings {
+    struct Place: ParsableArguments, NamesTargets {
         @Option(name: .shortAndLong, help: "The pool's name.") var pool: Name?
         @Option(help: "The namespace's name.") var namespace: Name?
 
@@ -37,7 +37,7 @@ struct PurgeScheduleCommand: AsyncParsableCommand {
         @Argument(help: "A time of the day at which one of the purges is, as in 14:00 (UTC) or 14:00:00-05:00.")
         var startTime: String?
         @OptionGroup var place: Place
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
 
         func run() async throws {
             let (schedule, place) = (try Schedule(typed: interval, startTime), try place.spec)
@@ -58,7 +58,7 @@ struct PurgeScheduleCommand: AsyncParsableCommand {
             commandName: "ls", abstract: "Show schedules: of all pools unless one is named.", aliases: ["list"])
         @OptionGroup var place: Place
         @Flag(name: [.customShort("R"), .long], help: "Also those of the pool's namespaces.") var recursive = false
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
 
         private struct Row: Report {
             var pool: Name
@@ -107,7 +107,7 @@ struct PurgeScheduleCommand: AsyncParsableCommand {
         @Argument(help: "The schedule's interval. Default: all schedules.") var interval: String?
         @Argument(help: "Its time of the day, if it has one.") var startTime: String?
         @OptionGroup var place: Place
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
 
         /// If no place is named, this removes schedules that all pools have.
         func run() async throws {
@@ -135,7 +135,7 @@ struct PurgeScheduleCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "status", abstract: "Show when the trash is purged next.")
         @OptionGroup var place: Place
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
 
         private struct Row: Report {
             var poolName: Name

@@ -30,7 +30,7 @@ struct PlaceOptions: ParsableArguments {
 }
 
 /// The image that a command is about, as a spec or as options.
-struct ImageOptionsGroup: ParsableArguments, NamesThings {
+struct ImageOptionsGroup: ParsableArguments, NamesTargets {
     @Argument(help: ArgumentHelp("The image, as [pool/]image.", valueName: "image-spec"))
     var spec: String?
     @OptionGroup var place: PlaceOptions
@@ -78,7 +78,7 @@ extension RBDCommand {
         @OptionGroup var progress: ProgressOptions
         @Flag(help: "Let several clients write at once: leave out the feature exclusive-lock.") var imageShared = false
         @Flag(help: "For scripts written for Ceph: this is always the case.") var newFormat = false
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
 
         func run() async throws {
             let spec = try target.imageSpec
@@ -102,7 +102,7 @@ extension RBDCommand {
 
         /// Fills the whole space of a new image with zeros.
         private static func fill(_ name: Name, _ pool: RADOSPool, _ size: UInt64, _ report: Progress?) async throws {
-            try await OpenedImage.writing(to: name, in: pool) { writer in
+            try await AsyncImage.writing(to: name, in: pool) { writer in
                 let zeros = Bytes(repeating: 0, count: 4 << 20)
                 for offset in stride(from: 0, to: size, by: zeros.count) {
                     let count = Int(min(UInt64(zeros.count), size - offset))
@@ -121,7 +121,7 @@ extension RBDCommand {
         @Flag(help: "Allow a smaller size, which cuts off the end of the data.") var allowShrink = false
         @OptionGroup var progress: ProgressOptions
         @OptionGroup var machine: MachineOptions
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
 
         func run() async throws {
             let spec = try target.imageSpec
@@ -138,7 +138,7 @@ extension RBDCommand {
             commandName: "rm", abstract: "Remove an image and its data.", aliases: ["remove"])
         @OptionGroup var target: ImageOptionsGroup
         @OptionGroup var progress: ProgressOptions
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         func run() async throws {
             let spec = try target.imageSpec
             try await asking.rbd { cluster in

@@ -32,18 +32,18 @@ struct RenamingOptions: ParsableArguments {
 }
 
 extension RBDCommand {
-    struct Rename: AsyncParsableCommand, NamesThings {
+    struct Rename: AsyncParsableCommand, NamesTargets {
         static let configuration = CommandConfiguration(
             commandName: "rename", abstract: "Give an image another name; it may be in use.", aliases: ["mv"])
         @OptionGroup var names: RenamingOptions
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
 
         private var specs: (old: ImageSpec, new: ImageSpec) {
             get throws(CommandError) {
                 let (spec, words) = try names.old()
                 let destination = names.destination
                 let missing = destination.dest == nil ? ["new name"] : []
-                let other = try destination.spec(try ImageAndWords.check(words, missing).first, from: spec)
+                let other = try destination.spec(try ImageArguments.check(words, missing).first, from: spec)
                 guard spec.snapshot == nil, other.snapshot == nil else {
                     throw CommandError(errno: EINVAL, "a snapshot is named: give images, or see `rbd snap rename`")
                 }
@@ -61,13 +61,13 @@ extension RBDCommand {
 }
 
 extension SnapshotCommand {
-    struct Rename: AsyncParsableCommand, NamesThings {
+    struct Rename: AsyncParsableCommand, NamesTargets {
         static let configuration = CommandConfiguration(
             commandName: "rename", abstract: "Give a snapshot another name.")
         @OptionGroup var names: RenamingOptions
         @Option(help: "The snapshot's name.") var snap: Name?
         @Option(help: "The snapshot's new name.") var destSnap: Name?
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
 
         private var specs: (old: ImageSpec, new: ImageSpec) {
             get throws(CommandError) {
@@ -75,7 +75,7 @@ extension SnapshotCommand {
                 let destination = names.destination
                 // Without another spec, this is a new name within the same image.
                 let isSpec = destination.dest == nil && (destSnap == nil || !words.isEmpty)
-                let word = try ImageAndWords.check(words, isSpec ? ["new name"] : []).first
+                let word = try ImageArguments.check(words, isSpec ? ["new name"] : []).first
                 let same = word == nil && destination.dest == nil ? spec.image.text : nil
                 return (spec, try destination.spec(word ?? same, from: spec, snapshot: destSnap))
             }
@@ -106,7 +106,7 @@ extension SnapshotCommand {
                 commandName: "set", abstract: "Limit how many snapshots an image may have.")
             @OptionGroup var target: ImageOptionsGroup
             @Option(help: "How many.") var limit: UInt64
-            @OptionGroup var asking: AskingOptions
+            @OptionGroup var asking: ClientOptions
             func run() async throws {
                 let spec = try target.imageSpec
                 try await asking.images(in: spec.place) { try await $0.limitSnapshots(of: spec.image, to: limit) }
@@ -116,7 +116,7 @@ extension SnapshotCommand {
         struct Clear: AsyncParsableCommand {
             static let configuration = CommandConfiguration(commandName: "clear", abstract: "Remove the limit.")
             @OptionGroup var target: ImageOptionsGroup
-            @OptionGroup var asking: AskingOptions
+            @OptionGroup var asking: ClientOptions
             func run() async throws {
                 let spec = try target.imageSpec
                 try await asking.images(in: spec.place) { try await $0.limitSnapshots(of: spec.image, to: nil) }

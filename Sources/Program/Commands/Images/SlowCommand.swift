@@ -15,7 +15,7 @@ struct SlowCommand: AsyncParsableCommand {
             still waiting. --format json has the form of Ceph's dump_historic_ops.
             """)
     @OptionGroup var target: ImageOptionsGroup
-    @OptionGroup var asking: AskingOptions
+    @OptionGroup var asking: ClientOptions
 
     func run() async throws {
         let spec = try target.imageSpec

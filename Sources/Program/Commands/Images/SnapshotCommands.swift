@@ -16,7 +16,7 @@ struct SnapshotCommand: AsyncParsableCommand {
 }
 
 /// The snapshot that a command is about, as a spec or as options.
-struct SnapshotOptionsGroup: ParsableArguments, NamesThings {
+struct SnapshotOptionsGroup: ParsableArguments, NamesTargets {
     @Argument(help: ArgumentHelp("The snapshot, as [pool/]image@snap.", valueName: "snap-spec"))
     var spec: String?
     @OptionGroup var place: PlaceOptions
@@ -54,7 +54,7 @@ extension SnapshotCommand {
             help: "For scripts written for Ceph: there are no hooks.")
         var isSoAnyway = false
         @OptionGroup var progress: ProgressOptions
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         func run() async throws {
             let (spec, snapshot) = try target.snapshotSpec
             try await asking.rbd { cluster in
@@ -71,7 +71,7 @@ extension SnapshotCommand {
         @OptionGroup var target: ChosenImageOptions
         @Flag(name: .shortAndLong, help: "Also show snapshots of groups, and removed ones that have clones.")
         var all = false
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
 
         func run() async throws {
             let image = try target.image
@@ -114,7 +114,7 @@ extension SnapshotCommand {
         @Option(help: "The snapshot's number, as `snap ls` shows it.") var snapId: UInt64?
         @Flag(help: "Flatten its clones and remove its protection first.") var force = false
         @OptionGroup var progress: ProgressOptions
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
 
         func run() async throws {
             let (image, snapshot) = try target.choice(number: snapId)
@@ -156,7 +156,7 @@ extension SnapshotCommand {
             abstract: "Remove all snapshots of an image that are not protected.")
         @OptionGroup var target: ChosenImageOptions
         @OptionGroup var progress: ProgressOptions
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
 
         func run() async throws {
             let image = try target.image
@@ -183,7 +183,7 @@ extension SnapshotCommand {
             abstract: "Restore an image to a snapshot.", aliases: ["revert"])
         @OptionGroup var target: SnapshotOptionsGroup
         @OptionGroup var progress: ProgressOptions
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
 
         func run() async throws {
             let (spec, snapshot) = try target.snapshotSpec
@@ -205,7 +205,7 @@ extension SnapshotCommand {
         static let configuration = CommandConfiguration(
             commandName: "protect", abstract: "Prevent a snapshot from being removed.")
         @OptionGroup var target: ChosenSnapshotOptions
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         func run() async throws {
             try await target.protect(true, asking)
         }
@@ -215,7 +215,7 @@ extension SnapshotCommand {
         static let configuration = CommandConfiguration(
             commandName: "unprotect", abstract: "Allow a snapshot to be removed again.")
         @OptionGroup var target: ChosenSnapshotOptions
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         func run() async throws {
             try await target.protect(false, asking)
         }

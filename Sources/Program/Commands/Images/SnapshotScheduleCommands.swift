@@ -18,20 +18,20 @@ struct SnapshotScheduleCommand: AsyncParsableCommand {
         subcommands: [Add.self, List.self, Remove.self, Status.self])
 
     /// What a schedule is for.
-    struct Target: ParsableArguments, NamesThings {
+    struct Target: ParsableArguments, NamesTargets {
         @Option(name: .shortAndLong, help: "The pool's name.") var pool: Name?
         @Option(help: "The namespace's name.") var namespace: Name?
         @Option(help: ArgumentHelp("An image, as [pool/]image.", valueName: "image-spec")) var image: String?
         @Option(help: ArgumentHelp("A group, as [pool/]group.", valueName: "group-spec")) var group: String?
 
-        var thing: ScheduledThing? {
+        var thing: ScheduleTarget? {
             get throws(CommandError) {
-                try ScheduledThing(pool: pool, namespace: namespace, image: image, group: group)
+                try ScheduleTarget(pool: pool, namespace: namespace, image: image, group: group)
             }
         }
 
         /// For commands that change something.
-        var named: ScheduledThing {
+        var named: ScheduleTarget {
             get throws(CommandError) {
                 guard let thing = try thing else {
                     throw CommandError(errno: EINVAL, "nothing is named: give --pool, --image or --group")
@@ -58,7 +58,7 @@ struct SnapshotScheduleCommand: AsyncParsableCommand {
                 """, valueName: "periods"))
         var keep: String
         @OptionGroup var target: Target
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         func run() async throws {
             let (schedule, keep, thing) = (
                 try Schedule(typed: interval, startTime), try Retention(typed: keep), try target.named
@@ -88,7 +88,7 @@ struct SnapshotScheduleCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "ls", abstract: "Show schedules: all unless something is named.", aliases: ["list"])
         @OptionGroup var target: Target
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         func run() async throws {
             let thing = try target.thing
             try await asking.rbd { cluster in
@@ -105,7 +105,7 @@ struct SnapshotScheduleCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "rm", abstract: "Remove a schedule; the snapshots that it has made stay.", aliases: ["remove"])
         @OptionGroup var target: Target
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         func run() async throws {
             let thing = try target.named
             try await asking.rbd { cluster in
@@ -122,7 +122,7 @@ struct SnapshotScheduleCommand: AsyncParsableCommand {
             commandName: "status",
             abstract: "Show the last and the next run of schedules, and what is kept longer, and why.")
         @OptionGroup var target: Target
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         func run() async throws {
             let thing = try target.thing
             try await asking.rbd { cluster in
@@ -159,17 +159,17 @@ extension Cluster {
 
     /// The schedules of what is named, and of all that is in it.
     fileprivate func snapshotSchedules(
-        of thing: ScheduledThing?
-    ) async throws -> [(thing: ScheduledThing, schedule: SnapshotSchedule)] {
+        of thing: ScheduleTarget?
+    ) async throws -> [(thing: ScheduleTarget, schedule: SnapshotSchedule)] {
         let isPlace = thing == nil || thing?.subject == .place
         let found = try await find(in: thing?.place, isAlone: !isPlace) { try await SnapshotSchedules($0).list() }
-        return found.flatMap { place, schedules in schedules.map { (ScheduledThing(place, $0.subject), $0) } }
+        return found.flatMap { place, schedules in schedules.map { (ScheduleTarget(place, $0.subject), $0) } }
             .filter { isPlace || $0.0 == thing }
     }
 }
 
 /// What gets snapshots by a schedule, as people name it: a pool, a namespace, an image or a group.
-struct ScheduledThing: Hashable, CustomStringConvertible {
+struct ScheduleTarget: Hashable, CustomStringConvertible {
     var place: PoolSpec
     var subject: SnapshotSchedule.Subject
 
@@ -232,7 +232,7 @@ private struct Row: Report {
     /// `24h,7d,4w`.
     var keep: String
 
-    init(_ thing: ScheduledThing, _ schedule: SnapshotSchedule) {
+    init(_ thing: ScheduleTarget, _ schedule: SnapshotSchedule) {
         (pool, namespace) = (thing.place.pool, thing.place.namespace)
         switch thing.subject {
         case .place: break
@@ -246,7 +246,7 @@ private struct Row: Report {
     var label: String {
         let place = PoolSpec(pool: pool, namespace: namespace)
         let subject: SnapshotSchedule.Subject = image.map { .image($0) } ?? group.map { .group($0) } ?? .place
-        return ScheduledThing(place, subject).label
+        return ScheduleTarget(place, subject).label
     }
 
     var every: String { startTime.isEmpty ? interval : "\(interval) from \(startTime)" }
@@ -266,7 +266,7 @@ private struct StatusRow: Report {
     /// Why the last try was not complete; empty where it was.
     var problem: String
 
-    init(_ thing: ScheduledThing, _ schedule: SnapshotSchedule, _ kept: [SnapshotNeed: Int]) {
+    init(_ thing: ScheduleTarget, _ schedule: SnapshotSchedule, _ kept: [SnapshotNeed: Int]) {
         self.schedule = Row(thing, schedule)
         (last, next) = (schedule.last.map { Layout.time($0) }, Layout.time(schedule.next))
         (protected, cloned, read) = (kept[.isProtected] ?? 0, kept[.hasClones] ?? 0, kept[.isRead] ?? 0)

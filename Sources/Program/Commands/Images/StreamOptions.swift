@@ -44,7 +44,7 @@ struct LayoutOptions: ParsableArguments {
     @Flag(help: "Let several clients write at once: leave out the feature exclusive-lock.") var imageShared = false
     @Flag(help: "For scripts written for Ceph: this is always the case.") var newFormat = false
 
-    var layout: LayoutWish {
+    var layout: LayoutRequest {
         get throws(CommandError) {
             try NewImage(
                 size: "1", objectSize: objectSize, order: order, format: imageFormat, features: features,

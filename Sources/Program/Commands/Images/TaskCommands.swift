@@ -19,7 +19,7 @@ struct ImageTaskCommand: AsyncParsableCommand {
         struct Flatten: AsyncParsableCommand {
             static let configuration = CommandConfiguration(commandName: "flatten", abstract: "Flatten a clone.")
             @OptionGroup var target: ImageOptionsGroup
-            @OptionGroup var asking: AskingOptions
+            @OptionGroup var asking: ClientOptions
             func run() async throws {
                 let spec = try target.imageSpec
                 try await asking.images(in: spec.place) {
@@ -32,7 +32,7 @@ struct ImageTaskCommand: AsyncParsableCommand {
         struct Remove: AsyncParsableCommand {
             static let configuration = CommandConfiguration(commandName: "remove", abstract: "Remove an image.")
             @OptionGroup var target: ImageOptionsGroup
-            @OptionGroup var asking: AskingOptions
+            @OptionGroup var asking: ClientOptions
             func run() async throws {
                 let spec = try target.imageSpec
                 try await asking.rbd {
@@ -50,7 +50,7 @@ struct ImageTaskCommand: AsyncParsableCommand {
                 static let configuration = CommandConfiguration(
                     commandName: "remove", abstract: "Remove an image in the trash for good.")
                 @OptionGroup var target: TrashedOptions
-                @OptionGroup var asking: AskingOptions
+                @OptionGroup var asking: ClientOptions
                 func run() async throws {
                     let id = try target.id
                     try await asking.images(in: id.place) {
@@ -69,7 +69,7 @@ struct ImageTaskCommand: AsyncParsableCommand {
             struct Execute: AsyncParsableCommand {
                 static let configuration = CommandConfiguration(commandName: "execute", abstract: "Copy the data.")
                 @OptionGroup var target: ImageOptionsGroup
-                @OptionGroup var asking: AskingOptions
+                @OptionGroup var asking: ClientOptions
                 func run() async throws {
                     let spec = try target.imageSpec
                     try await asking.rbd { cluster in
@@ -85,7 +85,7 @@ struct ImageTaskCommand: AsyncParsableCommand {
                 static let configuration = CommandConfiguration(
                     commandName: "commit", abstract: "Remove the old image.")
                 @OptionGroup var target: ImageOptionsGroup
-                @OptionGroup var asking: AskingOptions
+                @OptionGroup var asking: ClientOptions
                 func run() async throws {
                     let spec = try target.imageSpec
                     try await asking.rbd { cluster in
@@ -100,7 +100,7 @@ struct ImageTaskCommand: AsyncParsableCommand {
             struct Abort: AsyncParsableCommand {
                 static let configuration = CommandConfiguration(commandName: "abort", abstract: "Remove the new image.")
                 @OptionGroup var target: ImageOptionsGroup
-                @OptionGroup var asking: AskingOptions
+                @OptionGroup var asking: ClientOptions
                 func run() async throws {
                     let spec = try target.imageSpec
                     try await asking.rbd { cluster in
@@ -118,20 +118,20 @@ struct ImageTaskCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "list", abstract: "Show that no work is left.", aliases: ["ls"])
         @Argument(help: "A task's id.") var id: String?
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         func run() async throws { try await asking.rbd { _ in try asking.listTasks(id) } }
     }
 
     struct Cancel: AsyncParsableCommand {
         static let configuration = CommandConfiguration(commandName: "cancel", abstract: "Say that no work is left.")
         @Argument(help: "A task's id.") var id: String
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         func run() async throws { try await asking.rbd { _ in try asking.listTasks(id) } }
     }
 }
 
 // Each operation is already done, but scripts for Ceph expect a message about a task that has started.
-extension AskingOptions {
+extension ClientOptions {
     /// Describes what was done with an image.
     fileprivate func tellTask(_ action: String, _ message: String, of spec: ImageSpec) {
         showTask(action, "\(message) \(spec)", spec.place, ["image_name": spec.image])
@@ -148,12 +148,12 @@ extension AskingOptions {
         let task: JSONFields = [
             "sequence": 1, "id": UniqueID(using: &random).description, "message": message, "refs": refs,
         ]
-        output.show(text: output.asStructured.text(ScriptAnswer(task), as: XMLNames("task")))
+        output.show(text: output.asStructured.text(CephReport(task), as: XMLNames("task")))
     }
 
     /// Shows that there are no tasks, because each is done when its command ends. Throws ENOENT if one is named.
     fileprivate func listTasks(_ id: String?) throws(CommandError) {
         if let id { throw CommandError(errno: ENOENT, "there is no task '\(id)': each is done when its command ends") }
-        output.show(text: output.asStructured.text(ScriptAnswer([JSONFields]()), as: XMLNames("tasks")))
+        output.show(text: output.asStructured.text(CephReport([JSONFields]()), as: XMLNames("tasks")))
     }
 }

@@ -16,11 +16,11 @@ struct TrashCommand: AsyncParsableCommand {
             commandName: "mv", abstract: "Move an image to the trash.", aliases: ["move"])
         @OptionGroup var target: ImageOptionsGroup
         @Option(help: "When it expires, in a form that `date -d` accepts. Default: now.") var expiresAt = "now"
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         func run() async throws {
             let spec = try target.imageSpec
-            let now = SpokenTime.now
-            let expiry = try SpokenTime.parse(expiresAt, for: "--expires-at")
+            let now = DateExpression.now
+            let expiry = try DateExpression.parse(expiresAt, for: "--expires-at")
             guard expiry >= now else {
                 throw CommandError(errno: EINVAL, "--expires-at '\(expiresAt)' is in the past: give a later time")
             }
@@ -34,7 +34,7 @@ struct TrashCommand: AsyncParsableCommand {
         @OptionGroup var place: PlaceGroup
         @Flag(name: .shortAndLong, help: "All of them, as without it.") var all = false
         @Flag(name: .shortAndLong, help: "Show a table.") var long = false
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
 
         private struct Row: Report {
             var id: String
@@ -78,7 +78,7 @@ struct TrashCommand: AsyncParsableCommand {
         @OptionGroup var target: TrashedOptions
         @OptionGroup var progress: ProgressOptions
         @Flag(help: "Also remove an image whose time has not expired.") var force = false
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         func run() async throws {
             let id = try target.id
             try await asking.rbd { cluster in
@@ -94,7 +94,7 @@ struct TrashCommand: AsyncParsableCommand {
             commandName: "restore", abstract: "Take an image out of the trash.")
         @OptionGroup var target: TrashedOptions
         @Option(help: "Its new name. Default: the one that it had.") var image: Name?
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         func run() async throws {
             let id = try target.id
             try await asking.images(in: id.place) { try await $0.restore(id.id, as: image) }
@@ -114,7 +114,7 @@ struct TrashCommand: AsyncParsableCommand {
                 with those that expire first.
                 """)
         var threshold: Double?
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
 
         /// Images that cannot be removed are named at the end.
         func run() async throws {
@@ -127,7 +127,7 @@ struct TrashCommand: AsyncParsableCommand {
                     throw CommandError(errno: EINVAL, "--threshold is \(threshold): give a share from 0 to 1")
                 }
             }
-            let time = try SpokenTime.parse(expiredBefore ?? "now", for: "--expired-before")
+            let time = try DateExpression.parse(expiredBefore ?? "now", for: "--expired-before")
             try await asking.rbd { cluster in
                 try await progress.run("Removing images") { report in
                     let images = try await cluster.images(in: place)
@@ -172,7 +172,7 @@ struct TrashCommand: AsyncParsableCommand {
 }
 
 /// The image in the trash that a command is about, as a word or as options.
-struct TrashedOptions: ParsableArguments, NamesThings {
+struct TrashedOptions: ParsableArguments, NamesTargets {
     @Argument(help: ArgumentHelp("The image's id, as [pool/]id.", valueName: "image-id")) var word: String?
     @Option(name: .shortAndLong, help: "The pool's name.") var pool: Name?
     @Option(help: "The namespace's name.") var namespace: Name?

@@ -7,7 +7,7 @@ import Wire
 
 /// Commands of `rbd` that show where images have data.
 extension RBDCommand {
-    struct Usage: AsyncParsableCommand, NamesThings {
+    struct Usage: AsyncParsableCommand, NamesTargets {
         static let configuration = CommandConfiguration(
             commandName: "du", abstract: "Show how much space the images of a pool, or one of them, use.",
             discussion: """
@@ -18,7 +18,7 @@ extension RBDCommand {
         @Option(help: "Count only what has changed since this snapshot.") var fromSnap: Name?
         @Flag(help: "Add the space of snapshots to that of their images.") var mergeSnapshots = false
         @Flag(help: "For scripts written for Ceph: it is exact anyway.") var exact = false
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         /// The whole pool, if no image is named.
         private var pool: PoolSpec? {
             get throws(CommandError) {
@@ -86,7 +86,7 @@ extension RBDCommand {
         @OptionGroup var target: SnapshotOptionsGroup
         @Option(help: "The earlier snapshot. Default: none, which shows all data of the image.") var fromSnap: Name?
         @Flag(help: "Show changed objects as a whole.") var wholeObject = false
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         func run() async throws {
             let (spec, from, wholeObjects) = (try target.imageOrSnapshotSpec, fromSnap, wholeObject)
             try await asking.rbd { cluster in
@@ -95,7 +95,7 @@ extension RBDCommand {
                 let (info, snapshot, first) = try await images.moments(spec, since: from)
                 let ranges = try await images.occupied(
                     info, at: [snapshot?.id ?? .head] + (first.map { [$0.id] } ?? []))
-                let rows = try await OpenedImage.with(info.name, at: snapshot?.name, in: pool) { image in
+                let rows = try await AsyncImage.with(info.name, at: snapshot?.name, in: pool) { image in
                     try image.expect(info)
                     return try await DiffRow.all(of: image, since: first, in: ranges, wholeObjects)
                 }
@@ -188,7 +188,7 @@ private struct DiffRow: Report {
                 start = end
             }
         }
-        let question = from.map { ImageQuestion.hasChanged(since: $0.id) } ?? .hasData
+        let question = from.map { ImageQuery.hasChanged(since: $0.id) } ?? .hasData
         try await ImageSurvey(of: image, question, in: ranges, wholeObjects: wholeObjects).forEach { found in
             guard from != nil else { return found.forEach { add($0, true) } }
             // A changed range has data now, or was discarded.

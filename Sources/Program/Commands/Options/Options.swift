@@ -26,8 +26,8 @@ package struct ClusterOptions: ParsableArguments {
     package var cluster: String?
 
     /// The typed options, or else those from the environment.
-    private var words: ClusterWords {
-        ClusterWords(monitors: mon, file: conf, cluster: cluster).or(Calling.current.cluster)
+    private var words: ClusterArguments {
+        ClusterArguments(monitors: mon, file: conf, cluster: cluster).or(Calling.current.cluster)
     }
 
     /// Whether any option chooses a cluster.
@@ -80,7 +80,7 @@ package struct IdentityOptions: ParsableArguments {
 }
 
 /// How a command connects to the cluster and shows its result.
-package struct AskingOptions: ParsableArguments {
+package struct ClientOptions: ParsableArguments {
     package init() {}
 
     @OptionGroup var cluster: ClusterOptions

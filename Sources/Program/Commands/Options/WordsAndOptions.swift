@@ -4,13 +4,13 @@ import RBD
 import Wire
 
 /// A part of a command line that names the items that the command is about. Tests read this from all commands.
-package protocol NamesThings {
+package protocol NamesTargets {
     /// The named items, each with its full name.
     var things: [String] { get throws }
 }
 
 /// A command that takes a pool as its first word, and in no other way.
-protocol NamesPool: NamesThings {
+protocol NamesPool: NamesTargets {
     var pool: Name { get }
 }
 
@@ -19,7 +19,7 @@ extension NamesPool {
 }
 
 /// The words of a command on an image, as in `rbd`: the image's spec, unless options name it, and then other words.
-struct ImageAndWords: ParsableArguments, NamesThings {
+struct ImageArguments: ParsableArguments, NamesTargets {
     @Argument(
         help: ArgumentHelp("The image, as [pool/]image, unless --image names it; then what else the command takes."))
     var words: [String] = []
@@ -77,7 +77,7 @@ struct DestinationOptions: ParsableArguments {
 }
 
 /// The pool or namespace that a command is about, as a word or as options.
-struct PlaceGroup: ParsableArguments, NamesThings {
+struct PlaceGroup: ParsableArguments, NamesTargets {
     @Argument(help: ArgumentHelp("The pool, as pool[/namespace]. Default: rbd.", valueName: "pool-spec"))
     var word: Name?
     @Option(name: .shortAndLong, help: "The pool's name.") var pool: Name?
@@ -88,7 +88,7 @@ struct PlaceGroup: ParsableArguments, NamesThings {
 }
 
 /// The pool of a command for which namespaces do not matter.
-struct PoolGroup: ParsableArguments, NamesThings {
+struct PoolGroup: ParsableArguments, NamesTargets {
     @Argument(help: "The pool's name. Default: rbd.") var poolName: Name?
     @Option(name: .shortAndLong, help: "The pool's name.") var pool: Name?
 

@@ -63,7 +63,7 @@ struct RadosAdministration: Sendable {
 
     /// Shows JSON with the fields in the same order as Ceph's `rados`.
     func show(_ value: some JSONPart) {
-        output.show(text: output.asStructured.text(ScriptAnswer(value), as: XMLNames("report")))
+        output.show(text: output.asStructured.text(CephReport(value), as: XMLNames("report")))
     }
 
     /// Opens the pool.

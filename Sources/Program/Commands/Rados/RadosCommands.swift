@@ -20,7 +20,7 @@ struct RadosCommand: AsyncParsableCommand {
 struct PoolOptions: ParsableArguments {
     @Option(name: .shortAndLong, help: "The pool's name.") var pool: Name?
     @Option(name: [.customShort("N"), .long], help: "The namespace's name.") var namespace: Name?
-    @OptionGroup var asking: AskingOptions
+    @OptionGroup var asking: ClientOptions
 
     /// Runs `body` with the objects of the pool.
     func rados(_ body: (RadosAdministration) async throws -> Void) async throws {
@@ -39,7 +39,7 @@ extension RadosPoolCommand {
     func run() async throws { try await options.rados { try await run(in: $0) } }
 }
 
-extension AskingOptions {
+extension ClientOptions {
     /// Runs `body` with the objects of a pool.
     func rados(
         _ pool: Name, namespace: Name = "", _ body: (RadosAdministration) async throws -> Void

@@ -29,7 +29,7 @@ extension RadosCommand {
     struct ListPools: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "lspools", abstract: "Show the names of the pools.")
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         func run() async throws {
             try await asking.withCluster { connection in
                 let pools = try await connection.cluster.pools()
@@ -54,7 +54,7 @@ extension RadosCommand {
         static let configuration = CommandConfiguration(
             commandName: "list-inconsistent-pg", abstract: "Show the groups of a pool that have inconsistent objects.")
         @Argument(help: "The pool's name.") var name: Name
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         func run() async throws {
             try await asking.rados(name) { rados in
                 try await asking.administrate { try await $0.listInconsistentGroups(of: rados) }
@@ -67,7 +67,7 @@ extension RadosCommand {
             commandName: "list-inconsistent-obj",
             abstract: "Show the objects of a group that have inconsistent copies.")
         @Argument(help: "The group, such as 1.2f.") var pgid: String
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         func run() async throws { try await asking.actOnGroups { try await $0.listInconsistentObjects(pgid) } }
     }
 }

@@ -30,7 +30,7 @@ extension RadosCommand {
             commandName: "purge", abstract: "Remove all objects of a pool.")
         @Argument(help: "The pool's name.") var name: Name
         @Flag(help: "Yes.") var yesIReallyReallyMeanIt = false
-        @OptionGroup var asking: AskingOptions
+        @OptionGroup var asking: ClientOptions
         func run() async throws {
             try await asking.rados(name) { try await $0.purge(isMeant: yesIReallyReallyMeanIt) }
         }

@@ -97,13 +97,13 @@ final class BenchedImage: Sendable {
     }
 
     private let bench: ImageBench
-    private let image: OpenedImage
+    private let image: AsyncImage
     private let screen: Output
     private let data: Bytes
     private let start = NIODeadline.now()
     private let state: Mutex<State>
 
-    init(_ bench: ImageBench, _ image: OpenedImage, _ screen: Output) {
+    init(_ bench: ImageBench, _ image: AsyncImage, _ screen: Output) {
         (self.bench, self.image, self.screen) = (bench, image, screen)
         state = Mutex(
             State(

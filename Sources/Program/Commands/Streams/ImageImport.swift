@@ -13,11 +13,11 @@ enum ImageImport {
     }
 
     static func readHistory(
-        _ file: InputFile, to name: Name, _ pool: RADOSPool, _ wish: LayoutWish, _ grain: Int, _ report: Progress?
+        _ file: InputFile, to name: Name, _ pool: RADOSPool, _ wish: LayoutRequest, _ grain: Int, _ report: Progress?
     ) async throws {
         var input = StreamInput()
         var decoder = ExportDecoder()
-        var found = LayoutWish()
+        var found = LayoutRequest()
         var metadata: [Metadata] = []
         let header = try next(&input, file) { (input: inout StreamInput) throws(WireError) -> ExportRecord? in
             // The records before the diffs describe the image's layout. Options of the command take precedence.

@@ -13,7 +13,7 @@ struct PlannedRestart: Report, Hashable, Sendable {
 /// others serve. Finished parts are not repeated, so the same command continues after an interruption.
 package struct HostUpgrade: Sendable {
     private let services: any HostServices
-    private let turn: OwnTurn
+    private let turn: OwnMaintenanceLock
     private let output: Output
 
     /// How many seconds the daemons of a process have to serve again after it has started.
@@ -21,7 +21,7 @@ package struct HostUpgrade: Sendable {
     /// For how many seconds it may be absent in that time.
     private static let absences = 10
 
-    package init(_ services: any HostServices, _ turn: OwnTurn, output: Output) {
+    package init(_ services: any HostServices, _ turn: OwnMaintenanceLock, output: Output) {
         (self.services, self.turn, self.output) = (services, turn, output)
     }
 

@@ -6,7 +6,7 @@ import Wire
 ///
 /// Whatever people have named goes into it as text, never as HTML. The browser runs this script and no other: its policy has the checksums.
 enum StatusPage {
-    static let answer = DoorAnswer(
+    static let answer = MetricsResponse(
         Bytes(
             "<!doctype html><html lang=\"en\"><head><meta charset=\"utf-8\"><title>Nacre</title>"
                 + "<meta name=\"viewport\" content=\"width=device-width\"><style>\(style)</style></head>"

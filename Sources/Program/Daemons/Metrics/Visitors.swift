@@ -19,14 +19,14 @@ actor Visitors {
     private static let most = 4
     private static let patience: Duration = .seconds(60)
 
-    func overview(as key: Keyring.Entry?, from monitors: [Endpoint]) async -> DoorAnswer {
+    func overview(as key: Keyring.Entry?, from monitors: [Endpoint]) async -> MetricsResponse {
         do throws(RADOSError) {
             let reply = try await cluster(as: key, monitors).command(["overview"], timeout: .seconds(5))
-            if reply.errno == 0 { return DoorAnswer(reply.output, type: "application/json") }
-            return Self.needsKey(reply.errno) ? .wantsKey : DoorAnswer(.serviceUnavailable, reply.message)
+            if reply.errno == 0 { return MetricsResponse(reply.output, type: "application/json") }
+            return Self.needsKey(reply.errno) ? .wantsKey : MetricsResponse(.serviceUnavailable, reply.message)
         } catch {
             if let visit = visits.removeValue(forKey: key) { await visit.cluster.shutdown() }
-            return Self.needsKey(error.errno) ? .wantsKey : DoorAnswer(.serviceUnavailable, error.description)
+            return Self.needsKey(error.errno) ? .wantsKey : MetricsResponse(.serviceUnavailable, error.description)
         }
     }
 
@@ -68,10 +68,10 @@ actor Visitors {
     }
 }
 
-extension DoorAnswer {
+extension MetricsResponse {
     /// Has the browser ask for a name and a key.
-    fileprivate static var wantsKey: DoorAnswer {
-        var answer = DoorAnswer(
+    fileprivate static var wantsKey: MetricsResponse {
+        var answer = MetricsResponse(
             .unauthorized, "the cluster needs a key with mon 'allow r': its name is the user, and the key the password")
         answer.headers = [("WWW-Authenticate", "Basic realm=\"nacre\", charset=\"UTF-8\"")]
         return answer

@@ -7,7 +7,7 @@ import Wire
 /// Content that was stored and that no row names yet.
 struct StoredContent: Sendable {
     var size: UInt64
-    var place: ContentPlace
+    var place: ContentLocation
     /// The bytes themselves, where the leaf is to have them.
     var inLeaf = Bytes.empty
     /// The MD5.
@@ -79,7 +79,7 @@ extension S3Store {
                 size: body.received, place: .leaf, inLeaf: bytes, digest: body.digest, checksums: body.checksums)
         }
         let id = try await newBody()
-        let place = ContentPlace.body(id, order: S3Limits.pieceOrder)
+        let place = ContentLocation.body(id, order: S3Limits.pieceOrder)
         if let failure = await write(&first, buffers, of: owner, to: id, within: reservation) {
             abandon(place, after: failure)
             throw failure
@@ -148,7 +148,7 @@ extension S3Store {
 
     /// Removes a content of at most so many bytes. True when none of it is left.
     @discardableResult
-    func remove(_ place: ContentPlace, size: UInt64) async -> Bool {
+    func remove(_ place: ContentLocation, size: UInt64) async -> Bool {
         switch place {
         case .leaf: return true
         case .body(let id, let order):

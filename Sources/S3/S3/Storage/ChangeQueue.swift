@@ -14,7 +14,7 @@ final class ChangeQueue: Sendable {
 
     /// Changes that wait for a task to send them.
     struct Member: Sendable {
-        var changes: [LeafChange]
+        var changes: [IndexShardChange]
         /// When they were asked for.
         var since: Moment
         fileprivate var continuation: CheckedContinuation<Turn, Never>
@@ -32,7 +32,7 @@ final class ChangeQueue: Sendable {
     /// The changes that wait, for each leaf with a request in flight.
     private let waiting = Mutex<[Collector.Place: [Member]]>([:])
 
-    func join(_ place: Collector.Place, _ changes: [LeafChange], since: Moment) async -> Turn {
+    func join(_ place: Collector.Place, _ changes: [IndexShardChange], since: Moment) async -> Turn {
         await withCheckedContinuation { continuation in
             let isFirst = waiting.withLock { waiting in
                 guard waiting[place] != nil else {

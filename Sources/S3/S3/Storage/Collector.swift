@@ -119,9 +119,10 @@ extension S3Store {
         while !keys.isEmpty {
             let part = Array(keys.prefix(S3FormatLimits.changes))
             keys = keys.dropFirst(part.count)
-            let request = LeafRequest(bucket: place.bucket, now: now().milliseconds, changes: [.forget(keys: part)])
+            let request = IndexShardRequest(
+                bucket: place.bucket, now: now().milliseconds, changes: [.forget(keys: part)])
             let call = ClassCall(
-                LeafRequest.className, LeafRequest.method, input: request.encoded, changes: true)
+                IndexShardRequest.className, IndexShardRequest.method, input: request.encoded, changes: true)
             // The bucket may be gone, or the rows may be in another leaf by now: then they are come to there.
             _ = try await perform(
                 [.tryWhenFull, .call(call)], on: place.leaf, unless: [Errno.noEntry, Errno.stale], "removing garbage")
@@ -135,8 +136,8 @@ extension S3Store {
         var after = Bytes.empty
         while true {
             let steps: [ObjectOperation] = [
-                .getAttribute(name: LeafRange.attribute),
-                .listOmap(after: after, prefix: LeafRow.garbage.prefix, limit: UInt32(S3FormatLimits.changes)),
+                .getAttribute(name: IndexShardRange.attribute),
+                .listOmap(after: after, prefix: IndexShardRow.garbage.prefix, limit: UInt32(S3FormatLimits.changes)),
             ]
             guard let outputs = try await perform(steps, on: leaf, unless: [Errno.noEntry, Errno.noData], what) else {
                 return false
@@ -146,7 +147,7 @@ extension S3Store {
                 let all = try page.rows.map { row throws(WireError) in try Garbage(row) }
                 let due = all.filter { $0.due < end }
                 let next = page.hasMore && due.count == all.count ? page.rows.last?.key : nil
-                return (try LeafRange(decoding: outputs[0]).bucket, due, next)
+                return (try IndexShardRange(decoding: outputs[0]).bucket, due, next)
             }
             if !garbage.isEmpty { try await remove(garbage, of: Collector.Place(leaf: leaf, bucket: bucket)) }
             guard let next else { return true }

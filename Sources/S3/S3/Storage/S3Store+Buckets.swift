@@ -72,7 +72,7 @@ extension S3Store {
         let record = BucketRecord(id: UniqueID(using: &generator), owner: owner, created: created, location: location)
         let steps: [ObjectOperation] = [
             .create(exclusive: true), .setAttribute(name: BucketRecord.attribute, value: record.encoded),
-            .setAttribute(name: LeafRange.attribute, value: LeafRange(of: record.id).encoded),
+            .setAttribute(name: IndexShardRange.attribute, value: IndexShardRange(of: record.id).encoded),
         ]
         if try await perform(steps, on: BucketRecord.object(name), unless: [Errno.exists], what) == nil {
             guard let other = try await findBucket(name) else {
@@ -113,7 +113,8 @@ extension S3Store {
         let what = "removing bucket \(bucket.name)"
         let unsettled = OwnedBucket(created: bucket.record.created, isSettled: false).encoded
         let call = ClassCall(
-            LeafRequest.className, LeafRequest.removeMethod, input: .encoding { bucket.record.id.encode(into: &$0) },
+            IndexShardRequest.className, IndexShardRequest.removeMethod,
+            input: .encoding { bucket.record.id.encode(into: &$0) },
             changes: true)
         _ = try await perform(
             [.tryWhenFull, .assertExists, .setOmap(entries: [KeyValue(Self.row(bucket.name), unsettled)])],

@@ -6,17 +6,17 @@ import Synchronization
 import Wire
 
 /// How much a leaf may have.
-package struct LeafSizes: Sendable {
+package struct IndexShardSizes: Sendable {
     /// Objects, and bytes of their rows, above which a leaf is divided: what moves then goes into few requests to the cluster.
     package var objects: UInt64 = 10_000
     package var bytes: UInt64 = 6 << 20
 
     package init() {}
 
-    func isTooMuch(_ sums: LeafSums) -> Bool { sums.objects > objects || sums.rows > bytes }
+    func isTooMuch(_ sums: IndexShardUsage) -> Bool { sums.objects > objects || sums.rows > bytes }
 
     /// Whether two leaves with so much together are to be one.
-    func isLittle(_ sums: LeafSums) -> Bool { sums.objects < objects / 4 && sums.rows < bytes / 6 }
+    func isLittle(_ sums: IndexShardUsage) -> Bool { sums.objects < objects / 4 && sums.rows < bytes / 6 }
 }
 
 /// Leaves that have too much are divided, and those that have little are put together.
@@ -34,11 +34,11 @@ package struct LeafSizes: Sendable {
 extension S3Store {
     struct DividedLeaf: Hashable, Sendable {
         var bucket: UniqueID
-        var leaf: LeafID
+        var leaf: IndexShardID
     }
 
     /// Divides a leaf behind the answers to others.
-    func divide(_ leaf: LeafID, of bucket: Bucket) {
+    func divide(_ leaf: IndexShardID, of bucket: Bucket) {
         let place = DividedLeaf(bucket: bucket.record.id, leaf: leaf)
         guard dividing.withLock({ $0.insert(place).inserted }) else { return }
         Task {
@@ -50,10 +50,12 @@ extension S3Store {
     }
 
     /// The range of a leaf, and how much it has; nil when it is not there any more.
-    func state(of leaf: LeafID, in bucket: Bucket) async throws(S3Error) -> (range: LeafRange, sums: LeafSums)? {
+    func state(of leaf: IndexShardID, in bucket: Bucket) async throws(S3Error) -> (
+        range: IndexShardRange, sums: IndexShardUsage
+    )? {
         let what = "looking at a leaf of bucket \(bucket.name)"
         let steps: [ObjectOperation] = [
-            .getAttribute(name: LeafRange.attribute), .getOmap(keys: [LeafRow.sums.prefix]),
+            .getAttribute(name: IndexShardRange.attribute), .getOmap(keys: [IndexShardRow.sums.prefix]),
         ]
         guard
             let outputs = try await perform(
@@ -62,14 +64,14 @@ extension S3Store {
         return try decode(what) { () throws(WireError) in
             var reader = ByteReader(outputs[1])
             let rows = try reader.readArray(atMost: 1) { r throws(WireError) in try KeyValue(from: &r) }
-            let sums = try rows.first.map { row throws(WireError) in try LeafSums(decoding: row.value) }
-            return (try LeafRange(decoding: outputs[0]), sums ?? LeafSums())
+            let sums = try rows.first.map { row throws(WireError) in try IndexShardUsage(decoding: row.value) }
+            return (try IndexShardRange(decoding: outputs[0]), sums ?? IndexShardUsage())
         }
     }
 
     /// What became of a request that was to change a leaf.
     private enum Reshaping {
-        case done(LeafRange)
+        case done(IndexShardRange)
         /// The leaf is not as it was any more, or not there.
         case changed
         /// There is no room for the rows.
@@ -78,11 +80,11 @@ extension S3Store {
 
     /// Gives a leaf another range, with rows that come to it.
     private func reshape(
-        _ leaf: LeafID, of bucket: Bucket, _ change: LeafReshape, adding rows: [KeyValue] = []
+        _ leaf: IndexShardID, of bucket: Bucket, _ change: IndexShardReshape, adding rows: [KeyValue] = []
     ) async throws(S3Error) -> Reshaping {
         var change = change
         change.new.changes = change.old.changes + 1
-        let call = ClassCall(LeafRequest.className, LeafReshape.method, input: change.input, changes: true)
+        let call = ClassCall(IndexShardRequest.className, IndexShardReshape.method, input: change.input, changes: true)
         // Also in a full cluster: leaves are put together before a bucket can be removed.
         let steps: [ObjectOperation] =
             [.tryWhenFull, .assertExists] + (rows.isEmpty ? [] : [.setOmap(entries: rows)]) + [.call(call)]
@@ -97,7 +99,7 @@ extension S3Store {
 
     /// Does steps of a move. Returns 0, or which of these errnos the answer was, or that there is no room.
     private func outcome(
-        of steps: [ObjectOperation], on leaf: LeafID, in bucket: Bucket, _ errnos: Set<Int32>
+        of steps: [ObjectOperation], on leaf: IndexShardID, in bucket: Bucket, _ errnos: Set<Int32>
     ) async throws(S3Error) -> Int32 {
         do throws(RADOSError) { _ = try await index.perform(steps, on: leaf.object(of: bucket.name)) } catch {
             guard error.isAnswer, errnos.contains(error.errno) || [Errno.noSpace, Errno.quota].contains(error.errno)
@@ -110,22 +112,22 @@ extension S3Store {
     // MARK: Dividing
 
     /// Divides a leaf of the bucket with this name, if it has too much.
-    package func divideNow(_ leaf: LeafID, of name: Name) async throws(S3Error) {
+    package func divideNow(_ leaf: IndexShardID, of name: Name) async throws(S3Error) {
         try await divideNow(leaf, of: try await bucket(name))
     }
 
-    private func divideNow(_ leaf: LeafID, of bucket: Bucket) async throws(S3Error) {
+    private func divideNow(_ leaf: IndexShardID, of bucket: Bucket) async throws(S3Error) {
         guard let (range, sums) = try await state(of: leaf, in: bucket), range.bucket == bucket.record.id else {
             return
         }
         guard range.moving == nil else { return try await finishMove(of: leaf, in: bucket) }
         guard leafSizes.isTooMuch(sums), let middle = try await middle(of: leaf, in: bucket) else { return }
         // It is there before anybody could copy to it: so it cannot come back after it was removed.
-        let heir = LeafID(UInt64.random(in: 1 ... .max))
+        let heir = IndexShardID(UInt64.random(in: 1 ... .max))
         _ = try await perform([.create(exclusive: true)], on: heir.object(of: bucket.name), "dividing a bucket")
         var frozen = range
-        frozen.moving = LeafRange.Move(start: middle, other: heir, isArriving: false)
-        guard case .done = try await reshape(leaf, of: bucket, LeafReshape(range, to: frozen)) else {
+        frozen.moving = IndexShardRange.Move(start: middle, other: heir, isArriving: false)
+        guard case .done = try await reshape(leaf, of: bucket, IndexShardReshape(range, to: frozen)) else {
             _ = try await perform([.remove], on: heir.object(of: bucket.name), unless: [Errno.noEntry], "")
             return
         }
@@ -133,16 +135,17 @@ extension S3Store {
     }
 
     /// The name in the middle of a leaf; nil when it has fewer than two.
-    private func middle(of leaf: LeafID, in bucket: Bucket) async throws(S3Error) -> Bytes? {
-        let rows = try await rows(of: leaf.object(of: bucket.name), prefix: LeafRow.entry.prefix, "dividing a bucket")
-        return rows.count < 2 ? nil : LeafRow.name(in: rows[rows.count / 2].key).compacted()
+    private func middle(of leaf: IndexShardID, in bucket: Bucket) async throws(S3Error) -> Bytes? {
+        let rows = try await rows(
+            of: leaf.object(of: bucket.name), prefix: IndexShardRow.entry.prefix, "dividing a bucket")
+        return rows.count < 2 ? nil : IndexShardRow.name(in: rows[rows.count / 2].key).compacted()
     }
 
     /// All rows of a leaf that belong to names from one on, and what they come to.
     private func rows(
-        of leaf: LeafID, in bucket: Bucket, from start: Bytes, _ kinds: [LeafRow]
-    ) async throws(S3Error) -> (rows: [KeyValue], sums: LeafSums) {
-        var (found, sums): ([KeyValue], LeafSums) = ([], LeafSums())
+        of leaf: IndexShardID, in bucket: Bucket, from start: Bytes, _ kinds: [IndexShardRow]
+    ) async throws(S3Error) -> (rows: [KeyValue], sums: IndexShardUsage) {
+        var (found, sums): ([KeyValue], IndexShardUsage) = ([], IndexShardUsage())
         for kind in kinds {
             let all = try await rows(
                 of: leaf.object(of: bucket.name), after: Self.justBefore(kind.key(start)), prefix: kind.prefix,
@@ -153,7 +156,7 @@ extension S3Store {
                 let entry = try decode("dividing a bucket") { () throws(WireError) in
                     try ObjectEntry(decoding: row.value)
                 }
-                sums.add(entry, LeafRow.name(in: row.key))
+                sums.add(entry, IndexShardRow.name(in: row.key))
             }
         }
         return (found, sums)
@@ -166,13 +169,13 @@ extension S3Store {
     }
 
     /// Does what is left of a move that a leaf is in. All who meet it wait for one of them: each would copy all rows.
-    func finishMove(of leaf: LeafID, in bucket: Bucket) async throws(S3Error) {
+    func finishMove(of leaf: IndexShardID, in bucket: Bucket) async throws(S3Error) {
         try await moves.answer(DividedLeaf(bucket: bucket.record.id, leaf: leaf)) { [self] () throws(S3Error) in
             try await finishMoveNow(of: leaf, in: bucket)
         }
     }
 
-    private func finishMoveNow(of leaf: LeafID, in bucket: Bucket) async throws(S3Error) {
+    private func finishMoveNow(of leaf: IndexShardID, in bucket: Bucket) async throws(S3Error) {
         guard let (range, _) = try await state(of: leaf, in: bucket), let move = range.moving else { return }
         if move.isArriving { return try await endMerge(into: leaf, range, move, in: bucket) }
         // All of a leaf goes to the one before it.
@@ -180,17 +183,17 @@ extension S3Store {
             _ = try await merge(leaf, range, into: move.other, in: bucket)
             return
         }
-        let (rows, sums) = try await rows(of: leaf, in: bucket, from: move.start, LeafRow.ofNames)
+        let (rows, sums) = try await rows(of: leaf, in: bucket, from: move.start, IndexShardRow.ofNames)
         guard let heir = try await copy(rows, sums, of: range, move, in: bucket) else {
             // Nobody can copy there any more, and nobody has: so the part stays, and may be changed again.
             var whole = range
             whole.moving = nil
-            _ = try await reshape(leaf, of: bucket, LeafReshape(range, to: whole))
+            _ = try await reshape(leaf, of: bucket, IndexShardReshape(range, to: whole))
             return
         }
         var rest = range
         (rest.end, rest.next, rest.moving) = (move.start, move.other, nil)
-        var cut = LeafReshape(range, to: rest)
+        var cut = IndexShardReshape(range, to: rest)
         cut.leaving = sums
         guard case .done = try await reshape(leaf, of: bucket, cut) else { return }
         leaves.note(move.other, from: move.start, in: bucket.record.id)
@@ -199,15 +202,16 @@ extension S3Store {
 
     /// Makes the new leaf of a part that serves it. Nil when it is not there any more, or has no room and was removed.
     private func copy(
-        _ rows: [KeyValue], _ sums: LeafSums, of range: LeafRange, _ move: LeafRange.Move, in bucket: Bucket
-    ) async throws(S3Error) -> LeafRange? {
-        var heir = LeafRange(of: bucket.record.id)
+        _ rows: [KeyValue], _ sums: IndexShardUsage, of range: IndexShardRange, _ move: IndexShardRange.Move,
+        in bucket: Bucket
+    ) async throws(S3Error) -> IndexShardRange? {
+        var heir = IndexShardRange(of: bucket.record.id)
         (heir.start, heir.end, heir.next) = (move.start, range.end, range.next)
         // Rows of a leaf that serves already must not be written: they may be others by now.
-        let isNew = ObjectOperation.compareAttribute(name: LeafRange.attribute, .equal, value: .bytes(.empty))
+        let isNew = ObjectOperation.compareAttribute(name: IndexShardRange.attribute, .equal, value: .bytes(.empty))
         let begin: [ObjectOperation] = [
-            .setOmap(entries: [KeyValue(LeafRow.sums.prefix, sums.encoded)]),
-            .setAttribute(name: LeafRange.attribute, value: heir.encoded),
+            .setOmap(entries: [KeyValue(IndexShardRow.sums.prefix, sums.encoded)]),
+            .setAttribute(name: IndexShardRange.attribute, value: heir.encoded),
         ]
         let errnos: Set<Int32> = [Errno.canceled, Errno.noEntry]
         for steps in Self.parts(of: rows).map({ [.setOmap(entries: $0)] }) + [begin] {
@@ -245,7 +249,7 @@ extension S3Store {
 
     /// Puts leaves that have little together with the ones before them. True when there was something to do.
     func mergeLeaves(of bucket: Bucket) async throws(S3Error) -> Bool {
-        var (leaf, hasMerged) = (LeafID.first, false)
+        var (leaf, hasMerged) = (IndexShardID.first, false)
         while let (range, sums) = try await state(of: leaf, in: bucket), range.bucket == bucket.record.id {
             if range.moving != nil {
                 try await finishMove(of: leaf, in: bucket)
@@ -265,9 +269,9 @@ extension S3Store {
                 continue
             }
             var frozen = other
-            frozen.moving = LeafRange.Move(
+            frozen.moving = IndexShardRange.Move(
                 start: other.start, other: leaf, isArriving: false, otherChanges: range.changes)
-            if case .done(let frozen) = try await reshape(next, of: bucket, LeafReshape(other, to: frozen)),
+            if case .done(let frozen) = try await reshape(next, of: bucket, IndexShardReshape(other, to: frozen)),
                 try await merge(next, frozen, into: leaf, in: bucket)
             {
                 hasMerged = true
@@ -280,14 +284,14 @@ extension S3Store {
 
     /// Moves all of a leaf, which nobody changes any more, to the one before it. False when the leaf goes on as it was.
     private func merge(
-        _ leaf: LeafID, _ range: LeafRange, into heir: LeafID, in bucket: Bucket
+        _ leaf: IndexShardID, _ range: IndexShardRange, into heir: IndexShardID, in bucket: Bucket
     ) async throws(S3Error) -> Bool {
         let old = try await state(of: heir, in: bucket)?.range
         if let old, let move = old.moving, move.isArriving, move.other == leaf {
             try await endMerge(into: heir, old, move, in: bucket)
             return true
         }
-        let (rows, sums) = try await rows(of: leaf, in: bucket, from: .empty, LeafRow.ofNames + [.garbage])
+        let (rows, sums) = try await rows(of: leaf, in: bucket, from: .empty, IndexShardRow.ofNames + [.garbage])
         guard let old, old.changes == range.moving?.otherChanges, old.next == leaf, old.moving == nil,
             Self.parts(of: rows).count <= 1
         else {
@@ -296,8 +300,8 @@ extension S3Store {
         }
         var new = old
         (new.end, new.next) = (range.end, range.next)
-        new.moving = LeafRange.Move(start: range.start, other: leaf, isArriving: true)
-        var change = LeafReshape(old, to: new)
+        new.moving = IndexShardRange.Move(start: range.start, other: leaf, isArriving: true)
+        var change = IndexShardReshape(old, to: new)
         change.arriving = sums
         switch try await reshape(heir, of: bucket, change, adding: rows) {
         case .done(let new):
@@ -312,37 +316,39 @@ extension S3Store {
     /// Has a leaf go on as it was that was to go to `heir`. That one must have changed since the move began, or is changed now:
     /// whoever has read the rows must not copy them there any more. False, or true when another look is needed.
     private func release(
-        _ leaf: LeafID, _ range: LeafRange, from heir: LeafID, _ old: LeafRange?, in bucket: Bucket
+        _ leaf: IndexShardID, _ range: IndexShardRange, from heir: IndexShardID, _ old: IndexShardRange?,
+        in bucket: Bucket
     ) async throws(S3Error) -> Bool {
         if let old, old.changes == range.moving?.otherChanges {
-            guard case .done = try await reshape(heir, of: bucket, LeafReshape(old, to: old)) else { return true }
+            guard case .done = try await reshape(heir, of: bucket, IndexShardReshape(old, to: old)) else { return true }
         }
         var free = range
         free.moving = nil
-        _ = try await reshape(leaf, of: bucket, LeafReshape(range, to: free))
+        _ = try await reshape(leaf, of: bucket, IndexShardReshape(range, to: free))
         return false
     }
 
     /// The leaf has the rows of the one behind it: that one goes, and then they may be changed again.
     private func endMerge(
-        into leaf: LeafID, _ range: LeafRange, _ move: LeafRange.Move, in bucket: Bucket
+        into leaf: IndexShardID, _ range: IndexShardRange, _ move: IndexShardRange.Move, in bucket: Bucket
     ) async throws(S3Error) {
         _ = try await perform(
             [.remove], on: move.other.object(of: bucket.name), unless: [Errno.noEntry], "dividing a bucket")
         leaves.forget(move.other, in: bucket.record.id)
         var free = range
         free.moving = nil
-        guard case .done = try await reshape(leaf, of: bucket, LeafReshape(range, to: free)) else { return }
+        guard case .done = try await reshape(leaf, of: bucket, IndexShardReshape(range, to: free)) else { return }
         await note([(leaf, range.end)], without: move.start, in: bucket)
     }
 
     // MARK: Hints
 
     /// The key under which a bucket notes the leaf with this end.
-    private static func hintKey(_ end: Bytes?) -> Bytes { LeafRow.leaf.key(end ?? Bytes([0xff])) }
+    private static func hintKey(_ end: Bytes?) -> Bytes { IndexShardRow.leaf.key(end ?? Bytes([0xff])) }
 
     /// Notes where leaves are, so that others need not go through all of them. Where that is not possible, they do.
-    private func note(_ found: [(leaf: LeafID, end: Bytes?)], without end: Bytes? = nil, in bucket: Bucket) async {
+    private func note(_ found: [(leaf: IndexShardID, end: Bytes?)], without end: Bytes? = nil, in bucket: Bucket) async
+    {
         let rows = found.map { leaf, end in
             KeyValue(Self.hintKey(end), .encoding(capacity: 8) { $0.writeU64(leaf.rawValue) })
         }
@@ -356,16 +362,17 @@ extension S3Store {
     }
 
     /// The leaf that a bucket has noted for a name.
-    func hint(for name: Bytes, in bucket: Bucket) async throws(S3Error) -> LeafID? {
+    func hint(for name: Bytes, in bucket: Bucket) async throws(S3Error) -> IndexShardID? {
         let what = "looking for a leaf of bucket \(bucket.name)"
-        let step = ObjectOperation.listOmap(after: LeafRow.leaf.key(name), prefix: LeafRow.leaf.prefix, limit: 1)
+        let step = ObjectOperation.listOmap(
+            after: IndexShardRow.leaf.key(name), prefix: IndexShardRow.leaf.prefix, limit: 1)
         guard
             let output = try await perform([step], on: BucketRecord.object(bucket.name), unless: [Errno.noEntry], what)
         else { return nil }
         return try decode(what) { () throws(WireError) in
             guard let row = try Self.page(output[0]).rows.first else { return nil }
             var reader = ByteReader(row.value)
-            return LeafID(try reader.readU64())
+            return IndexShardID(try reader.readU64())
         }
     }
 }

@@ -6,30 +6,32 @@ import Synchronization
 import Wire
 
 /// Which leaves buckets are known to have.
-final class LeafMaps: Sendable {
-    private let maps = Mutex<[UniqueID: LeafMap]>([:])
+final class IndexShardMaps: Sendable {
+    private let maps = Mutex<[UniqueID: IndexShardMap]>([:])
 
     /// The leaf that probably has a name.
-    func leaf(of name: Bytes, in bucket: UniqueID) -> LeafID { maps.withLock { $0[bucket]?.leaf(of: name) } ?? .first }
+    func leaf(of name: Bytes, in bucket: UniqueID) -> IndexShardID {
+        maps.withLock { $0[bucket]?.leaf(of: name) } ?? .first
+    }
 
     /// A leaf was found to begin there.
-    func note(_ leaf: LeafID, from start: Bytes, in bucket: UniqueID) {
+    func note(_ leaf: IndexShardID, from start: Bytes, in bucket: UniqueID) {
         guard leaf != .first else { return }
         maps.withLock { maps in
             if maps.count >= S3Limits.remembered || maps[bucket]?.count ?? 0 >= S3Limits.rememberedLeaves { maps = [:] }
-            maps[bucket, default: LeafMap()].note(leaf, from: start)
+            maps[bucket, default: IndexShardMap()].note(leaf, from: start)
         }
     }
 
     /// A leaf is not there any more.
-    func forget(_ leaf: LeafID, in bucket: UniqueID) { maps.withLock { $0[bucket]?.forget(leaf) } }
+    func forget(_ leaf: IndexShardID, in bucket: UniqueID) { maps.withLock { $0[bucket]?.forget(leaf) } }
 
     func forget(_ bucket: UniqueID) { maps.withLock { $0[bucket] = nil } }
 }
 
 /// Leaves of one bucket, by the first name of each, in order. It is asked for every request, and there may be thousands.
-private struct LeafMap {
-    private var leaves: [(start: Bytes, leaf: LeafID)] = []
+private struct IndexShardMap {
+    private var leaves: [(start: Bytes, leaf: IndexShardID)] = []
 
     var count: Int { leaves.count }
 
@@ -43,12 +45,12 @@ private struct LeafMap {
         return low
     }
 
-    func leaf(of name: Bytes) -> LeafID {
+    func leaf(of name: Bytes) -> IndexShardID {
         let count = count(upTo: name)
         return count == 0 ? .first : leaves[count - 1].leaf
     }
 
-    mutating func note(_ leaf: LeafID, from start: Bytes) {
+    mutating func note(_ leaf: IndexShardID, from start: Bytes) {
         let count = count(upTo: start)
         if count > 0, leaves[count - 1].start == start {
             leaves[count - 1].leaf = leaf
@@ -57,25 +59,25 @@ private struct LeafMap {
         }
     }
 
-    mutating func forget(_ leaf: LeafID) { leaves.removeAll { $0.leaf == leaf } }
+    mutating func forget(_ leaf: IndexShardID) { leaves.removeAll { $0.leaf == leaf } }
 }
 
 /// Requests to the leaf that has an object's rows.
 extension S3Store {
     /// What a leaf has answered.
     struct LeafAnswer: Sendable {
-        var leaf: LeafID
-        var range: LeafRange
+        var leaf: IndexShardID
+        var range: IndexShardRange
         var outputs: [Bytes]
     }
 
     /// Does steps that change nothing at the leaf of a name.
     func read(_ steps: [ObjectOperation], at name: Bytes, of bucket: Bucket) async throws(S3Error) -> LeafAnswer {
         let what = "reading bucket \(bucket.name)"
-        let steps = [.getAttribute(name: LeafRange.attribute)] + steps
+        let steps = [.getAttribute(name: IndexShardRange.attribute)] + steps
         var bucket = bucket
         var leaf = leaves.leaf(of: name, in: bucket.record.id)
-        var missing: Set<LeafID> = []
+        var missing: Set<IndexShardID> = []
         for round in 0..<S3Limits.leavesAsked {
             guard
                 let outputs = try await perform(
@@ -87,7 +89,7 @@ extension S3Store {
                 leaf = leaves.leaf(of: name, in: bucket.record.id)
                 continue
             }
-            let range = try decode(what) { () throws(WireError) in try LeafRange(decoding: outputs[0]) }
+            let range = try decode(what) { () throws(WireError) in try IndexShardRange(decoding: outputs[0]) }
             if range.bucket != bucket.record.id {
                 bucket = try await successor(of: bucket)
                 leaf = .first
@@ -110,7 +112,7 @@ extension S3Store {
     /// that is asked for. When this throws ServiceUnavailable, it may still happen.
     @discardableResult
     func apply(
-        _ changes: [LeafChange], at name: Bytes, of bucket: Bucket, expecting expected: ExpectedEntry = .any
+        _ changes: [IndexShardChange], at name: Bytes, of bucket: Bucket, expecting expected: ExpectedEntry = .any
     ) async throws(S3Error) -> Bool {
         // A request that has waited for too long must not replace what its client has asked for since.
         let began = now()
@@ -121,10 +123,10 @@ extension S3Store {
             if case .any = expected, try await isAppliedTogether(changes, at: name, of: bucket, since: began) {
                 return true
             }
-            let request = LeafRequest(bucket: bucket.record.id, now: began.milliseconds, changes: changes)
+            let request = IndexShardRequest(bucket: bucket.record.id, now: began.milliseconds, changes: changes)
             var steps = Self.steps(of: request)
             if case .exactly(let value) = expected {
-                steps.insert(.compareOmap(key: LeafRow.entry.key(name), expected: value), at: 0)
+                steps.insert(.compareOmap(key: IndexShardRow.entry.key(name), expected: value), at: 0)
             }
             let leaf = leaves.leaf(of: name, in: bucket.record.id)
             let object = leaf.object(of: bucket.name)
@@ -154,9 +156,9 @@ extension S3Store {
         throw Self.contended
     }
 
-    private static func steps(of request: LeafRequest) -> [ObjectOperation] {
+    private static func steps(of request: IndexShardRequest) -> [ObjectOperation] {
         let call = ObjectOperation.call(
-            ClassCall(LeafRequest.className, LeafRequest.method, input: request.encoded, changes: true))
+            ClassCall(IndexShardRequest.className, IndexShardRequest.method, input: request.encoded, changes: true))
         // A full cluster can be emptied.
         return request.changes.contains(where: \.needsRoom) ? [call] : [.tryWhenFull, call]
     }
@@ -164,7 +166,7 @@ extension S3Store {
     /// Sends changes together with those of other tasks, if a request to the leaf is in flight. False if they must be sent
     /// alone.
     private func isAppliedTogether(
-        _ changes: [LeafChange], at name: Bytes, of bucket: Bucket, since: Moment
+        _ changes: [IndexShardChange], at name: Bytes, of bucket: Bucket, since: Moment
     ) async throws(S3Error) -> Bool {
         let leaf = leaves.leaf(of: name, in: bucket.record.id)
         let place = Collector.Place(leaf: leaf.object(of: bucket.name), bucket: bucket.record.id)
@@ -176,7 +178,7 @@ extension S3Store {
         case .send(let members): others = members
         }
         let oldest = others.reduce(since.milliseconds) { min($0, $1.since.milliseconds) }
-        let request = LeafRequest(
+        let request = IndexShardRequest(
             bucket: bucket.record.id, now: oldest, changes: changes + others.flatMap(\.changes))
         var outcome = ChangeQueue.Outcome.done
         do throws(RADOSError) {
@@ -195,8 +197,8 @@ extension S3Store {
     }
 
     /// Goes by what a leaf has answered to changes. One that was sent again has no output: then the sweep finds what it has left.
-    private func followUp(_ outputs: [Bytes], from leaf: LeafID, of bucket: Bucket) {
-        guard let output = outputs.last, let outcome = try? LeafOutcome(decoding: output) else { return }
+    private func followUp(_ outputs: [Bytes], from leaf: IndexShardID, of bucket: Bucket) {
+        guard let output = outputs.last, let outcome = try? IndexShardOutcome(decoding: output) else { return }
         let place = Collector.Place(leaf: leaf.object(of: bucket.name), bucket: bucket.record.id)
         collector.add(outcome.garbage, of: place, in: self)
         if leafSizes.isTooMuch(outcome.sums) { divide(leaf, of: bucket) }

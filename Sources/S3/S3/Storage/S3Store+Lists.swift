@@ -61,12 +61,13 @@ extension S3Store {
         var count = listing.limit + 1
         while true {
             let step = ObjectOperation.listOmap(
-                after: LeafRow.entry.key(collection.after), prefix: LeafRow.entry.key(prefix), limit: UInt32(count))
+                after: IndexShardRow.entry.key(collection.after), prefix: IndexShardRow.entry.key(prefix),
+                limit: UInt32(count))
             let answer = try await read([step], at: place, of: bucket)
             let rows = try decode(what) { () throws(WireError) in
                 let rows = try Self.page(answer.outputs[0])
                 for row in rows.rows where !collection.page.isCut {
-                    try collection.add(LeafRow.name(in: row.key), row.value)
+                    try collection.add(IndexShardRow.name(in: row.key), row.value)
                 }
                 return rows
             }

@@ -28,12 +28,12 @@ extension S3Store {
     /// An object; nil when there is none of this name.
     func object(_ key: Name, in bucket: Bucket, hasContent: Bool = true) async throws(S3Error) -> Object? {
         let name = Bytes(key.text)
-        let rows: [LeafRow] = hasContent ? [.entry, .details, .content] : [.entry, .details]
+        let rows: [IndexShardRow] = hasContent ? [.entry, .details, .content] : [.entry, .details]
         let answer = try await read([.getOmap(keys: rows.map { $0.key(name) })], at: name, of: bucket)
         return try decode("reading object \(key)") { () throws(WireError) in
             var reader = ByteReader(answer.outputs[0])
             let found = try reader.readArray(atMost: rows.count) { r throws(WireError) in try KeyValue(from: &r) }
-            func value(_ row: LeafRow) -> Bytes? { found.first { $0.key[0] == row.rawValue }?.value }
+            func value(_ row: IndexShardRow) -> Bytes? { found.first { $0.key[0] == row.rawValue }?.value }
             guard let row = value(.entry) else { return nil }
             return Object(
                 entry: try ObjectEntry(decoding: row), row: row,
@@ -42,7 +42,7 @@ extension S3Store {
     }
 
     /// Where the content of an object is.
-    package func place(of key: Name, in bucket: Name) async throws(S3Error) -> ContentPlace? {
+    package func place(of key: Name, in bucket: Name) async throws(S3Error) -> ContentLocation? {
         try await object(key, in: try await self.bucket(bucket), hasContent: false)?.entry.place
     }
 
@@ -56,7 +56,7 @@ extension S3Store {
         let entry = ObjectEntry(
             modified: now().milliseconds, size: content.size, tag: tag ?? EntityTag(content.digest),
             place: content.place)
-        let change = LeafChange.put(
+        let change = IndexShardChange.put(
             name: name, entry: entry, details: details.encoded, content: content.inLeaf, upload: upload)
         guard try await apply([change], at: name, of: bucket, expecting: expected) else { return nil }
         if isNew { settle(content.place) }
@@ -67,7 +67,7 @@ extension S3Store {
     func remove(_ keys: [Name], in bucket: Bucket) async throws(S3Error) -> [(key: Name, reason: S3Error)] {
         var failed: [(key: Name, reason: S3Error)] = []
         for group in groups(of: keys, in: bucket) {
-            let changes = group.map { LeafChange.remove(name: Bytes($0.text)) }
+            let changes = group.map { IndexShardChange.remove(name: Bytes($0.text)) }
             do throws(S3Error) {
                 try await apply(changes, at: Bytes(group[0].text), of: bucket)
             } catch {
@@ -80,7 +80,7 @@ extension S3Store {
 
     /// Names that go into one request, since they probably belong to one leaf.
     private func groups(of keys: [Name], in bucket: Bucket) -> [[Name]] {
-        var groups: [LeafID: [Name]] = [:]
+        var groups: [IndexShardID: [Name]] = [:]
         for key in keys { groups[leaves.leaf(of: Bytes(key.text), in: bucket.record.id), default: []].append(key) }
         return groups.sorted { $0.key < $1.key }.map(\.value)
     }

@@ -112,7 +112,7 @@ extension S3Store {
     /// The garbage rows of a leaf or an upload.
     func garbage(of object: ObjectName) async throws(S3Error) -> [Garbage] {
         let what = "looking for garbage in \(object)"
-        return try await rows(of: object, prefix: LeafRow.garbage.prefix, what).map { row throws(S3Error) in
+        return try await rows(of: object, prefix: IndexShardRow.garbage.prefix, what).map { row throws(S3Error) in
             try decode(what) { () throws(WireError) in try Garbage(row) }
         }
     }
@@ -159,7 +159,7 @@ extension S3Store {
             let steps: [ObjectOperation] = [
                 .assertExists,
                 .removeOmapRange(from: PartRecord.prefix, to: Bytes([PartRecord.prefix[0] + 1])),
-                .removeOmapRange(from: LeafRow.garbage.prefix, to: LeafRow.garbage.end),
+                .removeOmapRange(from: IndexShardRow.garbage.prefix, to: IndexShardRow.garbage.end),
             ]
             _ = try await perform(steps, on: object, unless: [Errno.noEntry], what)
         } catch {

@@ -21,7 +21,7 @@ extension S3Store {
     }
 
     /// A content has a row now, or is removed.
-    func settle(_ place: ContentPlace) {
+    func settle(_ place: ContentLocation) {
         guard case .body(let body, _) = place, body.run == run,
             let start = names.withLock({ $0.settle(body.number) })
         else { return }
@@ -49,7 +49,7 @@ extension S3Store {
 
     /// Removes a content of this run that a request has not completed, unless a row names it after all: a request may have been
     /// carried out although its answer says otherwise.
-    package func abandon(_ place: ContentPlace, after error: S3Error) {
+    package func abandon(_ place: ContentLocation, after error: S3Error) {
         guard case .body(let body, _) = place, body.run == run else { return }
         collector.run { [self] in
             do throws(S3Error) {
@@ -147,7 +147,7 @@ extension S3Store {
 
     /// Whether a row names a content. Rows are read in the order in which a content passes from one to the next.
     private func isNamed(_ body: BodyID, by owner: ContentOwner) async throws(S3Error) -> Bool {
-        func isIt(_ place: ContentPlace) -> Bool { if case .body(body, _) = place { true } else { false } }
+        func isIt(_ place: ContentLocation) -> Bool { if case .body(body, _) = place { true } else { false } }
         func isGarbage(of object: ObjectName) async throws(S3Error) -> Bool {
             try await garbage(of: object).contains { isIt($0.place) }
         }
@@ -158,7 +158,7 @@ extension S3Store {
                 return true
             }
             // Readers of a content that was replaced may not have finished. Its garbage stays where it was when a leaf is divided.
-            var next: LeafID? = .first
+            var next: IndexShardID? = .first
             while let leaf = next {
                 if try await isGarbage(of: leaf.object(of: name)) { return true }
                 next = try await state(of: leaf, in: bucket)?.range.next

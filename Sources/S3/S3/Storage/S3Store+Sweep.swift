@@ -71,7 +71,7 @@ extension S3Store {
         guard let output = try await perform([.stat], on: leaf, unless: [Errno.noEntry], "sweeping") else { return }
         let modified = try decode("sweeping") { () throws(WireError) in try ObjectStatus(decoding: output[0]).modified }
         guard modified / 1_000_000 + S3Limits.strayAge < now().milliseconds else { return }
-        let isNoLeaf = ObjectOperation.compareAttribute(name: LeafRange.attribute, .equal, value: .bytes(.empty))
+        let isNoLeaf = ObjectOperation.compareAttribute(name: IndexShardRange.attribute, .equal, value: .bytes(.empty))
         _ = try await perform(
             [.assertExists, isNoLeaf, .remove], on: leaf, unless: [Errno.noEntry, Errno.canceled], "sweeping")
     }

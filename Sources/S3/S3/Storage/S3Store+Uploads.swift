@@ -62,10 +62,10 @@ extension S3Store {
                         contents.insert(Garbage(due: 0, place: part.place, size: part.size))
                     case UInt8(ascii: "m"):
                         for part in try Manifest(decoding: row.value).parts {
-                            let place = ContentPlace.body(part.body, order: part.order)
+                            let place = ContentLocation.body(part.body, order: part.order)
                             contents.insert(Garbage(due: 0, place: place, size: part.size))
                         }
-                    case LeafRow.garbage.rawValue:
+                    case IndexShardRow.garbage.rawValue:
                         let garbage = try Garbage(row)
                         contents.insert(Garbage(due: 0, place: garbage.place, size: garbage.size))
                     default: break
@@ -106,7 +106,7 @@ extension S3Store {
         var items: [(name: Bytes, upload: UploadEntry?)] = []
         var after = listing.after.isEmpty ? .empty : UploadEntry.key(listing.after, afterUpload ?? .max)
         if listing.commonPrefix(of: listing.after) == listing.after {
-            after = LeafRow.upload.key(Self.end(of: listing.after))
+            after = IndexShardRow.upload.key(Self.end(of: listing.after))
         }
         while true {
             let count = items.last.map { $0.upload == nil } == true ? S3Limits.listedBehindPrefix : S3Limits.listed
@@ -115,7 +115,8 @@ extension S3Store {
                 guard items.count < listing.limit else { return (items, listing.limit > 0) }
                 let common = listing.commonPrefix(of: name)
                 items.append((common ?? name, common == nil ? upload : nil))
-                after = common.map { LeafRow.upload.key(Self.end(of: $0)) } ?? UploadEntry.key(name, upload.number)
+                after =
+                    common.map { IndexShardRow.upload.key(Self.end(of: $0)) } ?? UploadEntry.key(name, upload.number)
             }
             guard hasMore else { return (items, false) }
         }
@@ -128,10 +129,10 @@ extension S3Store {
         let what = "listing uploads of bucket \(bucket.name)"
         let prefix = Bytes(prefix.text)
         var found: [(name: Bytes, entry: UploadEntry)] = []
-        var (after, place) = (after, max(LeafRow.name(in: after), prefix))
+        var (after, place) = (after, max(IndexShardRow.name(in: after), prefix))
         while found.count <= limit {
             let step = ObjectOperation.listOmap(
-                after: after, prefix: LeafRow.upload.key(prefix), limit: UInt32(limit + 1 - found.count))
+                after: after, prefix: IndexShardRow.upload.key(prefix), limit: UInt32(limit + 1 - found.count))
             let answer = try await read([step], at: place, of: bucket)
             let page = try decode(what) { () throws(WireError) in
                 let page = try Self.page(answer.outputs[0])

@@ -29,7 +29,7 @@ extension S3Store {
 
     func usage(of bucket: Bucket) async throws(S3Error) -> BucketUsage {
         var (usage, uploads) = (BucketUsage(bucket: bucket.name), Set<UInt64>())
-        var next = LeafID?.some(.first)
+        var next = IndexShardID?.some(.first)
         while let leaf = next, let (range, sums) = try await state(of: leaf, in: bucket),
             range.bucket == bucket.record.id
         {
@@ -37,7 +37,7 @@ extension S3Store {
             usage.objects += sums.objects
             usage.bytes += sums.bytes
             usage.replaced += try await garbage(of: place.leaf).map { Replaced(garbage: $0, holder: .leaf(place)) }
-            for row in try await rows(of: place.leaf, prefix: LeafRow.upload.prefix, "listing uploads") {
+            for row in try await rows(of: place.leaf, prefix: IndexShardRow.upload.prefix, "listing uploads") {
                 uploads.insert(
                     try decode("listing uploads") { () throws(WireError) in try UploadEntry.read(row) }.entry.number)
             }

@@ -17,7 +17,7 @@ public final class S3Store: Sendable {
     let names = Mutex(NameBlocks())
     let reservations = SharedAnswers<UInt64, Void>()
     /// Contents of this run that may have a row or not, since a request was not answered.
-    let doubtful = Mutex<[ContentPlace: Moment]>([:])
+    let doubtful = Mutex<[ContentLocation: Moment]>([:])
     let now: @Sendable () -> Moment
 
     let buckets = Memory<Name, Bucket>()
@@ -29,9 +29,9 @@ public final class S3Store: Sendable {
     /// Bytes that the pool of contents can still take; nil when that is not known.
     let freeSpace: @Sendable () async -> UInt64?
     private let probes = SharedAnswers<UInt64, Void>()
-    let leaves = LeafMaps()
+    let leaves = IndexShardMaps()
     let manifests = Memory<ManifestPlace, Manifest>(limit: S3Limits.rememberedManifests)
-    let leafSizes: LeafSizes
+    let leafSizes: IndexShardSizes
     /// Leaves that are being divided.
     let dividing = Mutex<Set<DividedLeaf>>([])
     /// Moves between leaves that are being finished.
@@ -50,7 +50,8 @@ public final class S3Store: Sendable {
     /// the log.
     package init(
         index: any ObjectPool, data: any ObjectPool, run: UInt64, now: @escaping @Sendable () -> Moment,
-        leafSizes: LeafSizes = LeafSizes(), memory: MemoryBudget = MemoryBudget(), executor: (any TaskExecutor)? = nil,
+        leafSizes: IndexShardSizes = IndexShardSizes(), memory: MemoryBudget = MemoryBudget(),
+        executor: (any TaskExecutor)? = nil,
         freeSpace: @escaping @Sendable () async -> UInt64? = { nil },
         report: @escaping @Sendable (String) -> Void = { _ in }
     ) {

@@ -135,7 +135,7 @@ final class Session {
     private final class Counter { var value = 0 }
 
     init(
-        _ export: HeldExport = HeldExport(), connection: UInt64 = 1, terms: Terms = Terms(),
+        _ export: HeldExport = HeldExport(), connection: UInt64 = 1, terms: NegotiatedOptions = NegotiatedOptions(),
         budget: ByteBudget = ByteBudget()
     ) {
         self.export = export

@@ -359,7 +359,7 @@ final class OwnershipGateway: ImageObjects {
         }
     }
 
-    func ownership(_ news: OwnershipNews) {
+    func ownership(_ news: OwnershipEvent) {
         switch news {
         case .taken: break
         case .lost:

@@ -3,7 +3,7 @@ import RADOS
 import RBD
 import Wire
 
-/// How who has an image open goes on in the one that takes its place, as `OpenImage` does in a gateway.
+/// How who has an image open goes on in the one that takes its place, as `ImageSession` does in a gateway.
 extension WorldDisk {
     /// Who moves the image counts on the hold until the header says no more of it.
     func takeBack(_ holder: Bytes) async {

@@ -5,7 +5,7 @@ import Wire
 
 import RBD
 
-/// An image that a process has open, as `OpenImage` has it in a gateway.
+/// An image that a process has open, as `ImageSession` has it in a gateway.
 final class WorldDisk: ImageObjects, @unchecked Sendable {
     struct Reply: ImageReply {
         let finished: (ImageOutcome) -> Void
@@ -206,7 +206,7 @@ final class WorldDisk: ImageObjects, @unchecked Sendable {
         }
     }
 
-    func ownership(_ news: OwnershipNews) {
+    func ownership(_ news: OwnershipEvent) {
         world.note("\(host.name) hears of \(info.id) as \(cookie): \(news)")
         isOver = true
         if case .lost = news, outstanding > 0 { world.count("an owner was displaced in the middle of a write") }

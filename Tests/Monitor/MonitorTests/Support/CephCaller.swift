@@ -32,7 +32,7 @@ final class CephCaller {
         let dialed = CephAddress(.second, address.host, port: 3300, nonce: atManager ? CephManager.nonce : 0)
         var client = CephClient(number: number, address: address, dialed: dialed)
         client.entity = entity
-        if isProven { client.proven = ProvenPeer(entity: entity, capabilities: Capabilities([:])) }
+        if isProven { client.proven = AuthenticatedPeer(entity: entity, capabilities: Capabilities([:])) }
         peers.opened(SessionID(1), by: client)
     }
 

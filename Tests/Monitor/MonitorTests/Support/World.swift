@@ -140,7 +140,7 @@ final class World: MonitorEnvironment {
             id,
             peer: MonitorPeer(
                 role: role, name: "\(role)", incarnation: incarnation,
-                proven: entity.map { ProvenPeer(entity: $0, capabilities: Capabilities([:])) }, level: level))
+                proven: entity.map { AuthenticatedPeer(entity: $0, capabilities: Capabilities([:])) }, level: level))
         return id
     }
 
@@ -246,7 +246,7 @@ struct TestOSD {
     }
 
     func statistics(
-        _ map: OSDMap, capacity: UInt64 = 10 << 30, used: UInt64 = 1 << 30, groups: [GroupStatistics] = []
+        _ map: OSDMap, capacity: UInt64 = 10 << 30, used: UInt64 = 1 << 30, groups: [PGStatistics] = []
     ) -> MonitorMessage {
         .statistics(
             OSDStatistics(
@@ -254,12 +254,12 @@ struct TestOSD {
     }
 
     /// What it says when every group that it leads is in this state.
-    func leading(_ map: OSDMap, _ state: GroupStatistics.State) -> MonitorMessage {
+    func leading(_ map: OSDMap, _ state: PGStatistics.State) -> MonitorMessage {
         let led = map.poolsInOrder.flatMap { Array($0.groups) }.filter { map.placement(of: $0).primary == id }
         return statistics(
             map,
             groups: led.map { group in
-                var said = GroupStatistics(group: group, state: state, waitingFor: [], lastUpdate: .zero)
+                var said = PGStatistics(group: group, state: state, waitingFor: [], lastUpdate: .zero)
                 said.interval = map.epoch
                 return said
             })

@@ -8,8 +8,8 @@ import Wire
 /// What loses data when it is left out, by the numbers of the replication rules: finding out who has the newest history.
 @Suite struct PeeringOmissions {
     let group = PGID(pool: PoolID(1), seed: 0)
-    func info(_ update: UInt64, les: UInt32, _ position: BackfillPosition = .complete) -> GroupInfo {
-        var info = GroupInfo(group: group, cutAt: Epoch(8))
+    func info(_ update: UInt64, les: UInt32, _ position: BackfillPosition = .complete) -> PGInfo {
+        var info = PGInfo(group: group, cutAt: Epoch(8))
         info.lastUpdate = Version(epoch: Epoch(5), counter: update)
         info.lastEpochStarted = Epoch(les)
         info.lastBackfill = position

@@ -118,7 +118,7 @@ import Wire
             request: .none)
         let data = Transaction([.write(script.objects[0], offset: 0, data: Bytes("late"))])
         script.host(1).receive(
-            GroupMessage(
+            PGMessage(
                 group: script.group, interval: old, body: .replicate(entry: entry, operations: data, trimTo: .zero)),
             from: OSDID(0))
         #expect(script.member(1).info.lastUpdate == head && script.read(1) == "x")
@@ -127,7 +127,7 @@ import Wire
         let write = script.write("y")
         script.drain()
         script.host(0).receive(
-            GroupMessage(
+            PGMessage(
                 group: script.group, interval: old,
                 body: .replicated(script.member(0).info.lastUpdate, isFull: false)), from: OSDID(1))
         script.drain()
@@ -273,7 +273,7 @@ import Wire
         let wrong = Version(epoch: Epoch(1), counter: 9999)
         let interval = script.member(1).intervals.current.first
         script.host(1).receive(
-            GroupMessage(
+            PGMessage(
                 group: script.group, interval: interval, body: .pull(script.objects[0], need: wrong, isOnlyCopy: false)),
             from: OSDID(0))
         for (message, _, _) in script.cluster.links[1 * 4 + 0] {

@@ -172,7 +172,7 @@ extension SimulatedCluster {
         for group in pool.groups {
             let range = ObjectRange(pool: pool.id, seed: group.seed, bits: pool.bits(ofGroup: group.seed))
             let acting = map.placement(of: group).acting
-            var first: GroupCopy?
+            var first: PGCopy?
             for (osd, reader) in readers.sorted(by: { $0.key < $1.key }) {
                 let copy = try reader.copy(of: group, in: range)
                 guard acting.contains(osd) else {
@@ -236,7 +236,7 @@ extension SimulatedCluster {
 }
 
 /// The data of a group in a store.
-private struct GroupCopy: CustomStringConvertible {
+private struct PGCopy: CustomStringConvertible {
     struct Object: Equatable {
         var data: Bytes
         var attributes: [Attribute]
@@ -261,7 +261,7 @@ private struct GroupCopy: CustomStringConvertible {
 
     /// How this copy differs from `other`. Logs may reach back to different versions, and are equal if they agree where
     /// they overlap.
-    func difference(from other: GroupCopy) -> String? {
+    func difference(from other: PGCopy) -> String? {
         for object in Set(objects.keys).union(other.objects.keys).sorted()
         where objects[object] != other.objects[object] {
             return "\(object)"
@@ -283,11 +283,11 @@ private struct StoreReader {
         device = disk.device
     }
 
-    func copy(of group: PGID, in range: ObjectRange) throws -> GroupCopy {
-        var result = GroupCopy()
+    func copy(of group: PGID, in range: ObjectRange) throws -> PGCopy {
+        var result = PGCopy()
         for object in try store.list(range, after: nil, limit: 10_000) {
             guard let size = try store.stat(object) else { continue }
-            result.objects[object] = GroupCopy.Object(
+            result.objects[object] = PGCopy.Object(
                 data: read(object, size),
                 attributes: try store.attributes(object).map { Attribute($0.name, $0.value) },
                 omap: try store.omap(object, from: .empty, limit: 10_000))

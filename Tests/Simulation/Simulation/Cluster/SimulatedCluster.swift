@@ -275,7 +275,7 @@ public final class SimulatedCluster {
     }
 
     /// The reports of running OSDs on the groups that they lead.
-    var ledGroups: [GroupStatistics] {
+    var ledGroups: [PGStatistics] {
         osds.compactMap { $0?.core }.flatMap { $0.isServing ? $0.statistics.groups : [] }
     }
 

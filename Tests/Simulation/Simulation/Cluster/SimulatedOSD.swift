@@ -21,7 +21,7 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
     private(set) var isAlive = true
     private(set) var messenger: SimulatedMessenger!
     private(set) var core: OSDCore<SimulatedOSD>!
-    private(set) var ceph: SimulatedCephDoor!
+    private(set) var ceph: SimulatedCephListener!
     private var monitor: MonitorClient<SimulatedOSD>!
     private var isDiskBusy = false
     /// How many times slower its disk is than a fast one. If it is slower than messages, other members finish first.
@@ -40,7 +40,7 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
         core = OSDCore(
             id: id, uuid: disk.identity.store, incarnation: incarnation, endpoint: endpoint, machine: disk.machine,
             environment: self)
-        ceph = SimulatedCephDoor(of: self, in: cluster)
+        ceph = SimulatedCephListener(of: self, in: cluster)
         messenger = SimulatedMessenger(identity, of: self, in: cluster.network)
         cluster.network.listen(messenger, at: endpoint)
         monitor = MonitorClient(monitors: cluster.monitorEndpoints(), cluster: cluster.id, environment: self)
@@ -107,7 +107,7 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
         let led = core.statistics.groups
         for group in led {
             core.received(
-                .group(GroupMessage(group: group.group, interval: group.interval, body: .queryInfo)), from: session)
+                .group(PGMessage(group: group.group, interval: group.interval, body: .queryInfo)), from: session)
         }
         return led.count
     }
@@ -123,7 +123,7 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
         }
     }
     func send(_ message: Message, to session: SessionID) {
-        if CephDoor.owns(session) {
+        if CephListener.owns(session) {
             ceph.guests.send(message, to: session)
         } else {
             messenger.send(message, to: session)
@@ -136,10 +136,10 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
         messenger.connect(to: endpoint, expecting: .osd(osd))
     }
     func close(_ session: SessionID) {
-        if CephDoor.owns(session) { ceph.guests.close(session) } else { messenger.core.close(session) }
+        if CephListener.owns(session) { ceph.guests.close(session) } else { messenger.core.close(session) }
     }
     func setReading(_ isReading: Bool, from session: SessionID) {
-        if !CephDoor.owns(session) { messenger.core.setReading(isReading, from: session) }
+        if !CephListener.owns(session) { messenger.core.setReading(isReading, from: session) }
     }
     func tellMonitor(_ message: MonitorMessage) { monitor.send(message) }
     func stop(because reason: String) {
@@ -149,9 +149,9 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
         ceph.kill()
     }
     var classes: ObjectClasses { .builtIn }
-    var times: LifeTimes { LifeTimes() }
-    var tuning: GroupTuning {
-        var tuning = GroupTuning()
+    var times: FailureTimeouts { FailureTimeouts() }
+    var tuning: PGTuning {
+        var tuning = PGTuning()
         // Clients are cut off for up to 15 s. A request that has been forgotten by then would be executed a second time
         // when it is resent.
         (tuning.logCut, tuning.logKept, tuning.requestsKept, tuning.scan) = (120, 60, 2000, 1)
@@ -160,7 +160,7 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
         (tuning.scrubObjects, tuning.scrubInterval, tuning.deepScrubInterval) = (2, 4, 12)
         return tuning
     }
-    func endPause(_ number: UInt32, for group: GroupSlot, afterMilliseconds milliseconds: UInt64) {
+    func endPause(_ number: UInt32, for group: PGSlot, afterMilliseconds milliseconds: UInt64) {
         cluster.events.after(milliseconds * 1000) { [weak self] in
             guard let self, self.isAlive else { return }
             self.core.pauseEnded(number, for: group)

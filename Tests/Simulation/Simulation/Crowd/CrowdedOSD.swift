@@ -154,13 +154,13 @@ public final class CrowdedOSD: OSDEnvironment {
             let reply = Heartbeat(isReply: true, stamp: heartbeat.stamp, epoch: map.epoch, lease: 5000)
             core.received(.heartbeat(reply), from: session)
         case .group(let message):
-            let body: GroupMessage.Body
+            let body: PGMessage.Body
             switch message.body {
-            case .queryInfo: body = .info(GroupInfo(group: message.group, cutAt: message.interval), leases: [])
+            case .queryInfo: body = .info(PGInfo(group: message.group, cutAt: message.interval), leases: [])
             case .activate: body = .activated(isFull: false)
             default: return
             }
-            let answer = GroupMessage(group: message.group, interval: message.interval, body: body)
+            let answer = PGMessage(group: message.group, interval: message.interval, body: body)
             core.received(.group(answer), from: session)
         default: break
         }
@@ -178,8 +178,8 @@ public final class CrowdedOSD: OSDEnvironment {
 
     // MARK: OSDEnvironment
 
-    public var times: LifeTimes { LifeTimes() }
-    public var tuning: GroupTuning { GroupTuning() }
+    public var times: FailureTimeouts { FailureTimeouts() }
+    public var tuning: PGTuning { PGTuning() }
     public var wallNanoseconds: UInt64 { 1_000_000_000_000_000_000 + nowMilliseconds * 1_000_000 }
 
     private static func session(to osd: OSDID) -> SessionID { SessionID(UInt64(osd.rawValue)) }
@@ -204,6 +204,6 @@ public final class CrowdedOSD: OSDEnvironment {
     public func stop(because reason: String) { preconditionFailure("osd.0 stopped: \(reason)") }
     public func note(_ text: String) {}
     public func warn(_ text: String) {}
-    public func endPause(_ number: UInt32, for group: GroupSlot, afterMilliseconds: UInt64) {}
+    public func endPause(_ number: UInt32, for group: PGSlot, afterMilliseconds: UInt64) {}
     public func occurred(_ branch: RareBranch) {}
 }

@@ -153,8 +153,9 @@ struct CephNames {
 
     /// A watcher that may have gone since. Those of Ceph's clients say in their names what they are.
     func shown(_ watcher: Watcher) -> (client: UInt64, address: CephAddress, cookie: UInt64) {
-        guard let (number, address) = CephRun.client(named: watcher.name), CephRun.number(of: address) == watcher.client
-        else { return (watcher.client, CephRun.address(ofOurs: watcher.client), watcher.cookie) }
+        guard let (number, address) = CephInstance.client(named: watcher.name),
+            CephInstance.number(of: address) == watcher.client
+        else { return (watcher.client, CephInstance.address(ofOurs: watcher.client), watcher.cookie) }
         return (number, address, CephCookie.own(watcher.cookie, of: watcher.client))
     }
 }

@@ -66,7 +66,7 @@ package struct CephRequests {
 
     /// A client has connected. False for one whose address says nothing.
     package mutating func opened(_ session: SessionID, by client: CephClient) -> Bool {
-        guard let run = CephRun.number(of: client.address) else { return false }
+        guard let run = CephInstance.number(of: client.address) else { return false }
         let mark = client.number &* 0x9e37_79b9_7f4a_7c15 >> Self.counterBits
         clients[session] = Client(client: client, run: run, mark: mark << Self.counterBits)
         names.add(client.number, run)

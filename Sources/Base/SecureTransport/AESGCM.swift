@@ -1,0 +1,70 @@
+import COpenSSL
+import Wire
+
+/// Bytes that only who has a key can read, and nobody can change unnoticed: AES in the mode GCM.
+public enum AESGCM {
+    /// Bytes of a key of our own. What Ceph's clients read has keys of 16.
+    public static let keySize = 32
+    /// Bytes of a nonce, which must never be used twice with one key.
+    public static let nonceSize = 12
+    /// By how many bytes the text grows, without the nonce.
+    public static let tagSize = 16
+
+    /// The encrypted text, followed by its tag. `header` is not encrypted, but authenticated, too.
+    public static func seal(_ plain: Bytes, header: Bytes, key: Bytes, nonce: Bytes) -> Bytes {
+        check(key, nonce)
+        return Bytes(count: plain.count + tagSize) { sealed in
+            let done = with(key, nonce, header) { secret, nonce, header in
+                plain.withUnsafeBytes { plain in
+                    nacre_seal(
+                        secret, key.count, nonce, header.baseAddress, header.count,
+                        plain.bindMemory(to: UInt8.self).baseAddress, plain.count,
+                        sealed.bindMemory(to: UInt8.self).baseAddress)
+                }
+            }
+            precondition(done == 1, "OpenSSL does not encrypt \(plain.count) bytes")
+        }
+    }
+
+    /// The decrypted text; nil when the text, its header or its nonce was changed, or the key is wrong.
+    public static func open(_ sealed: Bytes, header: Bytes, key: Bytes, nonce: Bytes) -> Bytes? {
+        check(key, nonce)
+        guard sealed.count >= tagSize else { return nil }
+        var done: Int32 = 0
+        let count = sealed.count - tagSize
+        // At least one byte, so that there is an address.
+        let plain = Bytes(count: count + 1) { plain in
+            plain.initializeMemory(as: UInt8.self, repeating: 0)
+            done = with(key, nonce, header) { secret, nonce, header in
+                sealed.withUnsafeBytes { sealed in
+                    nacre_open(
+                        secret, key.count, nonce, header.baseAddress, header.count,
+                        sealed.bindMemory(to: UInt8.self).baseAddress, count,
+                        plain.bindMemory(to: UInt8.self).baseAddress)
+                }
+            }
+        }
+        return done == 1 ? plain[0..<count] : nil
+    }
+
+    private static func check(_ key: Bytes, _ nonce: Bytes) {
+        precondition(
+            [keySize, keySize / 2].contains(key.count) && nonce.count == nonceSize,
+            "a key of \(key.count), a nonce of \(nonce.count)")
+    }
+
+    private static func with(
+        _ key: Bytes, _ nonce: Bytes, _ header: Bytes,
+        _ body: (UnsafePointer<UInt8>?, UnsafePointer<UInt8>?, UnsafeBufferPointer<UInt8>) -> Int32
+    ) -> Int32 {
+        key.withUnsafeBytes { key in
+            nonce.withUnsafeBytes { nonce in
+                header.withUnsafeBytes { header in
+                    body(
+                        key.bindMemory(to: UInt8.self).baseAddress, nonce.bindMemory(to: UInt8.self).baseAddress,
+                        header.bindMemory(to: UInt8.self))
+                }
+            }
+        }
+    }
+}

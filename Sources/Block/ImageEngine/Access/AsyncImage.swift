@@ -1,0 +1,106 @@
+import NIOCore
+import Protocol
+import RADOS
+import Wire
+
+/// An open image of a connected cluster, for callers that wait for answers. It may be used from anywhere.
+///
+/// It must be closed when all operations have ended. Until then, the image cannot be removed.
+public final class AsyncImage: ImageAccess {
+    private let image: ImageSession<PendingOutcome>
+    public let label: String
+    public let size: UInt64
+    public var layout: ImageLayout { image.info.header.layout }
+    /// The image as it was when it was opened.
+    public var info: ImageInfo { image.info }
+
+    private init(_ image: ImageSession<PendingOutcome>, label: String, size: UInt64) {
+        (self.image, self.label, self.size) = (image, label, size)
+    }
+
+    /// Opens an image, or a snapshot of it, see `ImageSession.open`. With `toWrite`, it throws EBUSY while another client
+    /// uses the image.
+    public static func open(
+        _ name: Name, at snapshot: Name? = nil, in pool: RADOSPool, toWrite: Bool = false
+    ) async throws(RBDError) -> AsyncImage {
+        var user = ImageUser()
+        user.yields = toWrite
+        let image = try await ImageSession<PendingOutcome>.open(name, at: snapshot, in: pool, for: user)
+        let label = "\(pool.name)/\(ImageSpec.shown(name))" + (snapshot.map { "@\(ImageSpec.shown($0))" } ?? "")
+        do {
+            let size = try await image.loop.submit { image.size }.get()
+            return AsyncImage(image, label: label, size: size)
+        } catch {
+            throw RBDError(errno: Errno.timedOut, "image '\(label)' cannot be opened: \(error)")
+        }
+    }
+
+    public func begin(_ operation: ImageOperation) -> PendingOutcome {
+        let reply = PendingOutcome()
+        image.loop.execute { [image] in
+            switch operation {
+            case .read(let offset, let length): image.read(offset: offset, length: length, reply: reply)
+            case .write(let offset, let data): image.write(offset: offset, data: data, reply: reply)
+            case .discard(let offset, let length): image.discard(offset: offset, length: length, reply: reply)
+            case .ask(let question, let offset, let length):
+                image.ask(question, offset: offset, length: length, isOne: false, reply: reply)
+            }
+        }
+        return reply
+    }
+
+    /// The present size of the image, which may have been resized.
+    package func currentSize() async throws -> UInt64 { try await image.loop.submit { [image] in image.size }.get() }
+
+    /// Throws EBUSY when this is not the image that `info` describes, because that one was moved in between.
+    public func expect(_ info: ImageInfo) throws(RBDError) {
+        guard image.info.id == info.id else {
+            throw RBDError(errno: Errno.busy, "image '\(label)' was moved just now: try again")
+        }
+    }
+
+    /// Closes it, see `ImageSession.close`.
+    public func close() async { await image.close() }
+}
+
+extension AsyncImage {
+    /// The pool and name of the image that a client gets when it opens this one. They differ while the image is being
+    /// moved. What one of the two headers says about snapshots and objects is not true for the other image.
+    public static func leading(to name: Name, in pool: RADOSPool) async throws(RBDError) -> (RADOSPool, Name) {
+        let (pool, info) = try await ImageSession<PendingOutcome>.leading(to: name, in: pool)
+        return (pool, info.name)
+    }
+
+    /// Opens an image, lets `body` work with it, and closes it.
+    public static func with<Result>(
+        _ name: Name, at snapshot: Name? = nil, in pool: RADOSPool, toWrite: Bool = false,
+        _ body: (AsyncImage) async throws -> Result
+    ) async throws -> Result {
+        let image = try await open(name, at: snapshot, in: pool, toWrite: toWrite)
+        do {
+            let result = try await body(image)
+            await image.close()
+            return result
+        } catch {
+            await image.close()
+            throw error
+        }
+    }
+
+    /// Opens an image, lets `body` write to it, and closes it when everything is written.
+    public static func writing<Result>(
+        to name: Name, in pool: RADOSPool, _ body: (ImageWriter) async throws -> Result
+    ) async throws -> Result {
+        try await with(name, in: pool, toWrite: true) { image in
+            let writer = ImageWriter(image)
+            do {
+                let result = try await body(writer)
+                try await writer.finish()
+                return result
+            } catch {
+                await writer.end()
+                throw error
+            }
+        }
+    }
+}

@@ -1,0 +1,410 @@
+import NIOCore
+import Protocol
+import RADOS
+import Storage
+import Synchronization
+import Wire
+
+/// An open image of a connected cluster: the data path and a watch, on the cluster's event loop.
+///
+/// While it is open, its header has a watch, so that the image cannot be removed. The watch is renewed on a timer, and
+/// whenever the cluster may have forgotten it. A client that resizes the image or makes a snapshot of it tells us, and
+/// waits until we follow the change. Every renewal also checks the header, in case we have missed a message. The first
+/// change takes the image over from the client that changed it before.
+///
+/// All operations are called on the loop. `Image` describes their guarantees. `@unchecked Sendable` relies on that.
+public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver, @unchecked Sendable {
+    /// The opened image and its pools. When the image is moved, another one replaces it.
+    struct Home: Sendable {
+        /// The image as it was then.
+        var info: ImageInfo
+        var snapshot: ImageSnapshot?
+        /// The pool as the client instance of this opening sees it, and as the connection's own instance does.
+        var pool: RADOSPool
+        var connection: RADOSPool
+        /// The pool with its data, if that is another one.
+        var data: RADOSPool?
+        /// The pools of the images that show through a clone.
+        var below: [RADOSPool]
+    }
+    private let place: Mutex<Home>
+    var home: Home { place.withLock { $0 } }
+    /// The image as it was when it was opened.
+    public var info: ImageInfo { home.info }
+    /// The images in the same place.
+    public var images: Images { Images(pool: connection) }
+    /// Its pool, as this connection sees it.
+    public var connection: RADOSPool { home.connection }
+    private var pool: RADOSPool { home.pool }
+    /// The event loop on which everything here runs.
+    public let loop: any EventLoop
+    var image: Image<ImageSession<Reply>, Reply>!
+    private var channel: PoolChannel!
+    /// The channel to its data, if that is in another pool.
+    private var dataChannel: PoolChannel?
+    /// The channels to the images that show through a clone.
+    private var layers: [PoolChannel] = []
+    let cookie: UInt64
+    /// The image that replaces this one, while the old one is being closed.
+    var next: Home?
+    private let receiver: @Sendable (ImageSession) -> any ReplyReceiver
+    /// Set once this opening was shut out: whether the reason is that another client has taken the image while we were
+    /// silent.
+    private var replacement: EventLoopFuture<Bool>?
+    private var wasReplaced = false
+    let user: ImageUser
+    /// The users of the image through this opening, as the header lists them.
+    var users: OpeningUsers
+    let report: @Sendable (OwnershipEvent) -> Void
+    private var renewal: RepeatedTask?
+    private(set) var closing: EventLoopPromise<Void>?
+    /// The watch was given up, and no other image replaces this one.
+    private var hasEnded = false
+    private var leftAt: UInt64 = 0
+    /// Called on the loop whenever a notification says that something about the image has changed.
+    public var onNews: (() -> Void)?
+    /// Called on the loop to carry out a command of librbd's while this opening owns the image. Without it, such
+    /// commands are refused.
+    package var onCommand: ((DelegatedCommand) -> Void)?
+    /// The client of Ceph's that has last said that it took the image.
+    private var announcedOwner: UInt64?
+
+    /// Opens an image of `pool`, or a snapshot of it, and watches it. Throws ENOENT when it does not exist or is being
+    /// removed. Throws EBUSY while it is being rolled back, or if it belongs to another client and `user` does not take
+    /// it over.
+    ///
+    /// `receiver` returns the object that receives answers and passes them on to the image. If that is a separate class
+    /// for one kind of `Reply`, the compiler can specialise the path of an answer, which it cannot do for the generic
+    /// image itself. `report` is called on the loop when the image was taken from another client, and when changes fail
+    /// because it belongs to another.
+    public static func open(
+        _ name: Name, at snapshot: Name? = nil, in pool: RADOSPool, for user: ImageUser = ImageUser(),
+        report: @escaping @Sendable (OwnershipEvent) -> Void = { _ in },
+        receiver: @escaping @Sendable (ImageSession) -> any ReplyReceiver = { $0 }
+    ) async throws(RBDError) -> ImageSession {
+        // Each opening is a client instance of its own, whose watch has the same number. So it can be shut out while
+        // others of the connection continue.
+        let cookie = ClientLimits.drawNumber()
+        let opener = OpenerRecord(client: cookie, mayHaveWritten: false, peers: OpeningUsers(user.peer).named)
+        let home = try await find(name, at: snapshot, in: pool, cookie: cookie, as: opener)
+        if user.yields, home.snapshot == nil {
+            let images = Images(pool: home.connection)
+            do throws(RBDError) { try await images.refuseUsers(of: home.info, but: cookie, for: user) } catch {
+                await Images(pool: home.pool).unwatch(home.info, cookie: cookie)
+                throw error
+            }
+        }
+        do {
+            return try await pool.loop.submit {
+                ImageSession(home, cookie: cookie, for: user, report: report, receiver: receiver)
+            }.get()
+        } catch {
+            let images = Images(pool: home.pool)
+            await images.unwatch(home.info, cookie: cookie)
+            throw RBDError(errno: Errno.timedOut, "image '\(images.shown(name))' cannot be opened: \(error)")
+        }
+    }
+
+    /// Watches the image that a name leads to.
+    static func find(
+        _ name: Name, at snapshot: Name?, in pool: RADOSPool, cookie: UInt64, as opener: OpenerRecord
+    ) async throws(RBDError) -> Home {
+        var (connection, name) = (pool, name)
+        // Of one that is being moved the snapshots may be where the name is not.
+        if snapshot != nil {
+            let leading = try await leading(to: name, in: pool)
+            (connection, name) = (leading.0, leading.1.name)
+        }
+        let images = Images(pool: connection.run(cookie))
+        let (info, found) = try await images.watch(name, at: snapshot, cookie: cookie, as: opener.encoded)
+        do {
+            if info.header.move != nil, snapshot == nil {
+                let (other, leading) = try await leading(to: name, in: connection)
+                // The new image may have taken the name just now: its id alone tells it from the old one, whose data is
+                // being removed.
+                if leading.id != info.id {
+                    await images.unwatch(info, cookie: cookie)
+                    return try await find(leading.name, at: nil, in: other, cookie: cookie, as: opener)
+                }
+            }
+            var data: RADOSPool?
+            if let id = info.header.dataPool {
+                data = try await connection.sibling(id, namespace: connection.namespace).run(cookie)
+            }
+            var below: [RADOSPool] = []
+            for layer in info.layers {
+                // This uses the same client instance. If it is shut out, it must not read blocks there that the image
+                // itself has by now.
+                below.append(try await connection.sibling(layer.pool, namespace: layer.namespace).run(cookie))
+            }
+            return Home(
+                info: info, snapshot: found, pool: connection.run(cookie), connection: connection, data: data,
+                below: below)
+        } catch {
+            await images.unwatch(info, cookie: cookie)
+            if let error = error as? RBDError { throw error }
+            throw RBDError(errno: Errno.timedOut, "image '\(images.shown(name))' cannot be opened: \(error)")
+        }
+    }
+
+    private init(
+        _ home: Home, cookie: UInt64, for user: ImageUser, report: @escaping @Sendable (OwnershipEvent) -> Void,
+        receiver: @escaping @Sendable (ImageSession) -> any ReplyReceiver
+    ) {
+        place = Mutex(home)
+        self.cookie = cookie
+        self.user = user
+        users = OpeningUsers(user.peer)
+        self.report = report
+        self.receiver = receiver
+        loop = home.pool.loop
+        begin(home)
+        renewal = loop.scheduleRepeatedTask(initialDelay: Self.untilRenewal(home.pool.connection), delay: Self.period) {
+            [weak self] _ in self?.image.keepWatch()
+        }
+    }
+
+    /// Sends all requests to this image from now on.
+    private func begin(_ home: Home) {
+        place.withLock { $0 = home }
+        image = Image(home.info, cookie: cookie, snapshot: home.snapshot, objects: self)
+        image.asks(as: owner)
+        let receiver = receiver(self)
+        channel = home.pool.channel(for: receiver)
+        dataChannel = home.data?.channel(for: receiver)
+        layers = home.below.map { $0.channel(for: receiver) }
+        channel.listen(cookie: cookie, on: ImageNaming.header(home.info.id)) { [weak self] news in self?.heard(news) }
+    }
+
+    private static var now: UInt64 { UInt64(Images.systemTime().seconds) }
+    private static var period: TimeAmount { .milliseconds(Int64(ImageLimits.renewalMilliseconds)) }
+
+    /// All images of a connection renew their watches at the same moment, so that the daemons wake up once for all of
+    /// them. Other connections use other moments.
+    private static func untilRenewal(_ connection: UInt64) -> TimeAmount {
+        let period = UInt64(period.nanoseconds)
+        return .nanoseconds(Int64(period - (NIODeadline.now().uptimeNanoseconds + connection % period) % period))
+    }
+
+    /// The owner that the header names while this opening changes the image.
+    private var owner: ImageOwner {
+        guard user.rule == .alone else { return .shared }
+        let name = user.peer.isEmpty ? pool.clientName : "\(pool.clientName)\(ImageOwner.separator)\(user.peer)"
+        return ImageOwner(client: cookie, name: name, seat: user.seat)
+    }
+
+    /// The present size of the image in bytes.
+    public var size: UInt64 { image.size }
+    /// The snapshot that is read; nil for the image itself.
+    public var snapshot: SnapID? { image.snapshot?.id }
+    /// True once the image was found to be removed, or was moved to a place that this client cannot use. Every
+    /// operation then fails.
+    public var isRemoved: Bool { image.isRemoved || image.follower.departure.map { $0.errno != 0 } ?? false }
+    /// True once another client has taken over the image. This handle does not change it any more.
+    public var isDisplaced: Bool { image.isDisplaced || wasReplaced }
+    /// True when the cluster refuses all requests of this opening, for another reason than that another client has the
+    /// image now.
+    public func isShutOut() async -> Bool { await findReplacement() == false }
+
+    /// Whether another client has taken the image while we were silent; nil for an opening that was not shut out.
+    private func findReplacement() async -> Bool? {
+        try? await loop.flatSubmit { [self] () -> EventLoopFuture<Bool?> in
+            guard let replacement else { return loop.makeSucceededFuture(nil) }
+            return replacement.map { .some($0) }
+        }.get()
+    }
+
+    /// True while no other client changes the image, see `Image.isOnlyWriter`.
+    public var isOnlyWriter: Bool { image.isOnlyWriter }
+    /// The operations since it was opened.
+    public var statistics: ImageStatistics { image.statistics }
+    /// The slowest request of the last minutes.
+    public var slowestRequest: SlowRequest? { image.slow.first }
+    /// Operations not answered yet.
+    public var outstanding: Int { image.outstanding }
+
+    /// See `Image.late`.
+    public func late(by nanoseconds: UInt64, _ body: () -> Void) { image.late(byLimits: nanoseconds, body) }
+
+    /// See `Image.read`.
+    public func read(offset: UInt64, length: Int, reply: Reply) {
+        image.read(offset: offset, length: length, reply: reply)
+    }
+
+    /// See `Image.write`.
+    public func write(offset: UInt64, data: Bytes, reply: Reply) {
+        image.write(offset: offset, data: data, reply: reply)
+    }
+
+    /// See `Image.discard`.
+    public func discard(offset: UInt64, length: UInt64, reply: Reply) {
+        image.discard(offset: offset, length: length, reply: reply)
+    }
+
+    /// See `Image.writeZeroes`.
+    public func writeZeroes(offset: UInt64, length: UInt64, keepsSpace: Bool, reply: Reply) {
+        image.writeZeroes(offset: offset, length: length, keepsSpace: keepsSpace, reply: reply)
+    }
+
+    /// See `Image.ask`.
+    public func ask(_ question: ImageQuery, offset: UInt64, length: UInt64, isOne: Bool, reply: Reply) {
+        image.ask(question, offset: offset, length: length, isOne: isOne, reply: reply)
+    }
+
+    /// See `Image.flush`.
+    public func flush(reply: Reply) { image.flush(reply: reply) }
+
+    /// Gives up the watch. Every operation must have been answered, and the handle must not be used afterwards. If the
+    /// cluster does not answer within `ClientLimits.administrativeSeconds`, this stops waiting, and the watch expires
+    /// later. A client that has not disconnected cleanly may come back, so the image remains reserved for it.
+    public func close(tookLeave: Bool = true) async {
+        try? await loop.flatSubmit { [self] in
+            if let closing { return closing.futureResult }
+            let promise = loop.makePromise(of: Void.self)
+            closing = promise
+            renewal?.cancel()
+            renewal = nil
+            let limit = loop.scheduleTask(in: .seconds(ClientLimits.administrativeSeconds)) { [self] in
+                // An image that is about to replace this one is not opened any more, either.
+                next = nil
+                image.abandon()
+                closed()
+            }
+            promise.futureResult.whenComplete { _ in limit.cancel() }
+            leftAt = tookLeave ? 0 : Self.now
+            if hasEnded { promise.succeed(()) } else { image.close(leftAt: leftAt) }
+            return promise.futureResult
+        }.get()
+        if !user.seat.isEmpty, tookLeave { try? await images.forget(cookie, ofHeader: info.id, info.name) }
+        // A client instance that was shut out could not record this itself.
+        if !user.seat.isEmpty, await findReplacement() == true {
+            let key = ImageNaming.displacedKey(user.seat)
+            let steps: [ObjectOperation] =
+                tookLeave
+                ? [.assertExists, .removeOmap(keys: [key])]
+                : [
+                    .tryWhenFull, .assertExists, .compareOmap(key: key, expected: ImageNaming.number(0)),
+                    .setOmap(entries: [KeyValue(key, ImageNaming.number(Self.now))]),
+                ]
+            _ = try? await connection.perform(steps, on: ImageNaming.header(info.id))
+        }
+    }
+
+    // MARK: Effects of the image
+
+    public func submit(
+        _ steps: [ObjectOperation], on object: ObjectName, scope: SnapshotScope, token: UInt64, isUrgent: Bool
+    ) {
+        if let dataChannel, ImageNaming.isOfData(object) {
+            dataChannel.submit(steps, on: object, scope: scope, token: token, isUrgent: isUrgent)
+        } else {
+            channel.submit(steps, on: object, scope: scope, token: token, isUrgent: isUrgent)
+        }
+    }
+
+    public func submit(
+        _ steps: [ObjectOperation], on object: ObjectName, ofLayer layer: Int, scope: SnapshotScope, token: UInt64
+    ) {
+        layers[layer].submit(steps, on: object, scope: scope, token: token)
+    }
+
+    public var hasRoom: Bool { dataChannel?.hasRoom ?? channel.hasRoom }
+
+    public var now: UInt64 { NIODeadline.now().uptimeNanoseconds }
+
+    public func sizeChanged(to size: ByteCount) {}
+
+    public func imageRemoved() {}
+
+    public func ownership(_ news: OwnershipEvent) {
+        guard news == .shutOut else { return report(news) }
+        // Only another client instance can ask who has the image now.
+        let (images, info, own) = (Images(pool: connection), info, image.follower.ownership.mine)
+        let found = loop.makeFutureWithTask { (try? await images.header(of: info.id, info.name))?.owner }
+        replacement = found.map { [self] owner in
+            wasReplaced = owner != nil && owner != own
+            // If the image was closed in the meantime, it can be opened again.
+            if wasReplaced || closing == nil { report(wasReplaced ? .lost(to: owner) : news) }
+            return wasReplaced
+        }
+    }
+
+    public func takeOver() {
+        // Ceph's clients do not wait until we have read the header.
+        let known = user.yields ? [home.info.header.knownOwner] : [image.knownOwner, announcedOwner]
+        let (peers, isOpen) = (users.now, !image.follower.hasExclusiveLock)
+        let takeover = Takeover(
+            image.follower.ownership.mine, cookie: cookie, peers: peers, client: cookie, now: Self.now,
+            hasEnded: user.hasEnded, isNews: { !isOpen && !known.contains($0.client) })
+        let (images, id, loop) = (Images(pool: pool), info.id, loop)
+        Task { [weak self] in
+            var former: ImageOwner?
+            let end = await images.takeOver(id, takeover, former: { former = $0 }) { [weak self] in self != nil }
+            loop.execute { [weak self, former] in
+                // The image may have been moved in the meantime.
+                guard let self, info.id == id else { return }
+                if let former { report(.taken(from: former)) }
+                image.takeoverEnded(end)
+                users.named = peers
+                nameUsers()
+            }
+        }
+    }
+
+    public func held(by holder: Bytes) {
+        loop.assumeIsolated().scheduleTask(in: .milliseconds(Int64(ImageLimits.holdMilliseconds))) { [weak self] in
+            guard let self else { return }
+            if image.isBeingMoved { return takeBack(holder) }
+            guard image.endHold(by: holder) else { return }
+            // Otherwise, the next client that opens the image would wait just as long.
+            let (connection, header) = (self.connection, ImageNaming.header(self.info.id))
+            Task {
+                _ = try? await connection.perform(
+                    [.compareOmap(key: ImageNaming.hold, expected: holder), .removeOmap(keys: [ImageNaming.hold])],
+                    on: header)
+            }
+        }
+    }
+
+    public func closed() {
+        channel.stopListening(cookie: cookie)
+        channel.close()
+        dataChannel?.close()
+        for layer in layers { layer.close() }
+        guard let next else {
+            hasEnded = true
+            closing?.succeed(())
+            return
+        }
+        let old = image!
+        self.next = nil
+        begin(next)
+        image.goOn(for: old, owner: next.info.header.owner)
+        image.renew()
+        // The user of the image has left in the meantime.
+        if closing != nil { image.close(leftAt: leftAt) }
+    }
+
+    // MARK: Events of the channel
+
+    public func received(_ reply: OperationReply, token: UInt64) { image.received(reply, token: token) }
+
+    private func heard(_ news: WatchUpdate) {
+        switch news {
+        case .told(.notification(let number, _, ImageNaming.statisticsWanted)):
+            image.statisticsWanted(notification: number)
+        case .told(.notification(let number, _, ImageNaming.slowRequestsWanted)):
+            image.slowRequestsWanted(notification: number)
+        case .told(.notification(let number, let notifier, let payload)):
+            switch CephNotice(payload) {
+            case .lockRequested?: return wanted(notification: number)
+            case .operation?: return commanded(payload, notification: number)
+            case .lockAcquired?: announcedOwner = notifier
+            default: break
+            }
+            image.headerChanged(notification: number)
+            onNews?()
+        case .told(.disconnected), .forgotten: image.renew()
+        }
+    }
+}

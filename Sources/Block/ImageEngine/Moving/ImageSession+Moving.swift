@@ -1,0 +1,89 @@
+import NIOCore
+import Protocol
+import RADOS
+import Wire
+
+/// How an open image is replaced by the one that it was moved to, while it is in use.
+extension ImageSession {
+    /// The image that who opens this one gets, and its pool.
+    static func leading(to name: Name, in pool: RADOSPool) async throws(RBDError) -> (RADOSPool, ImageInfo) {
+        let (images, info) = try await Images(pool: pool).leading(to: name)
+        guard images.pool.id != pool.id || images.pool.namespace != pool.namespace else { return (pool, info) }
+        do { return (try await pool.sibling(images.pool.id, namespace: images.pool.namespace), info) } catch {
+            throw RBDError(error, info.name.text)
+        }
+    }
+
+    public func moved(to place: ImagePlace) {
+        let (home, cookie, loop) = (home, cookie, loop)
+        // A client that takes over the image relies on answers from all possible writers.
+        let opener = OpenerRecord(client: cookie, mayHaveWritten: true, peers: users.named)
+        Task { [weak self] in
+            while self != nil {
+                do throws(RBDError) {
+                    let pool: RADOSPool
+                    do throws(RADOSError) {
+                        pool = try await home.connection.sibling(place.pool, namespace: place.namespace)
+                    } catch {
+                        throw RBDError(error, place.id)
+                    }
+                    guard let name = try await Images(pool: pool).name(of: place.id) else {
+                        throw .notFound(place.id)
+                    }
+                    let next = try await Images.moving { () async throws(RBDError) in
+                        try await Self.find(name, at: home.snapshot?.name, in: pool, cookie: cookie, as: opener)
+                    }
+                    guard next.info.id == place.id else {
+                        await Images(pool: next.pool).unwatch(next.info, cookie: cookie)
+                        continue
+                    }
+                    return loop.execute { [weak self] in self?.follow(to: next) }
+                } catch {
+                    guard ![Errno.noEntry, Errno.blocklisted, Errno.notPermitted].contains(error.errno) else {
+                        return loop.execute { [weak self] in self?.cannotFollow(error) }
+                    }
+                    try? await Task.sleep(for: .milliseconds(ImageLimits.retryMilliseconds))
+                }
+            }
+        }
+    }
+
+    /// All operations fail from now on, and nobody has to wait for this opening of the old image any more.
+    private func cannotFollow(_ error: RBDError) {
+        image.failDeparture(error.errno)
+        if error.errno == Errno.notPermitted { report(.barred(error.description)) }
+        if closing == nil { image.close() }
+    }
+
+    private func follow(to next: Home) {
+        guard closing == nil else {
+            Task { [cookie] in await Images(pool: next.pool).unwatch(next.info, cookie: cookie) }
+            return
+        }
+        self.next = next
+        // Ends in `closed`, which continues with the next image.
+        image.close()
+    }
+
+    /// The command that moves the image has held it for too long. The image continues only when the header does not say
+    /// any more that it is held, because the command relies on this until the same header says that the image was moved.
+    func takeBack(_ holder: Bytes) {
+        guard image.follower.hold.holder == holder else { return }
+        let (connection, header) = (connection, ImageNaming.header(info.id))
+        let steps: [ObjectOperation] = [
+            .assertExists, .compareOmap(key: ImageNaming.hold, expected: holder), .removeOmap(keys: [ImageNaming.hold]),
+        ]
+        Task { [weak self] in
+            while let self, closing == nil {
+                do throws(RADOSError) {
+                    try await connection.perform(steps, on: header)
+                    break
+                } catch {
+                    if error.isAnswer { break }
+                    try? await Task.sleep(for: .milliseconds(ImageLimits.retryMilliseconds))
+                }
+            }
+            self?.loop.execute { [weak self] in self?.image.renew() }
+        }
+    }
+}

@@ -1,0 +1,42 @@
+import NIOCore
+import Protocol
+import RADOS
+import Wire
+
+/// What an open image does when clients of Ceph's want something of its owner.
+extension ImageSession {
+    /// A client of Ceph's wants to change the image.
+    func wanted(notification: UInt64) {
+        guard image.isKept(notification: notification) else { return }
+        let time = TimeAmount.milliseconds(ImageLimits.handoverMilliseconds)
+        loop.assumeIsolated().scheduleTask(in: time) { [weak self] in self?.image.refuse(notification: notification) }
+    }
+
+    /// A client of Ceph's asks the owner to carry out a command.
+    func commanded(_ payload: Bytes, notification: UInt64) {
+        guard image.isAskedForCommand(notification: notification) else { return }
+        guard let command = DelegatedCommand(payload), onCommand != nil else {
+            return image.acknowledge(notification, ImageNaming.headerChanged)
+        }
+        guard image.follower.ownership.mine.isShared else { return agree(to: command, notification: notification) }
+        let (images, info, cookie, loop) = (images, info, cookie, loop)
+        Task { [weak self] in
+            let isSpeaker = (try? await images.speaksForSharers(cookie, of: info)) ?? false
+            loop.execute { [weak self] in
+                guard let self, closing == nil else { return }
+                isSpeaker ? agree(to: command, notification: notification) : image.acknowledge(notification, .empty)
+            }
+        }
+    }
+
+    private func agree(to command: DelegatedCommand, notification: UInt64) {
+        image.acknowledge(notification, CephNotice.answer(errno: 0))
+        onCommand?(command)
+    }
+
+    /// Gives the image up, because all users that have changed it have left. The next change takes it over again. Must
+    /// be called on the loop.
+    package func release() {
+        image.release(recording: OpenerRecord(client: cookie, mayHaveWritten: false, peers: users.named))
+    }
+}

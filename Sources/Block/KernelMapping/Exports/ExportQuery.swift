@@ -1,0 +1,180 @@
+import Wire
+
+/// What a gateway reports about an export to clients without structured replies, such as the kernel's driver.
+package struct ExportFacts: Hashable, Sendable {
+    /// Bytes, in whole sectors.
+    package var size: UInt64
+    /// The transmission flags, which the driver needs.
+    package var flags: UInt16
+    /// The identity of the image, whatever its name; nil when the server does not report it.
+    package var identity: String?
+    /// Its present name, whichever name was requested; nil when the server does not report it.
+    package var name: String?
+
+    /// NBD_FLAG_READ_ONLY
+    package static let readOnly: UInt16 = 1 << 1
+
+    /// An export with these values.
+    package init(size: UInt64, flags: UInt16, identity: String?, name: String? = nil) {
+        self.size = size
+        self.flags = flags
+        self.identity = identity
+        self.name = name
+    }
+
+    /// The separator before the identity, which is the last part of a gateway's description of an export.
+    package static let identityMark = "; identity "
+}
+
+/// Why a gateway does not give an export.
+package enum ExportRefusal: Error, Hashable, Sendable, CustomStringConvertible {
+    /// There is no export with that name.
+    case unknown(String)
+    /// For another reason.
+    case refused(String)
+    /// The peer is not an NBD server that exports by name.
+    case nonsense(String)
+
+    package var description: String {
+        switch self {
+        case .unknown(let text), .refused(let text), .nonsense(let text): text
+        }
+    }
+}
+
+/// The client's side of the NBD handshake: requests one export. It does no I/O, and never reads ahead, because the
+/// kernel continues with the connection. The owner of the connection reads `needed` bytes, passes them to `take`, and
+/// sends the result.
+package struct ExportQuery {
+    /// The kind of request.
+    package enum Purpose: UInt32, Sendable {
+        /// Ask what the export is; further requests can follow on the connection.
+        case describe = 6
+        /// Use the export: after the answer, the connection serves it.
+        case open = 7
+    }
+
+    private enum State {
+        case greeting
+        case header
+        case payload(type: UInt32)
+        case done
+    }
+
+    private enum Magic {
+        static let server: UInt64 = 0x4e42_444d_4147_4943
+        static let option: UInt64 = 0x4948_4156_454f_5054
+        static let reply: UInt64 = 0x0003_e889_0455_65a9
+    }
+
+    private let purpose: Purpose
+    private let name: String
+    private var state: State
+    private var facts = ExportFacts(size: 0, flags: 0, identity: nil)
+    private var isDescribed = false
+    private var refusal: ExportRefusal?
+    /// How many bytes to read next; 0 when there is an answer.
+    package private(set) var needed: Int
+    /// The answer.
+    package private(set) var answer: ExportFacts?
+
+    /// A request on a new connection, where the server speaks first.
+    package init(_ purpose: Purpose, _ name: String) {
+        self.purpose = purpose
+        self.name = name
+        state = .greeting
+        needed = 18
+    }
+
+    /// A request on a connection after an earlier one was answered, with the bytes to send first.
+    package static func following(_ purpose: Purpose, _ name: String) -> (ExportQuery, Bytes) {
+        var question = ExportQuery(purpose, name)
+        question.state = .header
+        question.needed = 20
+        var writer = ByteWriter()
+        question.write(to: &writer)
+        return (question, writer.finish())
+    }
+
+    /// Takes the `needed` bytes and returns the bytes to send. Throws when the export is not available.
+    package mutating func receive(_ bytes: Bytes) throws(ExportRefusal) -> Bytes {
+        var words = Bytes.empty
+        do throws(WireError) {
+            var reader = ByteReader(bytes)
+            switch state {
+            case .greeting: words = try greet(&reader)
+            case .header:
+                guard try reader.readU64().byteSwapped == Magic.reply,
+                    try reader.readU32().byteSwapped == purpose.rawValue
+                else { throw WireError("an answer to something else") }
+                let type = try reader.readU32().byteSwapped
+                let length = Int(try reader.readU32().byteSwapped)
+                guard length <= MappingLimits.exportTextBytes + 2 else { throw WireError("\(length) bytes of answer") }
+                state = .payload(type: type)
+                needed = length
+                // An answer without a payload is complete with its header.
+                if length == 0 { try finish(type, &reader) }
+            case .payload(let type): try finish(type, &reader)
+            case .done: throw WireError("the question was answered")
+            }
+        } catch {
+            throw .nonsense("this is no NBD server as it should be: \(error)")
+        }
+        if let refusal { throw refusal }
+        return words
+    }
+
+    private mutating func greet(_ reader: inout ByteReader) throws(WireError) -> Bytes {
+        guard try reader.readU64().byteSwapped == Magic.server, try reader.readU64().byteSwapped == Magic.option else {
+            throw WireError("another greeting")
+        }
+        let flags = try reader.readU16().byteSwapped
+        guard flags & 1 != 0 else { throw WireError("a greeting of older times") }
+        var writer = ByteWriter()
+        writer.writeU32(UInt32(flags & 3).byteSwapped)
+        write(to: &writer)
+        state = .header
+        needed = 20
+        return writer.finish()
+    }
+
+    /// Writes the option, which also requests the export's own name and its description.
+    private func write(to writer: inout ByteWriter) {
+        writer.writeU64(Magic.option.byteSwapped)
+        writer.writeU32(purpose.rawValue.byteSwapped)
+        let bytes = Bytes(name)
+        writer.writeU32(UInt32(bytes.count + 10).byteSwapped)
+        writer.writeU32(UInt32(bytes.count).byteSwapped)
+        writer.writeRaw(bytes)
+        for number in [2, 1, 2] as [UInt16] { writer.writeU16(number.byteSwapped) }
+    }
+
+    /// A complete answer has arrived.
+    private mutating func finish(_ type: UInt32, _ reader: inout ByteReader) throws(WireError) {
+        state = .header
+        needed = 20
+        switch type {
+        case 1:
+            guard isDescribed else { throw WireError("an export without a size") }
+            state = .done
+            needed = 0
+            answer = facts
+        case 3:
+            let kind = try reader.readU16().byteSwapped
+            if kind == 0 {
+                facts.size = try reader.readU64().byteSwapped
+                facts.flags = try reader.readU16().byteSwapped
+                isDescribed = true
+            } else if kind == 1 {
+                facts.name = String(try reader.readRaw(reader.remaining))
+            } else if kind == 2 {
+                let words = String(try reader.readRaw(reader.remaining))
+                facts.identity = words.ranges(of: ExportFacts.identityMark).last.map { String(words[$0.upperBound...]) }
+            }
+        default:
+            let words = String(try reader.readRaw(reader.remaining))
+            // NBD_REP_ERR_UNKNOWN
+            refusal = type == 1 << 31 | 6 ? .unknown(words) : .refused(words.isEmpty ? "refused (\(type))" : words)
+        }
+    }
+}

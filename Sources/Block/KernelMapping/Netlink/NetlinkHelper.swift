@@ -1,0 +1,43 @@
+import CSupport
+import Glibc
+import Wire
+
+/// A message to the kernel that another process delivers, because the kernel may block while it accepts the message.
+package struct NetlinkHelper {
+    private let file: Int32
+    private var message: [UInt8]
+    private let question: [UInt8]
+    /// A file in `/sys` that is rewritten with its present text before the message is sent; -1 for none.
+    package var before: Int32 = -1
+
+    /// A message for a netlink socket or a file in `/sys`. With a `question` for a family, the message goes to that
+    /// family.
+    package init(_ file: Int32, _ message: Bytes, question: Bytes = .empty) {
+        self.file = file
+        self.message = message.array
+        self.question = question.array
+    }
+
+    /// Delivers the message, and returns the answer if there is `room` for one. Throws ETIMEDOUT when the time limit
+    /// has passed.
+    package func run(
+        room: Int = 0, milliseconds: Int32 = MappingLimits.kernelMilliseconds
+    ) throws(MappingError) -> Bytes {
+        var message = message
+        var answer = [UInt8](repeating: 0, count: room)
+        let count = message.withUnsafeMutableBytes { message in
+            question.withUnsafeBytes { question in
+                var errand = nacre_errand()
+                errand.file = file
+                errand.message = message.baseAddress
+                errand.length = message.count
+                errand.question = question.isEmpty ? nil : question.baseAddress
+                errand.question_length = question.count
+                errand.before = before
+                return nacre_ask_by_child(&errand, &answer, room, milliseconds)
+            }
+        }
+        guard count >= 0 else { throw .system(errno, "the kernel") }
+        return Bytes(Array(answer[..<count]))
+    }
+}

@@ -1,0 +1,178 @@
+import Authentication
+import CephWire
+import SecureTransport
+import Wire
+
+/// How a client of Ceph's proves to a monitor that it has its key, and is given tickets for OSDs.
+///
+/// The monitor draws a challenge, the client another, and both show that they can encrypt the pair. Then the client is given a key for
+/// this session, and tickets with keys of their own. It asks for new ones before they are good no more.
+///
+/// A client that comes back keeps its number if it shows the login ticket that it got with it. Otherwise it gets a new
+/// number.
+struct CephxServer {
+    /// Bits by which clients name services.
+    private enum Target: UInt32, CaseIterable {
+        case monitor = 1
+        /// Files, which Nacre does not have. Linux asks for this ticket with the others, and gives up unless it gets all.
+        case metadata = 2
+        case osd = 4
+        case manager = 16
+        case login = 32
+    }
+
+    private static let loginRequest: UInt16 = 0x0100
+    private static let ticketRequest: UInt16 = 0x0200
+    /// For how many seconds a client takes its tickets for good. OSDs take them for longer, see `ServiceKeys`.
+    private static let validity: UInt32 = 3600
+    private static let loginValidity: UInt32 = 86_400
+
+    /// Who has it proven to be, once it has.
+    private(set) var peer: AuthenticatedPeer?
+    private(set) var key: Secret?
+    private let entity: Bytes
+    /// Until it has proven who it is, only what it claims; 0 for none.
+    private(set) var number: UInt64
+    private let challenge: Bytes
+    private unowned let gatekeeper: any CephMonitorGatekeeper
+
+    /// A client says that it is `entity`, and has this number.
+    init(_ entity: Bytes, number: UInt64, gatekeeper: any CephMonitorGatekeeper) {
+        (self.entity, self.number, self.gatekeeper) = (entity, number, gatekeeper)
+        challenge = gatekeeper.unguessable(8)
+    }
+
+    /// What the client is asked.
+    var question: Bytes {
+        .encoding { w in
+            w.writeU8(1)
+            w.writeRaw(challenge)
+        }
+    }
+
+    /// What the client is given for its proof; `connectionSecret` is empty where frames are not encrypted. Nil when it does not have the
+    /// key.
+    mutating func answer(to proof: Bytes, connectionSecret: Bytes) throws(WireError) -> Bytes? {
+        var reader = ByteReader(proof)
+        guard try reader.readU16() == Self.loginRequest else {
+            throw WireError("it asks for something else than to be let in")
+        }
+        return try letIn(&reader, connectionSecret)
+    }
+
+    private mutating func letIn(_ reader: inout ByteReader, _ connectionSecret: Bytes) throws(WireError) -> Bytes? {
+        let version = try reader.readU8()
+        let own = try reader.readRaw(8), shown = try reader.readU64()
+        _ = try reader.readRaw(1 + 8)
+        let former = try reader.readBytes(atMost: CephLimits.proof)
+        let wanted = try version >= 2 && reader.remaining >= 4 ? reader.readU32() : 0
+        // As in Ceph, a key without any right at monitors does not log in.
+        guard let admission = admission(shown, own), admission.peer.capabilities.texts[.monitor] != nil else {
+            return nil
+        }
+        // An open session has its number already.
+        if peer == nil, number == 0 || !gatekeeper.isOwner(admission.peer, of: number, showing: former) {
+            number = gatekeeper.newNumber()
+        }
+        let session = gatekeeper.sessionKey(admission.secret.cipher), seal = gatekeeper.seal(session)
+        (peer, key) = (admission.peer, session)
+        let label = gatekeeper.loginTicket(for: admission.peer, number: number)
+        let login = ticket(.login, label, session, Self.loginValidity, under: gatekeeper.seal(admission.secret))
+        let hidden = seal.seal(.connectionSecret) { $0.writeBytes(connectionSecret) }
+        let further = try tickets(wanted, for: admission.peer, under: session)
+        return .encoding { w in
+            w.writeU16(Self.loginRequest)
+            w.writeI32(0)
+            w.writeRaw(Self.list([login]))
+            w.writeBytes(.encoding { $0.writeBytes(hidden) })
+            w.writeBytes(further)
+        }
+    }
+
+    /// While a key takes the place of another, who comes may have either.
+    private func admission(_ shown: UInt64, _ own: Bytes) -> Admission? {
+        for _ in 0..<2 {
+            guard let admission = gatekeeper.admission(ofEntity: entity) else { return nil }
+            if gatekeeper.seal(admission.secret).proof(challenge, own) == shown { return admission }
+        }
+        return nil
+    }
+
+    /// What an open session is given that asks for new tickets; nil when it is to have none any more.
+    mutating func renewed(_ request: Bytes) throws(WireError) -> Bytes? {
+        var reader = ByteReader(request)
+        let kind = try reader.readU16()
+        if kind == Self.loginRequest { return try letIn(&reader, .empty) }
+        guard kind == Self.ticketRequest, let key else {
+            throw WireError("it asks the monitor for 0x\(String(kind, radix: 16))")
+        }
+        let shown = try CephAuthorizer.Claim(from: &reader)
+        _ = try gatekeeper.seal(key).open(shown.proof, .authorizer)
+        _ = try reader.readU8()
+        let wanted = try reader.readU32()
+        // Its rights may be others by now, or its key gone.
+        guard let admission = gatekeeper.admission(ofEntity: entity) else { return nil }
+        let tickets = try tickets(wanted, for: admission.peer, under: key)
+        return .encoding { w in
+            w.writeU16(Self.ticketRequest)
+            w.writeI32(0)
+            w.writeRaw(tickets)
+        }
+    }
+
+    // MARK: Tickets
+
+    /// Clients also name the login ticket here. A second one would replace the key of their session.
+    private func tickets(_ wanted: UInt32, for peer: AuthenticatedPeer, under session: Secret) throws(WireError)
+        -> Bytes
+    {
+        var tickets: [Bytes] = []
+        for target in Target.allCases where target != .login && wanted & target.rawValue != 0 {
+            let secret = gatekeeper.sessionKey(session.cipher)
+            // Nobody reads the other tickets.
+            var label = Bytes.encoding { $0.writeU64(number) }
+            if target == .osd || target == .manager {
+                guard let made = gatekeeper.ticket(for: peer, number: number, secret: secret) else {
+                    throw WireError("there are no tickets yet")
+                }
+                label = made
+            }
+            tickets.append(ticket(target, label, secret, Self.validity, under: gatekeeper.seal(session)))
+        }
+        return Self.list(tickets)
+    }
+
+    /// What a client shows to a service, beside the key that only it can read.
+    private func ticket(
+        _ target: Target, _ label: Bytes, _ secret: Secret, _ validity: UInt32, under seal: CephxCipher
+    ) -> Bytes {
+        .encoding { w in
+            w.writeU32(target.rawValue)
+            w.writeU8(1)
+            w.writeBytes(
+                seal.seal(.ticketKey) { w in
+                    w.writeU8(1)
+                    w.writeU16(secret.cipher.rawValue)
+                    w.writeU64(0)
+                    w.writeU16(UInt16(secret.bytes.count))
+                    w.writeRaw(secret.bytes)
+                    w.writeU32(validity)
+                    w.writeU32(0)
+                })
+            w.writeU8(0)
+            w.writeBytes(
+                .encoding { w in
+                    w.writeU8(1)
+                    w.writeU64(1)
+                    w.writeBytes(label)
+                })
+        }
+    }
+
+    private static func list(_ tickets: [Bytes]) -> Bytes {
+        .encoding { w in
+            w.writeU8(1)
+            w.writeArray(tickets) { $0.writeRaw($1) }
+        }
+    }
+}

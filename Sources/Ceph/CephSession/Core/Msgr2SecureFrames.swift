@@ -1,0 +1,165 @@
+import CephWire
+import SecureTransport
+import Wire
+
+/// Frames that nobody but the two ends can read or change. Each piece is sealed by itself: the head with the beginning of the first part,
+/// the rest of that, and the other parts.
+package struct Msgr2SecureFrames: ~Copyable {
+    /// A number for each piece, which is used once.
+    private struct Nonce {
+        private let fixed: Bytes
+        private var counter: UInt64
+
+        init(_ bytes: Bytes) {
+            fixed = bytes[0..<4]
+            counter = bytes.withUnsafeBytes {
+                UInt64(littleEndian: $0.loadUnaligned(fromByteOffset: 4, as: UInt64.self))
+            }
+        }
+
+        mutating func next() -> Bytes {
+            defer { counter &+= 1 }
+            return .encoding(capacity: AESGCM.nonceSize) { w in
+                w.writeRaw(fixed)
+                w.writeU64(counter)
+            }
+        }
+    }
+
+    /// Longer frames are refused before anything is allocated.
+    var limit = CephLimits.handshakeBytes
+    private let key: Bytes
+    private var sending: Nonce
+    private var receiving: Nonce
+    /// The piece that is under way, and how long it is to be.
+    private var piece = ByteWriter(capacity: headCount)
+    private var missing = headCount
+    /// What the head has said, and the first part as far as it has come.
+    private var head: (preamble: CephPreamble, first: Bytes)?
+
+    /// Bytes that a client and this end have drawn for a connection.
+    static let secretSize = 64
+    /// Bytes of the first part that are sealed with the head.
+    private static let inline = 48
+    private static let block = 16
+    private static let headCount = CephPreamble.byteCount + inline + AESGCM.tagSize
+
+    /// Goes by the secret of a connection, at the end that was dialed.
+    package init(_ secret: Bytes) {
+        precondition(secret.count == Self.secretSize, "a secret of \(secret.count) bytes")
+        key = secret[0..<16]
+        sending = Nonce(secret[16..<28])
+        receiving = Nonce(secret[28..<40])
+    }
+
+    private static func filled(_ count: Int) -> Int { (count + block - 1) / block * block }
+
+    // MARK: Output
+
+    /// Writes a frame.
+    package mutating func write(
+        _ tag: CephTag, _ first: Bytes, front: Bytes = .empty, data: Payload = .empty, into writer: inout ByteWriter
+    ) {
+        let lengths = data.count > 0 ? [first.count, front.count, 0, data.count] : [first.count, front.count]
+        let hasMore = front.count + data.count > 0
+        let beginning = min(Self.inline, first.count)
+        seal(Self.headCount - AESGCM.tagSize, into: &writer) { w in
+            w.writeRaw(CephPreamble.encode(tag, hasMore ? lengths : [first.count]))
+            w.writeRaw(first[0..<beginning])
+            w.writeZeros(Self.inline - beginning)
+        }
+        let rest = first[beginning..<first.count]
+        if !rest.isEmpty {
+            seal(Self.filled(rest.count), into: &writer) { w in
+                w.writeRaw(rest)
+                w.writeZeros(Self.filled(rest.count) - rest.count)
+            }
+        }
+        guard hasMore else { return }
+        seal(Self.filled(front.count) + Self.filled(data.count) + Self.block, into: &writer) { w in
+            w.writeRaw(front)
+            w.writeZeros(Self.filled(front.count) - front.count)
+            w.writeRaw(data.joined)
+            w.writeZeros(Self.filled(data.count) - data.count)
+            w.writeU8(CephPreamble.whole)
+            w.writeZeros(Self.block - 1)
+        }
+    }
+
+    private mutating func seal(_ count: Int, into writer: inout ByteWriter, _ body: (inout ByteWriter) -> Void) {
+        let plain = Bytes.encoding(capacity: count, body)
+        writer.writeRaw(AESGCM.seal(plain, header: .empty, key: key, nonce: sending.next()))
+    }
+
+    // MARK: Input
+
+    /// The next frame that the beginning of `input` completes; what was taken is removed from there. Nil when more must come.
+    package mutating func next(_ input: inout UnsafeRawBufferPointer) throws(WireError) -> CephFrame? {
+        while true {
+            let count = min(missing, input.count)
+            piece.writeRaw(UnsafeRawBufferPointer(rebasing: input[..<count]))
+            input = UnsafeRawBufferPointer(rebasing: input[count...])
+            missing -= count
+            guard missing == 0 else { return nil }
+            if let frame = try decryptPiece() { return frame }
+        }
+    }
+
+    /// Takes the piece that has come.
+    private mutating func decryptPiece() throws(WireError) -> CephFrame? {
+        var sealed = ByteWriter(capacity: 0)
+        swap(&sealed, &piece)
+        guard let plain = AESGCM.open(sealed.finish(), header: .empty, key: key, nonce: receiving.next()) else {
+            throw WireError("somebody has changed what it sends")
+        }
+        guard let (preamble, first) = head else {
+            let preamble = try plain.withUnsafeBytes { bytes throws(WireError) in
+                try CephPreamble(
+                    decoding: UnsafeRawBufferPointer(rebasing: bytes[..<CephPreamble.byteCount]), limit: limit)
+            }
+            let beginning = min(preamble.lengths.0, Self.inline)
+            let first = plain[CephPreamble.byteCount..<CephPreamble.byteCount + beginning]
+            return try goOn(preamble, first)
+        }
+        guard first.count == preamble.lengths.0 else {
+            let rest = plain[0..<preamble.lengths.0 - first.count]
+            return try goOn(
+                preamble,
+                .encoding(capacity: preamble.lengths.0) { w in
+                    w.writeRaw(first)
+                    w.writeRaw(rest)
+                })
+        }
+        var reader = ByteReader(plain)
+        func part(_ count: Int) throws(WireError) -> Bytes {
+            try reader.readRaw(Self.filled(count))[0..<count]
+        }
+        let frame = CephFrame(
+            tag: preamble.tag, first: first, front: try part(preamble.lengths.1), middle: try part(preamble.lengths.2),
+            data: try part(preamble.lengths.3))
+        guard try reader.readU8() & 0xf == CephPreamble.whole else { throw WireError("a frame that was given up") }
+        expect(nil)
+        return frame
+    }
+
+    /// The first part has come as far as `first`: waits for what follows, or ends the frame.
+    private mutating func goOn(_ preamble: CephPreamble, _ first: Bytes) throws(WireError) -> CephFrame? {
+        let (whole, front, middle, data) = preamble.lengths
+        if first.count < whole {
+            expect((preamble, first), Self.filled(whole - first.count) + AESGCM.tagSize)
+            return nil
+        }
+        guard preamble.count > 1 else {
+            expect(nil)
+            return CephFrame(tag: preamble.tag, first: first, front: .empty, middle: .empty, data: .empty)
+        }
+        let rest = Self.filled(front) + Self.filled(middle) + Self.filled(data) + Self.block
+        expect((preamble, first), rest + AESGCM.tagSize)
+        return nil
+    }
+
+    private mutating func expect(_ head: (preamble: CephPreamble, first: Bytes)?, _ count: Int = headCount) {
+        (self.head, missing) = (head, count)
+        piece = ByteWriter(capacity: count)
+    }
+}

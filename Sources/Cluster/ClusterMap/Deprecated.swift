@@ -1,0 +1,4 @@
+// Former names, which programs may still use.
+
+@available(*, deprecated, renamed: "PGExceptions")
+public typealias GroupExceptions = PGExceptions

@@ -1,0 +1,151 @@
+import Authentication
+import SecureTransport
+import Wire
+
+/// Which frames are encrypted once the two ends have authenticated. Both directions are treated alike.
+public enum Encryption: String, Sendable, CaseIterable {
+    case always
+    /// All except those between processes of one host, where nobody else can read them.
+    case betweenHosts = "between-hosts"
+    /// None: for networks that nobody else can reach. Both ends have to choose it.
+    case never
+
+    func isNeeded(onSameHost isSameHost: Bool) -> Bool {
+        switch self {
+        case .always: true
+        case .betweenHosts: !isSameHost
+        case .never: false
+        }
+    }
+}
+
+/// The beginning of a connection, before its first frame. Either the two ends authenticate inside TLS, which begins
+/// with another byte than frames do, or the initiator sends frames at once. A state machine without I/O; its output for
+/// the peer is in `takeOutput`.
+package final class AuthHandshake {
+    package enum Outcome {
+        /// More bytes from the peer are needed.
+        case pending
+        /// Frames follow, through the TLS session if there is one. The last `unread` bytes of the input belong to them.
+        case done(AuthenticatedPeer?, TLSSession?, unread: Int)
+        case failed(Interruption)
+    }
+
+    /// The form of frames is agreed within the handshake, so that nobody in between can influence it.
+    private enum FrameForm: String { case encrypted = "nacre", plain = "nacre-plain" }
+
+    private static let handshakeRecord: UInt8 = 22
+    /// The first byte of a frame, with which a peer without keys answers TLS.
+    private static let frame = UInt8(truncatingIfNeeded: FrameHeader.magic)
+
+    private enum Role {
+        case initiator(Credential, Service, address: String)
+        case acceptor((any Gatekeeper)?)
+    }
+
+    private let role: Role
+    private let isEncrypted: Bool
+    private var session: TLSSession?
+    private var admission: Admission?
+    private var shown = ""
+    private var isBegun = false
+    private var lastWord: [UInt8] = []
+
+    /// Shows a credential to a peer of that service.
+    package init(
+        showing credential: Credential, to service: Service, at address: String, encrypted: Bool
+    ) throws(TLSError) {
+        role = .initiator(credential, service, address: address)
+        isEncrypted = encrypted
+        let forms = encrypted ? [FrameForm.encrypted] : [.plain, .encrypted]
+        session = try TLSSession(initiator: .initiator, showing: credential, protocols: forms.map(\.rawValue))
+    }
+
+    /// Waits for an initiator. Without a gatekeeper, no initiator can authenticate.
+    package init(admittedBy gatekeeper: (any Gatekeeper)?, encrypted: Bool) {
+        role = .acceptor(gatekeeper)
+        isEncrypted = encrypted
+    }
+
+    /// True for an acceptor that has heard nothing yet.
+    var awaitsFirstWord: Bool { if case .acceptor = role { !isBegun } else { false } }
+
+    /// Takes bytes from the peer.
+    package func receive(_ bytes: UnsafeRawBufferPointer) -> Outcome {
+        guard let first = bytes.first else { return .pending }
+        if !isBegun {
+            isBegun = true
+            switch role {
+            case .initiator(_, _, let address):
+                guard first != Self.frame else {
+                    return .failed(
+                        .handshakeRefused("\(address) has no keys: enable authentication there, or show none"))
+                }
+            case .acceptor(let gatekeeper):
+                guard first == Self.handshakeRecord else { return .done(nil, nil, unread: bytes.count) }
+                guard let gatekeeper else {
+                    lastWord = Refusal.frame("no authentication here")
+                    return .failed(.handshakeRefused("it wants to prove who it is, and this end has no keys"))
+                }
+                do throws(TLSError) { try accept(gatekeeper) } catch { return .failed(.unreachable("\(error)")) }
+            }
+        }
+        guard let session else { preconditionFailure("bytes after the proof") }
+        do throws(TLSError) {
+            guard let unread = try session.receiveHandshake(bytes) else { return .pending }
+            let isPlain = session.agreedProtocol == FrameForm.plain.rawValue
+            guard isPlain || session.agreedProtocol == FrameForm.encrypted.rawValue else {
+                return .failed(.violation("no form of frames was agreed"))
+            }
+            return .done(admission?.peer, isPlain ? nil : session, unread: unread)
+        } catch {
+            return .failed(interruption(error))
+        }
+    }
+
+    private func accept(_ gatekeeper: any Gatekeeper) throws(TLSError) {
+        session = try TLSSession(
+            acceptor: .acceptor,
+            admit: { [unowned self] label in
+                admission = gatekeeper.admission(for: label)
+                shown = Self.text(label)
+                return admission?.secret
+            },
+            choose: { [isEncrypted] offered in
+                offered.firstIndex {
+                    $0 == FrameForm.encrypted.rawValue || !isEncrypted && $0 == FrameForm.plain.rawValue
+                }
+            })
+    }
+
+    /// Output for the peer, also after a failure.
+    package func takeOutput(_ body: (UnsafeRawBufferPointer) -> Void) {
+        if !lastWord.isEmpty { lastWord.withUnsafeBytes(body) }
+        lastWord = []
+        session?.takeOutput(body)
+    }
+
+    /// Why it failed: for the log of an acceptor, for the user of an initiator.
+    private func interruption(_ error: TLSError) -> Interruption {
+        switch (role, error.reason) {
+        case (.acceptor, .unproven):
+            .handshakeRefused(shown.isEmpty ? "it shows no key" : "\(shown): \(error)")
+        case (.initiator(let credential, .monitor, let address), .refused):
+            .handshakeRefused(
+                "\(address) does not admit \(Self.text(credential.label)): it has another key there, or none: "
+                    + "see nacre auth get-or-create, or let the host join again if it was removed")
+        case (.initiator(_, .osd, let address), .refused):
+            // A new ticket may be accepted.
+            .unreachable("\(address) does not accept the ticket")
+        case (.initiator(_, _, let address), .unproven):
+            .handshakeRefused("\(address) does not prove that it belongs to the cluster")
+        case (_, .broken), (.acceptor, .refused): .violation("\(error)")
+        }
+    }
+
+    /// A label in readable form: tickets mean nothing to people.
+    private static func text(_ label: Bytes) -> String {
+        let isName = label.count <= 255 && label.array.allSatisfy { (0x21...0x7e).contains($0) }
+        return isName ? String(label) : "a ticket"
+    }
+}

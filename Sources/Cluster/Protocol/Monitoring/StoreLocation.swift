@@ -1,0 +1,25 @@
+import Wire
+
+/// Where an OSD has its store, for people who look for a disk.
+public struct StoreLocation: Hashable, Sendable {
+    /// The directory on its machine.
+    public var directory: String
+    /// The name of the block device below, such as `sdb1`; empty if the file system has none of its own.
+    public var device: String
+
+    /// The longest name of either, in bytes. Longer ones are not sent.
+    public static let limit = 1024
+
+    /// A place with these names.
+    public init(directory: String, device: String) { (self.directory, self.device) = (directory, device) }
+
+    init(from reader: inout ByteReader) throws(WireError) {
+        directory = try reader.readString(atMost: Self.limit)
+        device = try reader.readString(atMost: Self.limit)
+    }
+
+    func encode(into writer: inout ByteWriter) {
+        writer.writeString(directory)
+        writer.writeString(device)
+    }
+}

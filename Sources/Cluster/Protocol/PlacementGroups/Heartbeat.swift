@@ -1,0 +1,68 @@
+import Wire
+
+/// A heartbeat between two OSDs. The answer is also a lease: until it ends, the answering OSD takes part in no newer
+/// interval that serves, unless the asking OSD's reads are over.
+public struct Heartbeat: Hashable, Sendable {
+    /// True for the answer.
+    public var isReply: Bool
+    /// The asking OSD's monotonic clock, in milliseconds, when it asked; given back in the answer.
+    public var stamp: UInt64
+    /// The newest map of the sender.
+    public var epoch: Epoch
+    /// How long the lease is valid, in milliseconds after the question arrived.
+    public var lease: UInt32
+    /// True when the answering OSD accepts no more data from clients.
+    public var isFull: Bool
+
+    /// A heartbeat with these values.
+    public init(isReply: Bool, stamp: UInt64, epoch: Epoch, lease: UInt32, isFull: Bool = false) {
+        self.isReply = isReply
+        self.stamp = stamp
+        self.epoch = epoch
+        self.lease = lease
+        self.isFull = isFull
+    }
+
+    /// Decodes what `encode` wrote.
+    public init(from reader: inout ByteReader) throws(WireError) {
+        isReply = try reader.readBool()
+        stamp = try reader.readU64()
+        epoch = Epoch(try reader.readU32())
+        lease = try reader.readU32()
+        isFull = reader.remaining > 0 ? try reader.readBool() : false
+    }
+
+    /// The heartbeat as bytes.
+    public func encode(into writer: inout ByteWriter) {
+        writer.writeBool(isReply)
+        writer.writeU64(stamp)
+        writer.writeU32(epoch.rawValue)
+        writer.writeU32(lease)
+        // Written only when it is true: a receiver that does not know this byte ends the session.
+        if isFull { writer.writeBool(true) }
+    }
+}
+
+/// A member's promise to an OSD that may have answered reads in an older interval: `PGMessage.Body.info`.
+public struct LeasePromise: Hashable, Sendable {
+    /// That OSD: a primary, or from `FormatLevel` 5 any member.
+    public var primary: OSDID
+    /// For how much longer, in milliseconds.
+    public var remaining: UInt32
+
+    /// A promise with these values.
+    public init(primary: OSDID, remaining: UInt32) {
+        self.primary = primary
+        self.remaining = remaining
+    }
+
+    init(from reader: inout ByteReader) throws(WireError) {
+        primary = OSDID(try reader.readI32())
+        remaining = try reader.readU32()
+    }
+
+    func encode(into writer: inout ByteWriter) {
+        writer.writeI32(primary.rawValue)
+        writer.writeU32(remaining)
+    }
+}

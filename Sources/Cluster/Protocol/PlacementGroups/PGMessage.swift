@@ -1,0 +1,253 @@
+import Storage
+import Wire
+
+/// The messages between the members of a placement group. Each message names the group and the interval, by its first
+/// epoch. A receiver drops messages of older intervals.
+public struct PGMessage: Sendable {
+    public var group: PGID
+    public var interval: Epoch
+    public var body: Body
+
+    public init(group: PGID, interval: Epoch, body: Body) {
+        self.group = group
+        self.interval = interval
+        self.body = body
+    }
+
+    public enum Body: Sendable {
+        /// Primary → member: apply and log one write. Entries come in order. Every member may forget its log up to
+        /// `trimTo`.
+        indirect case replicate(entry: LogEntry, operations: Transaction, trimTo: Version)
+        /// The same with several entries, at least two, for objects that change together: a head and its clones. They
+        /// are logged together or not at all.
+        indirect case replicateTogether(entries: [LogEntry], operations: Transaction, trimTo: Version)
+        /// The same for a plain overwrite.
+        case flatWrite(FlatWrite)
+        /// Member → primary: the entry, and all before it, are on this member's disk; `isFull` when it has no space for
+        /// more.
+        case replicated(Version, isFull: Bool)
+        /// Replica → primary: which writes are committed on every member?
+        case queryCommitted
+        /// The answer, from a group that serves.
+        indirect case committed(Confirmation)
+        /// Replica → primary: a client's read of this object has failed here.
+        case readFailed(ObjectID)
+        /// Primary → any OSD that may have a copy: send me your info.
+        case queryInfo
+        /// The answer. A member outside both sets also sends this on its own, so that its copy is used or removed.
+        indirect case info(PGInfo, leases: [LeasePromise])
+        /// Primary → member: send me your info, your log after `since` (all of it if `since` is before its tail) and
+        /// your missing set.
+        case queryLog(since: Version)
+        indirect case log(PGInfo, entries: [LogEntry], missing: [MissingObject])
+        /// Primary → member: this is the group's history now. Keep your entries up to `rewindTo`, then add these.
+        /// `missing` lists what you lack. Objects in `removals` are divergent creations: remove them.
+        indirect case activate(Activation)
+        /// Member → primary: the activation is on this member's disk. `isFull` when it has no space for clients'
+        /// writes.
+        case activated(isFull: Bool)
+        /// Primary → member: send me this object at this version. If yours is the only copy, check first that it can be
+        /// read: I have an older version, and the first part destroys it.
+        indirect case pull(ObjectID, need: Version, isOnlyCopy: Bool)
+        /// A part of an object; see `ObjectPart`.
+        indirect case push(ObjectPart)
+        /// Receiver of a part that is not the last → sender: it is on this member's disk, send the next one.
+        case partStored(ObjectID)
+        /// Receiver of the last part → sender: the object is on this member's disk at this version.
+        case pushed(ObjectID, Version)
+        /// Member → primary: no space for the object now; nothing of it was stored.
+        case noRoom(ObjectID)
+        /// The member asked does not have the object at that version.
+        case cannotPush(ObjectID, need: Version)
+        /// Primary → member being backfilled: which objects do you have after this one?
+        indirect case scan(after: ObjectID?, limit: UInt32)
+        case scanned([ObjectVersion], more: Bool)
+        /// Primary → member being backfilled: everything up to here is right, except for objects that no member has.
+        case backfillProgress(ObjectID, lacking: [MissingObject])
+        /// Primary → member: the copy has every object except these, so it is complete.
+        case backfilled(lacking: [MissingObject])
+        /// Member → primary: that is on disk.
+        case backfillStored
+        /// Primary → member: may I backfill you now? Answered when it is the group's turn. A repeated question means
+        /// the same.
+        case reserve
+        /// Member → primary: it is your turn, or (false) there is no space for more.
+        case reserved(Bool)
+        /// Primary → member: all members have stored the activation of this interval.
+        case started(Epoch)
+        /// Primary → member: every copy is complete and where it should be, in this interval.
+        case clean(Epoch)
+        /// Primary of a clean group → an OSD outside it: remove your copy.
+        case remove
+        /// Messages for comparing the copies.
+        indirect case scrub(ScrubMessage)
+    }
+}
+
+/// What a primary tells a replica that gets reads.
+public struct Confirmation: Sendable {
+    /// Every member has committed all writes up to this one.
+    package var committed: Version
+    /// The primary's epoch, and the last write that it has ordered by then.
+    package var epoch: Epoch
+    package var ordered: Version
+
+    package init(committed: Version, epoch: Epoch, ordered: Version) {
+        (self.committed, self.epoch, self.ordered) = (committed, epoch, ordered)
+    }
+}
+
+/// See `PGMessage.Body.activate`.
+public struct Activation: Sendable {
+    /// The authoritative info; `lastEpochStarted` is the activation's epoch.
+    public var info: PGInfo
+    public var rewindTo: Version
+    public var entries: [LogEntry]
+    public var missing: [MissingObject]
+    public var removals: [ObjectID]
+    /// For a member whose log is replaced: the requests that are no longer in the log.
+    public var requests: [RecordedRequest]
+
+    public init(
+        info: PGInfo, rewindTo: Version, entries: [LogEntry], missing: [MissingObject], removals: [ObjectID],
+        requests: [RecordedRequest] = []
+    ) {
+        self.requests = requests
+        self.info = info
+        self.rewindTo = rewindTo
+        self.entries = entries
+        self.missing = missing
+        self.removals = removals
+    }
+}
+
+/// A part of an object that is being sent to a member. The first part replaces what the member has. The object counts
+/// as present only when the member has stored the last part.
+public struct ObjectPart: Sendable {
+    public var object: ObjectID
+    public var version: Version
+    public var isFirst: Bool
+    public var isLast: Bool
+    /// False: the object does not exist at this version, remove it.
+    public var exists: Bool
+    public var size: UInt64
+    public var offset: UInt64
+    public var data: Bytes
+    public var attributes: [Attribute]
+    public var omap: [KeyValue]
+
+    public init(object: ObjectID, version: Version, exists: Bool, size: UInt64) {
+        self.object = object
+        self.version = version
+        self.exists = exists
+        self.size = size
+        isFirst = true
+        isLast = true
+        offset = 0
+        data = .empty
+        attributes = []
+        omap = []
+    }
+}
+
+/// An object and the version a member has of it.
+public struct ObjectVersion: Hashable, Sendable {
+    public var object: ObjectID
+    public var version: Version
+
+    public init(_ object: ObjectID, _ version: Version) {
+        self.object = object
+        self.version = version
+    }
+}
+
+/// How much a group keeps and does at a time, where no format fixes that. Production uses the values given here.
+/// Simulation uses small ones, so that a short run reaches the limits.
+public struct PGTuning: Hashable, Sendable {
+    /// Entries at which the log is trimmed.
+    public var logCut = PGLimits.logEntries - PGLimits.logSlack
+    /// Entries that remain then.
+    public var logKept = PGLimits.logEntriesKept
+    /// The fewest requests that are remembered after they have left the log.
+    public var requestsKept = PGLimits.requestsKept
+    /// Objects in the window of a backfill.
+    public var scan = PGLimits.scan
+    /// Bytes of data in one part of an object that is sent.
+    public var part = PGLimits.partSize
+    /// Objects of a scrub's window.
+    public var scrubObjects = ScrubLimits.objects
+    /// Seconds after which a group is scrubbed again, and deeply. Up to half as much is added, depending on the group's
+    /// name.
+    public var scrubInterval: UInt64 = 24 * 3600
+    public var deepScrubInterval: UInt64 = 7 * 24 * 3600
+    /// Set only by simulations that must then find a wrong read.
+    package var omittedRule: ReplicaReadRule?
+
+    /// The values of production.
+    public init() {}
+}
+
+/// The limits of messages between members, in one place.
+public enum PGLimits {
+    /// Entries of a log in memory, on disk and in a message. A member further behind than this is backfilled.
+    public static let logEntries = 8192
+    /// The log is trimmed to this many when it has reached its limit.
+    public static let logEntriesKept = 3072
+    /// Trimming begins this far below the limit, which leaves space for what may be in flight then.
+    public static let logSlack = 4096
+    /// Objects named in one message. A member that lacks more, after several absences, is backfilled.
+    public static let missingObjects = 8192
+    /// The smallest write of a store: if a part of such a block is sent, the rest is sent with it.
+    public static let blockSize: UInt64 = 4096
+    /// The most seconds until an unfound object is looked for again.
+    public static let longestProbeWait = 600
+    /// Before an unfound object is given up, it must have been looked for within this many milliseconds.
+    public static let lookBeforeGivingUp: UInt64 = 60_000
+    /// For this many objects that a full member lacks, the primary checks each second whether they still have data.
+    public static let emptiedLooks = 256
+    /// Bytes of data in one part of an object: so few that clients' requests do not wait long behind it.
+    public static let partSize = 512 << 10
+    /// Parts of an object in flight while clients are quiet, or wait for it. Otherwise each part waits for the one
+    /// before.
+    public static let partsInFlight = 4
+    /// Ranges that were written to while an object was sent. If there are more, they are sent again as one.
+    public static let rewrittenRanges = 64
+    /// Omap entries in one part of an object.
+    public static let partEntries = 2048
+    /// Objects in one answer to a scan. This is the window of a backfill: writes to it wait for what is being sent.
+    public static let scan: UInt32 = 128
+    /// The most objects in an answer to a scan: the last one comes with all its clones.
+    public static let scanned = Int(scan) + SnapLimits.clones + 1
+    /// The fewest requests that are remembered after they have left the log. The most are twice that, and what one trim
+    /// adds.
+    public static let requestsKept = 3000
+    /// Entries that belong together: for a clone, for the clone next to it, and for the head.
+    public static let entriesTogether = 4
+    /// Keys of the snapshot index in one transaction. There may be more of them than one transaction can hold.
+    public static let keysTogether = 4096
+    /// Objects that one step in the removal of a copy removes.
+    public static let removals = 64
+    /// Remembered requests in one message.
+    public static let requests = 2 * requestsKept + 2 * logEntries
+    /// Requests that a group remembers from the groups that were merged into it.
+    public static let requestsMerged = 8192
+    /// How many of these requests are stored together.
+    public static let requestsTogether = 1024
+    /// Writes that some member has not committed. Further writes wait, so that the log can always be trimmed.
+    public static let writesInFlight = 3072
+    /// A page of omap entries ends when it has this many bytes, as does one part of an object. With the last entry,
+    /// which may be of the largest size, it has about as much as one request sets.
+    public static let omapPage = 3 << 20
+    /// Requests that wait until a group serves. Clients have to try further ones again.
+    public static let waitingRequests = 16384
+    /// Ranges that one call of an object class may read.
+    public static let classReads = 16
+    /// Changes of an object that one request comes to.
+    public static let draftOperations = 1024
+    /// Notifications of a group that not everyone has answered.
+    public static let notifications = 1024
+    /// Milliseconds that a notification waits when it does not say how long.
+    public static let notifyMilliseconds: UInt32 = 30_000
+    /// Pushes and pulls that a group has in flight.
+    public static let recoveriesInFlight = 4
+}

@@ -1,0 +1,173 @@
+import Storage
+import Wire
+
+/// An object that no reachable OSD has at the version that the group's log names.
+public struct UnfoundObject: Hashable, Sendable {
+    /// Which object.
+    public var object: ObjectID
+    /// The version that is needed.
+    public var need: Version
+    /// The newest older version that a member has, or zero for none. If it is the needed version, the primary has it
+    /// and cannot read it.
+    public var have: Version
+    /// The OSD that has this version: the primary, unless only another member does.
+    public var keeper: OSDID
+    /// OSDs that may still have the object, and cannot be asked now.
+    public var holders: [OSDID]
+
+    /// An object with these values.
+    public init(object: ObjectID, need: Version, have: Version, keeper: OSDID, holders: [OSDID]) {
+        self.object = object
+        self.need = need
+        self.have = have
+        self.keeper = keeper
+        self.holders = holders
+    }
+
+    /// Decodes what `encode` wrote.
+    public init(from reader: inout ByteReader) throws(WireError) {
+        object = try ObjectID(from: &reader)
+        need = try Version(from: &reader)
+        have = try Version(from: &reader)
+        keeper = OSDID(try reader.readI32())
+        holders = try OSDID.some(from: &reader)
+    }
+
+    /// The object as bytes.
+    public func encode(into writer: inout ByteWriter) {
+        object.encode(into: &writer)
+        need.encode(into: &writer)
+        have.encode(into: &writer)
+        writer.writeI32(keeper.rawValue)
+        OSDID.encode(holders, into: &writer)
+    }
+}
+
+/// A part of the list of a group's unfound objects.
+public struct UnfoundListing: Hashable, Sendable {
+    /// The objects, in storage order.
+    public var objects: [UnfoundObject]
+    /// True when there are more after the last.
+    public var hasMore: Bool
+
+    /// A part of the list.
+    public init(objects: [UnfoundObject], hasMore: Bool) {
+        self.objects = objects
+        self.hasMore = hasMore
+    }
+
+    /// Decodes what `encoded` gave.
+    public init(decoding bytes: Bytes) throws(WireError) {
+        var reader = ByteReader(bytes)
+        objects = try reader.readArray(atMost: UnfoundLimits.listing) { r throws(WireError) in
+            try UnfoundObject(from: &r)
+        }
+        hasMore = try reader.readBool()
+        try reader.expectEnd()
+    }
+
+    /// The listing as bytes.
+    public var encoded: Bytes {
+        .encoding(capacity: 128 * objects.count + 16) { writer in
+            writer.writeArray(objects) { $1.encode(into: &$0) }
+            writer.writeBool(hasMore)
+        }
+    }
+}
+
+/// What happens to unfound objects that are given up.
+public enum UnfoundDecision: UInt8, Hashable, Sendable {
+    /// They become the older versions that the primary has. Objects that were created since are removed. If neither is
+    /// possible, or another OSD has a newer version than the primary, objects stay unfound.
+    case revert = 1
+    /// They are removed.
+    case delete = 2
+}
+
+/// A primary's answer to the command to give up unfound objects.
+public enum UnfoundAnswer: Hashable, Sendable {
+    /// Every member has stored the decision. The objects that result may be on the primary's disk only, until recovery
+    /// has sent them to the others.
+    case done(UnfoundCounts)
+    /// Nothing was changed: these OSDs may still have some of the objects, and cannot be asked now.
+    case awaits([OSDID])
+    /// Nothing was changed: the group does not serve, and waits for these OSDs.
+    case idle(PGStatistics.State, waitingFor: [OSDID])
+
+    /// Decodes what `encoded` gave.
+    public init(decoding bytes: Bytes) throws(WireError) {
+        var reader = ByteReader(bytes)
+        switch try reader.readU8() {
+        case 1:
+            self = .done(
+                UnfoundCounts(
+                    removed: try reader.readU32(), reverted: try reader.readU32(), kept: try reader.readU32(),
+                    left: try reader.readU32()))
+        case 2: self = .awaits(try OSDID.some(from: &reader))
+        case 3:
+            let state = PGStatistics.State(rawValue: try reader.readU32())
+            self = .idle(state, waitingFor: try OSDID.some(from: &reader))
+        case let other: throw WireError("unknown answer about unfound objects \(other)")
+        }
+        try reader.expectEnd()
+    }
+
+    /// The answer as bytes.
+    public var encoded: Bytes {
+        .encoding(capacity: 160) { writer in
+            switch self {
+            case .done(let counts):
+                writer.writeU8(1)
+                for count in [counts.removed, counts.reverted, counts.kept, counts.left] { writer.writeU32(count) }
+            case .awaits(let osds):
+                writer.writeU8(2)
+                OSDID.encode(osds, into: &writer)
+            case .idle(let state, let osds):
+                writer.writeU8(3)
+                writer.writeU32(state.rawValue)
+                OSDID.encode(osds, into: &writer)
+            }
+        }
+    }
+}
+
+/// What has happened to unfound objects.
+public struct UnfoundCounts: Hashable, Sendable {
+    /// Objects that were removed.
+    public var removed: UInt32
+    /// Objects that were reverted to an older version.
+    public var reverted: UInt32
+    /// Objects that stay unfound, because the primary does not have the newest older version of them.
+    public var kept: UInt32
+    /// Objects that are in use, or too many for one step: give the command again.
+    public var left: UInt32
+
+    /// These numbers.
+    public init(removed: UInt32 = 0, reverted: UInt32 = 0, kept: UInt32 = 0, left: UInt32 = 0) {
+        self.removed = removed
+        self.reverted = reverted
+        self.kept = kept
+        self.left = left
+    }
+}
+
+/// The limits of messages about unfound objects, in one place.
+public enum UnfoundLimits {
+    /// Objects in one answer to an administrator.
+    public static let listing = 128
+    /// Objects that are given up in one step. Each takes a few log entries, which must fit into the log with those of
+    /// clients.
+    public static let together = 128
+    /// OSDs that are named in a message.
+    public static let holders = 64
+}
+
+extension OSDID {
+    fileprivate static func some(from reader: inout ByteReader) throws(WireError) -> [OSDID] {
+        try reader.readArray(atMost: UnfoundLimits.holders) { r throws(WireError) in OSDID(try r.readI32()) }
+    }
+
+    fileprivate static func encode(_ osds: [OSDID], into writer: inout ByteWriter) {
+        writer.writeArray(osds.prefix(UnfoundLimits.holders)) { $0.writeI32($1.rawValue) }
+    }
+}

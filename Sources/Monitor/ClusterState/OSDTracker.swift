@@ -1,0 +1,105 @@
+import ClusterMap
+import Protocol
+import Wire
+
+/// What OSDs that are up report about themselves, and since when others have been down. Nothing of it is stored.
+package struct OSDTracker {
+    /// The latest statistics of an OSD.
+    package struct Report {
+        package var statistics: OSDStatistics
+        package var groups: [PGID: PGStatistics]
+        /// When this run reported first, and last.
+        package var heard: (first: UInt64, last: UInt64)
+        /// The rate at which its groups recover objects.
+        package var progress = Throughput()
+        /// The rates at which clients read and write.
+        package var reads = Throughput()
+        package var writes = Throughput()
+        /// The same, by pool.
+        package var pools: [PoolID: PoolRates] = [:]
+    }
+
+    /// The rates at which clients read and write in a pool.
+    package struct PoolRates {
+        package var reads = Throughput()
+        package var writes = Throughput()
+    }
+
+    package private(set) var reports: [OSDID: Report] = [:]
+    private var downSince: [OSDID: UInt64] = [:]
+    /// OSDs that were up when this monitor began to lead, and have not reported all their groups since. They continue
+    /// to serve these groups.
+    package private(set) var awaited: Set<OSDID>
+    /// Until this time, they can be expected to report.
+    private let awaitedUntil: UInt64
+
+    /// OSDs report all their groups every 15 s.
+    private static let patience: UInt64 = 20_000
+
+    /// For a monitor that begins to lead with this map.
+    package init(_ map: OSDMap, now: UInt64) {
+        awaited = Set(map.osdsInOrder.filter(\.record.isUp).map(\.id))
+        awaitedUntil = now + Self.patience
+    }
+
+    /// Advances the time. After a while, silent OSDs are not awaited any more.
+    package mutating func tick(now: UInt64) {
+        if now >= awaitedUntil, !awaited.isEmpty { awaited = [] }
+    }
+
+    /// The OSDs that have been down and in for longer than `time`, as far as this run of the monitor knows. With 0, there are none.
+    package mutating func downTooLong(_ map: OSDMap, now: UInt64, after time: UInt64) -> [OSDIncarnation] {
+        guard time > 0 else { return [] }
+        var gone: [OSDIncarnation] = []
+        for (id, record) in map.osdsInOrder {
+            guard !record.isUp, record.isIn, record.downAt != .none else {
+                downSince[id] = nil
+                continue
+            }
+            let since = downSince[id] ?? now
+            downSince[id] = since
+            if now - since >= time { gone.append(OSDIncarnation(id: id, incarnation: record.incarnation)) }
+        }
+        return gone
+    }
+
+    /// The machines of other OSDs, as they have reported since this one came up.
+    package func machines(since osd: OSDID) -> [OSDID: String] {
+        guard let first = reports[osd]?.heard.first else { return [:] }
+        return reports.filter { $0.value.heard.last > first }.compactMapValues(\.statistics.machine)
+    }
+
+    /// Records the statistics of an OSD that is up.
+    package mutating func record(_ statistics: OSDStatistics, now: UInt64) {
+        var report = Report(statistics: statistics, groups: [:], heard: (first: now, last: now))
+        // Ratios and sums are computed from these numbers. Impossible ones must not crash the monitor.
+        report.statistics.capacity = min(statistics.capacity, TrackerLimits.capacity)
+        report.statistics.used = min(statistics.used, report.statistics.capacity)
+        if let before = reports[statistics.id], before.statistics.incarnation == statistics.incarnation {
+            (report.progress, report.reads, report.writes) = (before.progress, before.reads, before.writes)
+            report.pools = before.pools
+            report.heard.first = before.heard.first
+            if !statistics.isWhole { report.groups = before.groups }
+        }
+        for group in statistics.groups { report.groups[group.group] = group }
+        report.progress.addSample(statistics.recoveredObjects, statistics.recoveredBytes, now: now)
+        if let traffic = statistics.performance?.traffic {
+            report.reads.addSample(traffic.reads, traffic.readBytes, now: now)
+            report.writes.addSample(traffic.writes, traffic.writtenBytes, now: now)
+        }
+        for (pool, traffic) in statistics.pools.map({ ($0.pool, $0.traffic) }) {
+            report.pools[pool, default: .init()].reads.addSample(traffic.reads, traffic.readBytes, now: now)
+            report.pools[pool, default: .init()].writes.addSample(traffic.writes, traffic.writtenBytes, now: now)
+        }
+        reports[statistics.id] = report
+        if statistics.isWhole { awaited.remove(statistics.id) }
+    }
+
+    /// Forgets the reports of these OSDs if their run has ended.
+    package mutating func follow(_ changed: [OSDID], from before: OSDMap, to after: OSDMap) {
+        for id in changed where before.run(of: id) != after.run(of: id) {
+            reports[id] = nil
+            awaited.remove(id)
+        }
+    }
+}

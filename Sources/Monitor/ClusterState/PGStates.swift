@@ -1,0 +1,91 @@
+import CRUSH
+import ClusterMap
+import Protocol
+import Wire
+
+/// The state of a group, as far as a monitor knows it.
+package struct PGState {
+    package var id: PGID
+    package var group: PGTable.Group
+    /// The state that the primary reports for the current acting set; nil when it has not reported.
+    package var said: PGStatistics.State?
+    /// The whole report of the primary.
+    package var statistics: PGStatistics?
+    /// The state in Ceph's words, or `unknown`.
+    package var name: String
+    package var isServing: Bool
+    /// True if a new leader does not know the state of the group yet, although enough of its OSDs are up to serve it.
+    package var isAwaited = false
+    package var isDegraded: Bool
+    /// The OSDs that it waits for.
+    package var waitingFor: [OSDID]
+    /// Why it does not serve; nil when it does.
+    package var reason: String?
+    package var lastUpdate: Version?
+}
+
+/// Works out the states of groups from the map and the reports of their primaries.
+package struct PGStates {
+    private let map: OSDMap
+    private let groups: PGTable
+    private let watch: OSDTracker
+
+    package init(_ map: OSDMap, _ groups: PGTable, _ watch: OSDTracker) {
+        (self.map, self.groups, self.watch) = (map, groups, watch)
+    }
+
+    /// The groups of a pool in order.
+    package func states(of pool: Pool) -> [PGState] { pool.groups.map { state(of: $0, in: pool) } }
+
+    /// All groups in order.
+    package var all: [PGState] { map.poolsInOrder.flatMap { states(of: $0) } }
+
+    /// Uses the primary's report if it is about the current acting set. Otherwise, the state follows from the map.
+    private func state(of id: PGID, in pool: Pool) -> PGState {
+        guard let group = groups[id] else { preconditionFailure("group \(id) is not in the table") }
+        var state = PGState(
+            id: id, group: group, name: "unknown", isServing: false, isDegraded: false, waitingFor: [], reason: nil)
+        let missing = group.wanted.filter { !group.placement.acting.contains($0) }
+        if let primary = group.placement.primary, let report = watch.reports[primary],
+            report.statistics.epoch >= group.since, let said = report.groups[id]
+        {
+            state.said = said.state
+            state.statistics = said
+            state.name = said.state.text
+            state.isServing = said.state.contains(.active)
+            state.isDegraded = !said.state.isDisjoint(with: [.undersized, .degraded])
+            state.waitingFor = said.waitingFor.isEmpty && !state.isServing ? missing : said.waitingFor
+            state.lastUpdate = said.lastUpdate
+        } else {
+            state.waitingFor = missing
+            state.isAwaited =
+                group.placement.acting.count >= Int(pool.minSize)
+                && group.placement.primary.map(watch.awaited.contains) ?? false
+            if group.placement.primary != nil, group.placement.acting.count < Int(pool.size) {
+                state.name = PGStatistics.State.undersized.text
+                state.isDegraded = true
+            }
+        }
+        if !state.isServing { state.reason = reason(state, pool) }
+        return state
+    }
+
+    private func reason(_ state: PGState, _ pool: Pool) -> String {
+        if !state.waitingFor.isEmpty { return "waits for " + state.waitingFor.map(describe).joined(separator: ", ") }
+        if state.group.wanted.count < Int(pool.size) {
+            let rule = map.crush.rule(RuleID(pool.rule))?.name ?? "\(pool.rule)"
+            // If there are unused OSDs, the rule cannot choose them, so new ones must be where it can.
+            let place = map.osds.count < Int(pool.size) ? "" : " where rule '\(rule)' can choose them"
+            return "has \(state.group.wanted.count) of \(pool.size) OSDs: add OSDs\(place), or lower the size of pool "
+                + "'\(pool.name)'"
+        }
+        guard let primary = state.group.placement.primary else { return "has no OSD" }
+        return state.name == "unknown" ? "waits for the report of \(primary)" : "is \(state.name) on \(primary)"
+    }
+
+    private func describe(_ osd: OSDID) -> String {
+        guard let record = map.osds[osd] else { return "\(osd) (removed)" }
+        if record.isUp { return "\(osd)" }
+        return record.downAt == .none ? "\(osd) (never up)" : "\(osd) (down since epoch \(record.downAt))"
+    }
+}

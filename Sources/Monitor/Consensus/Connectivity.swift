@@ -1,0 +1,132 @@
+import Wire
+
+/// Which members a member hears, how well, and what they said last. From this view, it chooses a leader.
+///
+/// A link is as good as its worse direction, which both ends report. A member's claim to lead is the worst link that it
+/// needs for a majority, so one flapping link costs it nothing while the others are enough. Each member states its own
+/// claim, so all that hear the best claim choose the same member. If claims are equal, the lower number wins.
+struct Connectivity {
+    /// A member that was heard.
+    struct Neighbour {
+        /// Its last heartbeat.
+        var beat: QuorumHeartbeat
+        /// When that arrived.
+        var heardAt: UInt64
+        /// Thousandths of the recent time in which it was heard.
+        var score: Int = 1000
+        /// Since when it is pledged to this run, by this run's clock.
+        var pledgedAt: UInt64?
+    }
+
+    let me: MemberID
+    let times: ConsensusTimes
+    private(set) var neighbours: [MemberID: Neighbour] = [:]
+    /// Members that get heartbeats although nothing was heard of them. This is how a member that knows nothing begins.
+    private(set) var contacts: Set<MemberID> = []
+
+    init(me: MemberID, times: ConsensusTimes) {
+        self.me = me
+        self.times = times
+    }
+
+    subscript(member: MemberID) -> Neighbour? { neighbours[member] }
+
+    mutating func update(_ member: MemberID, _ change: (inout Neighbour) -> Void) {
+        if neighbours[member] != nil { change(&neighbours[member]!) }
+    }
+
+    mutating func meet(_ member: MemberID) {
+        if member != me, contacts.count < ConsensusLimits.strangers { contacts.insert(member) }
+    }
+
+    /// Takes a heartbeat. False if it is older than the last one, or comes from one stranger too many.
+    mutating func record(_ beat: QuorumHeartbeat, from member: MemberID, _ members: Members?, now: UInt64) -> Bool {
+        guard var known = neighbours[member] else {
+            let strangers = neighbours.keys.count { members?.contains($0) != true }
+            guard members?.contains(member) == true || strangers < ConsensusLimits.strangers else { return false }
+            neighbours[member] = Neighbour(beat: beat, heardAt: now)
+            return true
+        }
+        // If nothing newer has come for long, the last heartbeat was not genuine.
+        guard known.beat.sent.run != beat.sent.run || known.beat.sent.time <= beat.sent.time || !hears(member, now: now)
+        else { return false }
+        known.beat = beat
+        known.heardAt = now
+        neighbours[member] = known
+        return true
+    }
+
+    /// A heartbeat's time has passed: updates the scores, and forgets strangers that are gone.
+    mutating func age(_ members: Members?, now: UInt64) {
+        for (member, neighbour) in neighbours {
+            let isHeard = now - neighbour.heardAt <= times.beat * 2
+            if members?.contains(member) != true, !hears(member, now: now) {
+                neighbours[member] = nil
+                continue
+            }
+            // Moves an eighth of the way at a time, and reaches the end eventually.
+            let step = isHeard ? (1000 - neighbour.score + 7) / 8 : -(neighbour.score + 7) / 8
+            neighbours[member]?.score += step
+        }
+    }
+
+    /// The members that get heartbeats.
+    func audience(_ members: Members?) -> [MemberID] {
+        Set(members?.ids ?? []).union(contacts).union(neighbours.keys).subtracting([me]).sorted()
+    }
+
+    // MARK: Links
+
+    func hears(_ member: MemberID, now: UInt64) -> Bool {
+        neighbours[member].map { now - $0.heardAt <= times.silence } ?? false
+    }
+
+    /// The quality of the link with a member, in thousandths; nil unless both hear each other.
+    func link(with member: MemberID, now: UInt64) -> Int? {
+        guard hears(member, now: now), let neighbour = neighbours[member],
+            let back = neighbour.beat.hears.first(where: { $0.member == me })
+        else { return nil }
+        return min(neighbour.score, Int(back.score))
+    }
+
+    func heard(now: UInt64) -> [QuorumHeartbeat.Heard] {
+        neighbours.keys.sorted().filter { hears($0, now: now) }.map {
+            QuorumHeartbeat.Heard(member: $0, score: UInt16(neighbours[$0]!.score))
+        }
+    }
+
+    // MARK: Choice
+
+    /// How well this member is connected with a majority. The steps are coarse, so that the member numbers decide
+    /// between small differences. 0 if it is not connected, or lacks what others know: it could lead only after
+    /// learning that.
+    func claim(_ members: Members?, committed: Epoch, now: UInt64) -> UInt8 {
+        guard let members, members.contains(me) else { return 0 }
+        var links: [Int] = []
+        for member in members.ids where member != me {
+            guard let link = link(with: member, now: now) else { continue }
+            if neighbours[member]!.beat.committed > committed { return 0 }
+            links.append(link)
+        }
+        guard links.count >= members.majority - 1 else { return 0 }
+        links.sort(by: >)
+        return UInt8(1 + (members.majority == 1 ? 1000 : links[members.majority - 2]) / 250)
+    }
+
+    /// The member that should lead, among this one and those connected with it.
+    func best(_ members: Members?, claim: UInt8, now: UInt64) -> MemberID? {
+        var best = claim > 0 ? (claim: claim, member: me) : nil
+        for member in members?.ids ?? [] where member != me && link(with: member, now: now) != nil {
+            let claim = neighbours[member]!.beat.claim
+            guard claim > 0 else { continue }
+            if let other = best, other.claim > claim || (other.claim == claim && other.member < member) { continue }
+            best = (claim, member)
+        }
+        return best?.member
+    }
+
+    /// True when a majority wants this member to lead.
+    func isChosen(_ members: Members, now: UInt64) -> Bool {
+        members.isMajority { $0 == me || (link(with: $0, now: now) != nil && neighbours[$0]!.beat.choice == me) }
+    }
+}

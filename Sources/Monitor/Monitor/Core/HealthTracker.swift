@@ -1,0 +1,141 @@
+import ClusterMap
+import Protocol
+import Wire
+
+/// Finds changes of the health since the last check, and keeps log lines that are in no epoch yet.
+struct HealthTracker {
+    /// Lines that wait for the next epoch. After a while, they get an epoch of their own.
+    private(set) var lines: [LogLine] = []
+    private var known: [String: HealthReport.Check]?
+    private var lastLook: UInt64?
+    private var isRunning = false
+    private var oldest: UInt64?
+    /// Muted checks that found nothing the last time.
+    private var quiet: Set<String> = []
+
+    /// How many milliseconds lines wait for an epoch at most.
+    private static let longestWait: UInt64 = 60_000
+
+    /// True only for the first call.
+    mutating func hasBegun() -> Bool {
+        defer { isRunning = true }
+        return !isRunning
+    }
+
+    /// A check takes time for every group, so with more groups it runs less often.
+    mutating func isDue(now: UInt64, groups: Int) -> Bool {
+        guard let last = lastLook else {
+            // OSDs need time to report first.
+            lastLook = now
+            return false
+        }
+        guard now - last >= 5000 + UInt64(groups) / 4 else { return false }
+        lastLook = now
+        return true
+    }
+
+    /// Remembers the current health, and returns what is new. What the first check of a monitor finds was there before.
+    mutating func update(to health: HealthReport) -> [(level: LogLine.Level, text: String)] {
+        let now = health.checks.filter { $0.value.severity > .ok }
+        defer { known = now }
+        guard let known else { return [] }
+        var said: [(LogLine.Level, String)] = []
+        for (code, check) in now.sorted(by: { $0.key < $1.key }) {
+            let level: LogLine.Level = check.severity == .error ? .error : .warning
+            if known[code] == nil {
+                said.append((level, "Health check failed: \(check.summary.message) (\(code))"))
+            } else if known[code]?.severity != check.severity {
+                said.append((level, "Health check update: \(check.summary.message) (\(code))"))
+            }
+        }
+        for (code, check) in known.sorted(by: { $0.key < $1.key }) where now[code] == nil {
+            said.append((.info, "Health check cleared: \(code) (was: \(check.summary.message))"))
+        }
+        if now.isEmpty, !known.isEmpty { said.append((.info, "Cluster is now healthy")) }
+        return said
+    }
+
+    /// The mutes that end: their time is over, or their check has found nothing twice in a row, or more than when it was muted.
+    mutating func over(_ mutes: [HealthMute], _ health: HealthReport, now: UInt64) -> [String] {
+        var over: [String] = []
+        var isQuiet: Set<String> = []
+        for mute in mutes {
+            if let check = health.checks[mute.code] {
+                if !mute.covers(count: check.summary.count, now: now) { over.append(mute.code) }
+            } else if mute.end != 0, now >= mute.end {
+                over.append(mute.code)
+            } else if !mute.isSticky {
+                isQuiet.insert(mute.code)
+                if quiet.contains(mute.code) { over.append(mute.code) }
+            }
+        }
+        quiet = isQuiet
+        return over
+    }
+
+    /// Queues a line for the next epoch.
+    mutating func say(_ line: LogLine, now: UInt64) {
+        if lines.count == MonitorBounds.waitingLines { lines.removeFirst() }
+        lines.append(line)
+        if oldest == nil { oldest = now }
+    }
+
+    /// True when lines have waited for long.
+    func isLate(now: UInt64) -> Bool { oldest.map { now - $0 >= Self.longestWait } ?? false }
+
+    /// The lines are in an epoch now.
+    mutating func written() {
+        lines = []
+        oldest = nil
+    }
+}
+
+extension MonitorCore {
+    /// Writes a line to this monitor's own log, and with the epoch to the cluster log.
+    func tell(_ text: String, _ level: LogLine.Level, _ draft: inout MapDraft) {
+        process.note(text)
+        draft.log(line(text, level), in: .cluster)
+    }
+
+    func tell(_ text: String, _ draft: inout MapDraft) { tell(text, .info, &draft) }
+
+    func line(_ text: String, _ level: LogLine.Level) -> LogLine {
+        LogLine(
+            seconds: process.wallSeconds, monitor: identity.name, level: level,
+            text: String(text.prefix(MonitorBounds.line / 4)))
+    }
+
+    /// Logs changes of the health, and ends mutes that are over.
+    func watchHealth() {
+        let now = process.nowMilliseconds
+        if health.hasBegun(), !map.monitors.isEmpty {
+            health.say(line("mon.\(identity.name) leads the monitors from epoch \(map.epoch) on", .info), now: now)
+        }
+        guard health.isDue(now: now, groups: map.pools.values.reduce(0) { $0 + Int($1.groupCount) }) else { return }
+        let report = view.health
+        for (level, text) in health.update(to: report) { health.say(line(text, level), now: now) }
+        for code in health.over(records.mutes, report, now: process.wallSeconds) { want(.unmute(code)) }
+        if health.isLate(now: now) { want(.lines) }
+    }
+
+    /// Logs who has changed what. Secrets are never logged.
+    func note(_ request: CommandRequest, by id: SessionID, _ reply: CommandReply, _ draft: inout MapDraft) {
+        let words = CommandTable.fullWords(request.words)
+        // Changes that programs make automatically are not logged.
+        guard !words.hasPrefix("osd pool selfmanaged-snap "), !Self.isReport(request),
+            let peer = sessions[id]?.peer
+        else { return }
+        let hasKey = words.hasPrefix("auth ") || words == "osd new"
+        let hasValue = words.hasPrefix("config-key ")
+        let arguments = request.arguments.sorted { $0.key < $1.key }
+            .filter {
+                !(hasKey && $0.key == "key") && !(hasValue && $0.key == "val") && $0.key != CommandArguments.formName
+                    && !$0.value.isEmpty
+            }
+            .map { " \(Text.short($0.key))=\(Text.short($0.value))" }.joined()
+        let entity = peer.proven.map { " entity='\($0.entity)'" } ?? ""
+        let said = reply.message.isEmpty ? "finished" : Text.short(reply.message)
+        draft.log(
+            line("from='\(Text.short(peer.name))'\(entity) cmd='\(words)\(arguments)': \(said)", .info), in: .audit)
+    }
+}

@@ -1,0 +1,122 @@
+import ClusterMap
+import Protocol
+import Wire
+
+/// For how long everyone in the cluster has been able to read the next level. The level rises only after a delay
+/// (`mon_level_delay`), so that an older package can be reinstalled until then. When monitors restart, the delay does
+/// not start again: a record stores the time that has passed.
+struct LevelTracker {
+    /// The next step.
+    enum Step: Hashable {
+        /// The wait has lasted this many seconds; 0 when it starts again.
+        case waited(UInt64)
+        case raise
+    }
+
+    private var lastLook: UInt64?
+    /// Since when this run of the monitor has found no peer that needs the present level.
+    private var since: UInt64?
+
+    /// Milliseconds between two checks, because each takes time for every session.
+    private static let pause: UInt64 = 5000
+    /// After how many seconds the record is written again.
+    private static let noted: UInt64 = 3600
+
+    mutating func isDue(now: UInt64) -> Bool {
+        guard let last = lastLook else {
+            // Sessions need time to reconnect first.
+            lastLook = now
+            return false
+        }
+        guard now - last >= Self.pause else { return false }
+        lastLook = now
+        return true
+    }
+
+    /// The result of a check. `before` is the number of seconds in the record. An old peer restarts the wait, and an
+    /// absent peer interrupts it.
+    mutating func step(
+        isAnyOld: Bool, isAnyAway: Bool, before: UInt64, delay: UInt64, now: UInt64
+    ) -> Step? {
+        guard !isAnyOld else {
+            since = nil
+            return before > 0 ? .waited(0) : nil
+        }
+        guard !isAnyAway else {
+            let waited = before + (since.map { (now - $0) / 1000 } ?? 0)
+            since = nil
+            return waited > before ? .waited(waited) : nil
+        }
+        let begun = since ?? now
+        since = begun
+        let waited = before + (now - begun) / 1000
+        if waited >= delay {
+            // The level after it has a wait of its own.
+            since = nil
+            return .raise
+        }
+        guard waited - before >= Self.noted else { return nil }
+        since = now
+        return .waited(waited)
+    }
+}
+
+extension MonitorRecords {
+    /// Seconds for which everyone has read the next level.
+    static let levelWait = Bytes("level-wait")
+
+    fileprivate var levelWait: UInt64 { self[Self.levelWait].flatMap { UInt64(String($0)) } ?? 0 }
+}
+
+extension SessionTable {
+    /// The levels that connected peers can read: OSDs by number, and clients by name.
+    var levels: (osds: [OSDID: FormatLevel], clients: [String: FormatLevel]) {
+        var (osds, clients): ([OSDID: FormatLevel], [String: FormatLevel]) = ([:], [:])
+        for session in all where session.isConnected {
+            let level = session.peer.level
+            if let osd = session.peer.osd {
+                if session.osdRun != nil { osds[osd] = level }
+            } else {
+                clients[session.peer.name] = min(level, clients[session.peer.name] ?? level)
+            }
+        }
+        return (osds, clients)
+    }
+}
+
+extension MonitorCore {
+    /// Raises the level when its time has come.
+    func watchLevel() {
+        let now = process.nowMilliseconds
+        guard map.level < .newest, level.isDue(now: now) else { return }
+        let view = view, held = view.oldPeers
+        let step = level.step(
+            isAnyOld: held.contains { $0.hasSuffix(ClusterView.older) }, isAnyAway: !held.isEmpty,
+            before: records.levelWait, delay: view.setting(.levelDelay), now: now)
+        if let step { want(.level(step)) }
+    }
+
+    func judgeLevel(_ step: LevelTracker.Step, _ draft: inout MapDraft) {
+        switch step {
+        case .waited(let seconds):
+            draft.setRecord(MonitorRecords.levelWait, to: seconds == 0 ? nil : Bytes("\(seconds)"))
+        case .raise:
+            guard draft.map.level < .newest else { return }
+            let next = FormatLevel(rawValue: draft.map.level.rawValue + 1)
+            var flags = draft.map.flags
+            flags.level = next
+            draft.set(flags)
+            if draft.records[MonitorRecords.levelWait] != nil { draft.setRecord(MonitorRecords.levelWait, to: nil) }
+            tell("formats of level \(next) are used from epoch \(draft.epoch) on: \(next.release) reads them", &draft)
+        }
+    }
+
+    /// Refuses peers that cannot read the cluster's level.
+    func refuseOld(_ id: SessionID, _ peer: MonitorPeer) -> Bool {
+        guard peer.level < map.level else { return false }
+        let reason = "this cluster needs \(map.level.release) or newer: install it"
+        process.note("\(peer.name) is refused: \(reason)")
+        process.send(peer.osd == nil ? .noQuorum(reason) : .bootRefused(reason), to: id)
+        return true
+    }
+}

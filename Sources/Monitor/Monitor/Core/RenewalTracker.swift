@@ -1,0 +1,90 @@
+import Authentication
+import ClusterMap
+import Protocol
+import Wire
+
+/// What the leading monitor remembers while keys are replaced.
+struct RenewalTracker {
+    /// The epoch in which it first saw new keys of monitors, and when that was.
+    var newest: (epoch: Epoch, since: UInt64)?
+    /// When the ticket keys rotated last.
+    var turned: UInt64 = 0
+
+    /// After how many milliseconds a daemon has stored what it received, unless its disk hangs.
+    static let writing: UInt64 = 5000
+    /// Milliseconds between two rotations of the ticket keys.
+    static let turn: UInt64 = 2000
+}
+
+/// How far the OSD of a session has taken over a new key.
+enum KeyHandover: Hashable {
+    case none
+    /// The key was sent at this time, after this epoch.
+    case handed(Epoch, UInt64)
+    /// The OSD has stored the key, and requested tickets with it.
+    case kept
+}
+
+extension MonitorCore {
+    /// Sends the new key to an OSD that connected with its old one. Once the OSD has stored it, the old key is deleted.
+    func followKey(of osd: OSDID, in id: SessionID, _ statistics: OSDStatistics) {
+        let name = EntityName.osd(osd.rawValue)
+        guard statistics.changesKey, records.formerKey(of: name) != nil, let session = sessions[id] else { return }
+        switch session.handover {
+        case .none: handNewKey(name, to: id)
+        // An OSD that has reached later epochs has read the key. If it did not ask for tickets, it had this key before.
+        case .handed(let epoch, let time):
+            if statistics.epoch > epoch, process.nowMilliseconds >= time + RenewalTracker.writing {
+                want(.hasNewKey(name))
+            }
+        case .kept: want(.hasNewKey(name))
+        }
+    }
+
+    func handNewKey(_ name: EntityName, to id: SessionID) {
+        guard let entry = records.entity(name) else { return }
+        sessions.setHandover(id, .handed(map.epoch, process.nowMilliseconds))
+        process.send(.keyring(Keyring([entry]).text), to: id)
+    }
+
+    /// Deletes the old keys of monitors that know the epoch with the new one and had time to store it.
+    func watchMonitorKeys() {
+        let waiting = records.withFormerKeys.filter { $0.text.hasPrefix(HostTable.monitorPrefix) }
+        guard !waiting.isEmpty else { return renewal.newest = nil }
+        let now = process.nowMilliseconds
+        let (epoch, since) = renewal.newest ?? (map.epoch, now)
+        renewal.newest = (epoch, since)
+        guard now >= since + RenewalTracker.writing else { return }
+        for name in waiting {
+            // A monitor that is offline may come back with its old key.
+            guard
+                let member = process.monitors.first(where: {
+                    HostTable.monitorPrefix + $0.monitor.name == name.text
+                }),
+                member.isReady, process.isKnown(epoch, by: member.monitor)
+            else { continue }
+            want(.hasNewKey(name))
+        }
+    }
+
+    /// True when the ticket keys must rotate again without waiting for their regular time, and every session has a
+    /// ticket for the present ones.
+    var isNextTurnDue: Bool {
+        records[MonitorRecords.serviceTurns] != nil && !sessions.isAnyOwed
+            && process.nowMilliseconds >= renewal.turned + RenewalTracker.turn
+    }
+
+    /// Ends the connections of entities whose keys were removed with a host, and connections that were opened with an
+    /// administrator's key that the host had.
+    func endSessionsOfRemoved(_ before: MonitorRecords) {
+        guard let removal = records.removal, removal.isRenewed != before.removal?.isRenewed else { return }
+        let secret = records.entity(.administrator)?.secret, isChanged = before.entity(.administrator)?.secret != secret
+        for id in sessions.clients {
+            guard let name = sessions[id]?.peer.proven.flatMap({ EntityName($0.entity) }),
+                records.entity(name) == nil || isChanged && name == .administrator
+            else { continue }
+            process.send(.noQuorum("the key of \(name) was taken away or changed"), to: id)
+            sessionClosed(id)
+        }
+    }
+}

@@ -1,0 +1,243 @@
+import ClusterMap
+import Consensus
+import Protocol
+import Wire
+
+/// The sessions between this monitor and others. Each monitor opens a session with every other one. Both ends use the
+/// session that the monitor with the lower number has opened, while it is connected.
+struct QuorumSessions {
+    /// What others have reported about themselves, by number.
+    private(set) var known: [UInt32: MonitorRecord] = [:]
+    /// How many seconds their clocks are ahead of the one here.
+    private(set) var skew: [UInt32: Int64] = [:]
+    /// Their versions.
+    private(set) var releases: [UInt32: String] = [:]
+
+    /// The percentages of their file systems that are free, including that of this monitor.
+    private(set) var free: [UInt32: UInt8] = [:]
+
+    /// The newest format levels that they can read.
+    private(set) var levels: [UInt32: FormatLevel] = [:]
+
+    private var me: MonitorRecord
+    private let contacts: [Endpoint]
+    private var dialed: [Endpoint: SessionID] = [:]
+    /// Sessions that are connected.
+    private var connected: Set<SessionID> = []
+    /// The newest format level that the other end of a session can read.
+    private var sessionLevels: [SessionID: FormatLevel] = [:]
+    /// The monitor at the other end.
+    private var peers: [SessionID: MemberID] = [:]
+    /// The run of that monitor, the entity that it has proven to be, where it listens, and when its state machine was
+    /// last heard on this session.
+    private var runs: [SessionID: Run] = [:]
+    private var greeted: UInt64 = 0
+    /// Sessions that were ended because the monitor was removed. From time to time, this monitor connects again to see
+    /// who listens there now.
+    private var dismissed: Set<SessionID> = []
+    /// Monitors that were asked to connect again with their own keys.
+    private var asked: Set<String> = []
+
+    private struct Run {
+        var incarnation: UInt64
+        var entity: String
+        var endpoint: Endpoint?
+        var heard: UInt64 = 0
+        /// The name of a monitor that has shown the key of this one.
+        var borrower: String?
+    }
+
+    /// After how many milliseconds a silent run counts as ended. Heartbeats come every 200.
+    private static let silence: UInt64 = 1000
+    /// Milliseconds between two greetings.
+    private static let greeting: UInt64 = 10_000
+
+    init(me: MonitorRecord, contacts: [Endpoint]) {
+        self.me = me
+        self.contacts = contacts
+    }
+
+    /// Opens sessions with the monitors that it knows, and ends those with others, which it returns. A monitor that has
+    /// moved is also tried at the address that it reported. `others` are the addresses of monitors without a vote.
+    mutating func dial(
+        _ monitors: [MonitorRecord], others: [Endpoint], _ process: any MonitorProcess
+    ) -> [SessionID] {
+        let moved = monitors.compactMap { known[$0.number]?.endpoint }
+        let wanted = Set(monitors.map(\.endpoint) + moved + contacts + others).subtracting([me.endpoint])
+        for endpoint in wanted.sorted(by: { "\($0)" < "\($1)" }) where dialed[endpoint] == nil {
+            dialed[endpoint] = process.connect(toMonitor: endpoint)
+        }
+        let others = dialed.filter { !wanted.contains($0.key) }.sorted { $0.value < $1.value }
+        for (endpoint, session) in others {
+            dialed[endpoint] = nil
+            ended(session)
+            process.close(session)
+        }
+        return others.map(\.value)
+    }
+
+    func hasDialed(_ session: SessionID) -> Bool { dialed.values.contains(session) }
+
+    private func hello(_ process: any MonitorProcess) -> QuorumMessage {
+        .hello(me, wallSeconds: process.wallSeconds, release: Release.name, diskFree: free[me.number])
+    }
+
+    /// This monitor has a new number, and announces it.
+    mutating func rename(_ me: MonitorRecord, _ process: any MonitorProcess) {
+        (self.me, greeted) = (me, 0)
+        greet(process)
+    }
+
+    /// Sends the time of day here again, at regular intervals.
+    mutating func greet(_ process: any MonitorProcess) {
+        guard process.nowMilliseconds >= greeted + Self.greeting else { return }
+        greeted = process.nowMilliseconds
+        dialed = dialed.filter { !dismissed.contains($0.value) }
+        dismissed = []
+        free[me.number] = process.diskFree
+        for session in connected.sorted() { process.send(hello(process), to: session, level(of: session)) }
+    }
+
+    mutating func opened(_ session: SessionID, _ peer: MonitorPeer, _ process: any MonitorProcess) {
+        connected.insert(session)
+        sessionLevels[session] = peer.level
+        let entity = peer.proven?.entity ?? peer.name
+        if runs[session]?.incarnation != peer.incarnation || runs[session]?.entity != entity {
+            runs[session] = Run(incarnation: peer.incarnation, entity: entity)
+        }
+        process.send(hello(process), to: session, peer.level)
+    }
+
+    mutating func interrupted(_ session: SessionID) { connected.remove(session) }
+
+    mutating func ended(_ session: SessionID) {
+        connected.remove(session)
+        peers[session] = nil
+        runs[session] = nil
+        sessionLevels[session] = nil
+    }
+
+    /// A monitor introduces itself. False if there are too many, or if it claims to be this one. Throws if its key
+    /// belongs to another monitor than `monitors` has under this number, or than its name says.
+    mutating func met(
+        _ monitor: MonitorRecord, at wallSeconds: UInt64, _ release: String, diskFree: UInt8?, on session: SessionID,
+        among monitors: [MonitorRecord], _ process: any MonitorProcess
+    ) throws(WireError) -> Bool {
+        let owner = monitors.first { $0.number == monitor.number }?.name ?? monitor.name
+        guard let entity = runs[session]?.entity else { return false }
+        let hasOwnKey = owner == monitor.name && entity == "mon.\(owner)"
+        if hasOwnKey {
+            asked.remove(owner)
+        } else {
+            // A monitor that decided alone when its disk was set back learns from others that show its own key. Others did
+            // so before this monitor knew theirs: see `endBorrowed`.
+            let hasBorrowed = owner == monitor.name && entity == "mon.\(me.name)"
+            runs[session]?.borrower = hasBorrowed ? owner : nil
+            if hasBorrowed, monitors.count > 1, !asked.contains(owner) { return false }
+            guard hasBorrowed, monitors.count <= 1 else {
+                throw WireError("\(Text.short(entity)) takes itself for mon.\(Text.short(owner))")
+            }
+        }
+        guard monitor.number != me.number, monitor.number != 0 else { return false }
+        if known[monitor.number] == nil, known.count >= ConsensusLimits.strangers * 2 {
+            // Absent monitors are forgotten to make space.
+            let present = Set(peers.values.map(\.rawValue))
+            for number in known.keys where !present.contains(number) { known[number] = nil }
+            guard known.count < ConsensusLimits.strangers * 2 else { return false }
+        }
+        known[monitor.number] = monitor
+        releases[monitor.number] = release
+        free[monitor.number] = diskFree
+        levels[monitor.number] = level(of: session)
+        skew[monitor.number] = Int64(clamping: wallSeconds) - Int64(clamping: process.wallSeconds)
+        peers[session] = MemberID(monitor.number)
+        runs[session]?.endpoint = monitor.endpoint
+        return true
+    }
+
+    func level(of session: SessionID) -> FormatLevel { sessionLevels[session] ?? .first }
+
+    func isConnected(_ session: SessionID) -> Bool { connected.contains(session) }
+
+    /// True for a monitor whose address another one has now, as with a new disk. It is gone, however recently it was heard.
+    func isReplaced(_ monitor: MonitorRecord) -> Bool {
+        let present = connected.compactMap { peers[$0]?.rawValue }
+        return !present.contains(monitor.number)
+            && present.contains { known[$0]?.endpoint == monitor.endpoint }
+    }
+
+    /// Ends the sessions with monitors whose names were removed.
+    mutating func dismiss(_ process: any MonitorProcess, where isRemoved: (String) -> Bool) -> [SessionID] {
+        let removed = peers.keys.filter { name(of: $0).map(isRemoved) ?? false }.sorted()
+        for session in removed {
+            ended(session)
+            process.close(session)
+            dismissed.insert(session)
+        }
+        return removed
+    }
+
+    /// Ends the sessions with other monitors that have shown the key of this one, so that they connect again with their
+    /// own. Those that it learns from are kept until it is up to date. One that shows the wrong key again has no other.
+    mutating func endBorrowed(isUpToDate: Bool, _ process: any MonitorProcess) -> [SessionID] {
+        let borrowed = runs.filter { session, run in
+            guard let name = run.borrower else { return false }
+            return peers[session] == nil ? asked.insert(name).inserted : isUpToDate
+        }.keys.sorted()
+        for session in borrowed {
+            ended(session)
+            process.close(session)
+        }
+        return borrowed
+    }
+
+    /// What the monitor at the other end calls itself; nil before it has said so.
+    func name(of session: SessionID) -> String? { peers[session].flatMap { known[$0.rawValue]?.name } }
+
+    /// True when the member speaks on this session, and exists only once. A copy has made promises that the original
+    /// does not know, and vice versa, so neither is heard while both are connected.
+    mutating func hears(_ member: MemberID, on session: SessionID, now: UInt64) -> Bool {
+        guard peers[session] == member else { return false }
+        runs[session]?.heard = now
+        return places(of: member, now: now).isEmpty
+    }
+
+    /// The addresses of monitors that run with the same number at the same time; empty if there is only one.
+    func places(of member: MemberID, now: UInt64) -> [Endpoint] {
+        let present = present(member, now: now)
+        guard Set(present.map(\.incarnation)).count > 1 else { return [] }
+        return Set(present.compactMap(\.endpoint)).sorted { "\($0)" < "\($1)" }
+    }
+
+    /// The address of a member that is heard; nil if there are several.
+    func place(of member: MemberID, now: UInt64) -> Endpoint? {
+        let places = Set(present(member, now: now).compactMap(\.endpoint))
+        return places.count == 1 ? places.first : nil
+    }
+
+    private func present(_ member: MemberID, now: UInt64) -> [Run] {
+        runs.filter { peers[$0.key] == member && connected.contains($0.key) && now < $0.value.heard + Self.silence }
+            .map(\.value)
+    }
+
+    /// The session with a member, which both ends choose by the same rule. `present` is kept if it is with that member,
+    /// because messages in transit would be lost with a change.
+    func session(with member: MemberID, _ present: SessionID? = nil) -> SessionID? {
+        if let present, peers[present] == member { return present }
+        let own = Set(dialed.values), isLower = me.number < member.rawValue
+        let all = peers.filter { $0.value == member && connected.contains($0.key) }.keys.sorted()
+        return all.first { own.contains($0) == isLower } ?? all.first
+    }
+
+    /// Sends a message to a member, if it is connected. Lost messages are requested again.
+    func send(_ message: QuorumMessage, to member: MemberID, _ process: any MonitorProcess) {
+        if let session = session(with: member) { process.send(message, to: session) }
+    }
+}
+
+extension MonitorProcess {
+    /// Sends a message to another monitor, in a format that it can read.
+    func send(_ message: QuorumMessage, to session: SessionID, _ level: FormatLevel = .first) {
+        send(.quorum(message.encoded(for: level)), to: session)
+    }
+}

@@ -1,0 +1,173 @@
+import ArgumentParser
+import Glibc
+import Wire
+
+/// Answers to scripts for Ceph about features that do not exist here: an empty answer in the format that they expect.
+enum CephConstantReports {
+    private static func answer(_ value: some JSONPart, _ text: String? = "", note: String? = nil)
+        -> CommandTable.Function
+    {
+        let answer = CephReport(value, text: text, note: note)
+        return .read { _, _ in CommandResult(answer) }
+    }
+
+    private static let none = [JSONFields]()
+    private static let nothing: JSONFields = [:]
+
+    struct Crashes: ClusterCommand {
+        typealias Answer = CephReport
+        static let entry = CommandEntry(
+            "crash ls", "Daemons log their crashes themselves.", aliases: ["ls-new"], isShown: false, answer(none)
+        )
+    }
+
+    struct CrashCount: ClusterCommand {
+        typealias Answer = CephReport
+        static let entry = CommandEntry(
+            "crash stat", "Daemons log their crashes themselves.", isShown: false,
+            answer(["count": 0] as JSONFields, "0 crashes recorded"))
+    }
+
+    struct ForgetCrashes: ClusterCommand {
+        static let entry = CommandEntry(
+            "crash archive-all", "There is nothing to forget.", aliases: ["archive", "prune"], isShown: false,
+            .read { _, _ in CommandResult("") })
+        @Argument(help: "Which.") var id: String?
+    }
+
+    struct Devices: ClusterCommand {
+        typealias Answer = CephReport
+        static let entry = CommandEntry(
+            "device ls", "`osd metadata` has what OSDs say of themselves.", isShown: false,
+            answer(none, "DEVICE  HOST:DEV  DAEMONS  WEAR  LIFE EXPECTANCY"))
+    }
+
+    struct FileSystems: ClusterCommand {
+        typealias Answer = CephReport
+        static let entry = CommandEntry(
+            "fs ls", "There are no file systems.", isShown: false, answer(none, "No filesystems enabled"))
+    }
+
+    struct FileSystemStatus: ClusterCommand {
+        typealias Answer = CephReport
+        static let entry = CommandEntry(
+            "fs status", "There are no file systems.", aliases: ["dump"], isShown: false,
+            answer(["filesystems": none] as JSONFields))
+    }
+
+    struct MetadataServers: ClusterCommand {
+        typealias Answer = CephReport
+        static let entry = CommandEntry(
+            "mds stat", "There are no metadata servers.", isShown: false,
+            answer(["fsmap": ["standbys": none, "filesystems": none] as JSONFields] as JSONFields))
+    }
+
+    struct MetadataServerList: ClusterCommand {
+        typealias Answer = CephReport
+        static let entry = CommandEntry(
+            "mds metadata", "There are no metadata servers.", isShown: false, answer(none, nil))
+    }
+
+    struct MetadataServerVersions: ClusterCommand {
+        typealias Answer = CephReport
+        static let entry = CommandEntry(
+            "mds versions", "There are no metadata servers.", isShown: false, answer(nothing, nil))
+    }
+
+    struct StopMetadataServer: ClusterCommand {
+        static let entry = CommandEntry(
+            "mds ok-to-stop", "There are no metadata servers.", isShown: false,
+            .read { _, _ in CommandResult("should be safe to stop: there are no metadata servers") })
+        @Argument(help: "Which.") var ids: [String] = []
+    }
+
+    struct Services: ClusterCommand {
+        typealias Answer = CephReport
+        static let entry = CommandEntry(
+            "service dump", "No services register with the monitors.", isShown: false,
+            answer(["epoch": 1, "modified": CephFields.never, "services": nothing] as JSONFields, nil))
+    }
+
+    struct ServiceStatus: ClusterCommand {
+        typealias Answer = CephReport
+        static let entry = CommandEntry(
+            "service status", "No services register with the monitors.", isShown: false, answer(nothing, nil))
+    }
+
+    struct ManagerServices: ClusterCommand {
+        typealias Answer = CephReport
+        static let entry = CommandEntry(
+            "mgr services", "There is no manager.", isShown: false, answer(nothing, nil))
+    }
+
+    struct Progress: ClusterCommand {
+        typealias Answer = CephReport
+        static let entry = CommandEntry(
+            "progress", "For scripts written for Ceph: `status` shows the progress of recovery.", isShown: false,
+            answer(["completed": none, "events": none] as JSONFields, note: "Nothing in progress"))
+    }
+
+    struct ProgressData: ClusterCommand {
+        typealias Answer = CephReport
+        static let entry = CommandEntry(
+            "progress json", "For scripts written for Ceph: `status` shows the progress of recovery.", isShown: false,
+            answer(["completed": none, "events": none] as JSONFields, nil))
+    }
+
+    struct Telemetry: ClusterCommand {
+        typealias Answer = CephReport
+        static let entry = CommandEntry(
+            "telemetry status", "Nothing is reported to anybody.", aliases: ["off"], isShown: false,
+            answer(["enabled": false] as JSONFields, nil))
+    }
+
+    struct Profiles: ClusterCommand {
+        typealias Answer = CephReport
+        static let entry = CommandEntry(
+            "osd erasure-code-profile", "Pools are replicated.", isShown: false,
+            .read { _, arguments throws(CommandFailure) in
+                guard let name = arguments.optional("name") else {
+                    return CommandResult(CephReport([String](), text: ""))
+                }
+                throw CommandFailure(
+                    ENOENT, "there is no erasure code profile '\(Text.short(name))': pools are replicated")
+            })
+        @Argument(help: "ls, or get and a name.") var what: String
+        @Argument(help: "The profile.") var name: String?
+        var arguments: [String: String] { name.map { ["name": $0] } ?? [:] }
+    }
+
+    // MARK: Requested but not done
+
+    struct BalancerStatus: ClusterCommand {
+        typealias Answer = CephReport
+        static let entry = CommandEntry(
+            "balancer status", "`osd balance` levels groups when it is asked to.", isShown: false,
+            answer(
+                [
+                    "active": false, "mode": "upmap", "plans": none, "no_optimization_needed": false,
+                    "last_optimize_started": "", "last_optimize_duration": "",
+                    "optimize_result": "nothing is levelled by itself: `osd balance --dry-run` shows what would be",
+                ] as JSONFields, nil))
+    }
+
+    struct SwitchBalancer: ClusterCommand {
+        static let entry = CommandEntry(
+            "balancer on", "For scripts written for Ceph: `osd balance` levels groups when it is asked to.",
+            aliases: ["off", "mode"], isShown: false,
+            .read { _, _ in
+                CommandResult("nothing is levelled by itself: `osd balance --dry-run` shows what would be")
+            })
+        @Argument(help: "upmap.") var mode: String?
+    }
+
+    struct Orchestrator: ClusterCommand {
+        static let entry = CommandEntry(
+            "orch", "There is no orchestrator: daemons are started as services.", isShown: false,
+            .read { _, _ throws(CommandFailure) in
+                throw CommandFailure(
+                    ENOENT, "No orchestrator configured: daemons run as services of their hosts, `node ls` shows where")
+            })
+        @Argument(parsing: .allUnrecognized, help: "What it would be asked.") var words: [String] = []
+    }
+}

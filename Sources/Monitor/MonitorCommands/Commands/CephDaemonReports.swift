@@ -1,0 +1,361 @@
+import ArgumentParser
+import ClusterMap
+import Consensus
+import Glibc
+import Protocol
+import Wire
+
+/// Information about daemons for scripts written for Ceph. There is no manager: the monitor that leads does its work, and
+/// any other monitor takes over. So the monitors are shown as managers.
+enum CephDaemonReports {
+    // MARK: Monitors
+
+    struct MonitorMetadata: ClusterCommand {
+        typealias Answer = CephReport
+        static let entry = CommandEntry(
+            "mon metadata", "Show the metadata of monitors.", isShown: false, script: CephForm(.allOfCeph),
+            .read(monitors))
+        @Argument(help: "Its name. Default: all.") var name: String?
+        var arguments: [String: String] { name.map { ["id": $0] } ?? [:] }
+    }
+
+    static func monitors(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        let given = arguments.optional("id") ?? arguments.optional("who")
+        let wanted = given.map { name in
+            ["mon.", "mgr."].contains { name.hasPrefix($0) } ? String(name.dropFirst(4)) : name
+        }
+        let machines = machines(view), form = AddressForm(view, arguments)
+        let all = view.monitors.mons.filter { wanted == nil || $0.name == wanted }.map { monitor in
+            let release = view.quorum.first { $0.monitor.name == monitor.name }?.release ?? Release.name
+            let place = form.monitor(monitor.addr)
+            return [
+                "name": monitor.name, "addr": form.single(place), "addrs": form.withProtocol(place),
+                "hostname": machines[monitor.name] ?? "",
+                "ceph_release": CephRelease.name, "ceph_version": CephRelease.line(release),
+                "ceph_version_short": CephRelease.number, "os": "Linux",
+            ] as JSONFields
+        }
+        guard wanted != nil else { return CommandResult(CephReport(all)) }
+        guard let one = all.first else {
+            throw CommandFailure(
+                ENOENT, "no monitor '\(Text.short(wanted ?? ""))' decides: `mon dump` names those that do")
+        }
+        return CommandResult(CephReport(one))
+    }
+
+    /// The machines of monitors, by their names. Monitors do not report them, but OSDs at the same address do. Without
+    /// one, this is the address.
+    private static func machines(_ view: ClusterView) -> [String: String] {
+        func host(_ endpoint: String) -> String {
+            endpoint.lastIndex(of: ":").map { String(endpoint[..<$0]) } ?? endpoint
+        }
+        var known: [String: String] = [:]
+        for record in view.map.osds.values {
+            if let endpoint = record.endpoint, let machine = record.machine {
+                known[host(endpoint.description)] = machine
+            }
+        }
+        return Dictionary(
+            view.monitors.mons.map { ($0.name, known[host($0.addr)] ?? host($0.addr)) }, uniquingKeysWith: { $1 })
+    }
+
+    struct MonitorVersions: ClusterCommand {
+        typealias Answer = CephReport
+        static let entry = CommandEntry(
+            "mon versions", "Show which versions of monitors run.", isShown: false, .read(CephStatusReports.versions))
+        var arguments: [String: String] { ["sort": "mon"] }
+    }
+
+    struct OkToStop: ClusterCommand {
+        static let entry = CommandEntry(
+            "mon ok-to-stop", "Say whether the other monitors keep a quorum if some are stopped.", .read(okToStop))
+        @Argument(help: "Their names.") var names: [String]
+        var arguments: [String: String] { ["ids": names.joined(separator: " ")] }
+    }
+
+    static func okToStop(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        let names = try arguments.required("ids").split(separator: " ").map {
+            String($0.hasPrefix("mon.") ? $0.dropFirst(4) : $0)
+        }
+        let all = view.monitors.mons
+        let left = all.filter { $0.isHere != false && !names.contains($0.name) }
+        guard left.count * 2 > all.count else {
+            throw CommandFailure(
+                EBUSY,
+                "not enough monitors would be available (\(left.map(\.name).joined(separator: ","))) after stopping mons "
+                    + "[\(names.joined(separator: ","))]")
+        }
+        return CommandResult("quorum should be preserved (\(left.map(\.name).joined(separator: ","))) after stopping")
+    }
+
+    struct OkToRemove: ClusterCommand {
+        static let entry = CommandEntry(
+            "mon ok-to-rm", "Say whether the others still decide when a monitor is removed.", isShown: false,
+            .read(okToRemove))
+        @Argument(help: "Its name.") var name: String
+        var arguments: [String: String] { ["id": name] }
+    }
+
+    static func okToRemove(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        let given = try arguments.required("id"), name = given.hasPrefix("mon.") ? String(given.dropFirst(4)) : given
+        let others = view.monitors.mons.filter { $0.name != name }, here = others.filter { $0.isHere != false }
+        guard here.count * 2 > others.count else {
+            throw CommandFailure(
+                EBUSY, "removing mon.\(Text.short(name)) would leave \(here.count) of \(others.count) monitors")
+        }
+        return CommandResult("safe to remove mon.\(Text.short(name))")
+    }
+
+    struct MonitorFeatures: ClusterCommand {
+        typealias Answer = CephReport
+        static let entry = CommandEntry(
+            "mon feature", "Show the features of monitors that scripts for Ceph ask for.", isShown: false,
+            .read(monitorFeatures))
+        @Argument(help: "ls.") var what: String
+    }
+
+    static func monitorFeatures(
+        _ view: ClusterView, _ arguments: CommandArguments
+    ) throws(CommandFailure) -> CommandResult {
+        let all = CephFields.monitorFeatures, list = "[\(all.joined(separator: ","))]"
+        return CommandResult(
+            CephReport(
+                [
+                    "all": ["supported": all, "persistent": all] as JSONFields,
+                    "monmap": ["persistent": all, "required": all] as JSONFields,
+                ] as JSONFields,
+                text: """
+                    all features
+                    \tsupported: \(list)
+                    \tpersistent: \(list)
+                    on current monmap (epoch \(view.map.epoch))
+                    \tpersistent: \(list)
+                    \trequired: \(list)
+                    """))
+    }
+
+    struct TimeSync: ClusterCommand {
+        typealias Answer = CephReport
+        static let entry = CommandEntry(
+            "time-sync-status", "Show the differences between the clocks of monitors.", .read(clocks))
+    }
+
+    static func clocks(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        let allowed = Int64(view.setting(.clockDrift))
+        let skews = view.quorum.filter { $0.isMember && $0.isReady }.map { member in
+            let isOk = abs(member.clockSkew) <= allowed
+            let skew: JSONFields = [
+                "skew": Double(member.clockSkew), "latency": 0.0, "health": isOk ? "HEALTH_OK" : "HEALTH_WARN",
+            ]
+            return (member.monitor.name, skew as any JSONPart)
+        }
+        return CommandResult(
+            CephReport(
+                [
+                    "time_skew_status": skews.isEmpty ? nil : JSONFields(skews),
+                    "timechecks": [
+                        "epoch": view.map.epoch.rawValue, "round": 0, "round_status": "finished",
+                    ] as JSONFields,
+                ] as JSONFields))
+    }
+
+    // MARK: Monitors as managers
+
+    /// The managers as `status` shows them.
+    static func managers(_ view: ClusterView, _ form: AddressForm) -> JSONFields {
+        let all = view.monitors.mons
+        let leader = all.first { $0.leads == true } ?? all.first
+        let others = all.filter { $0.isHere == true && $0.name != leader?.name }
+        let place = form.monitor(leader?.addr ?? "")
+        return [
+            "available": true, "active_name": leader?.name ?? "", "active_addr": form.single(place),
+            "active_addrs": CephStatusReports.addresses(place), "num_standbys": others.count,
+            "standbys": others.map { ["name": $0.name, "available_modules": available] as JSONFields },
+            "modules": enabled, "services": [:] as JSONFields,
+        ]
+    }
+
+    struct ManagerMetadata: ClusterCommand {
+        typealias Answer = CephReport
+        static let entry = CommandEntry(
+            "mgr metadata", "Show the metadata of monitors.", isShown: false, script: CephForm(.allOfCeph),
+            .read(monitors))
+        @Argument(help: "Its name. Default: all.") var who: String?
+        var arguments: [String: String] { who.map { ["who": $0] } ?? [:] }
+    }
+
+    struct ManagerStat: ClusterCommand {
+        typealias Answer = CephReport
+        static let entry = CommandEntry("mgr stat", "Show who leads.", isShown: false, .read(managerStat))
+    }
+
+    static func managerStat(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult
+    {
+        let managers = managers(view, AddressForm(view, arguments))
+        return CommandResult(
+            CephReport(
+                [
+                    "epoch": view.map.epoch.rawValue, "available": true, "active_name": managers["active_name"],
+                    "num_standby": managers["num_standbys"],
+                ] as JSONFields))
+    }
+
+    struct ManagerDump: ClusterCommand {
+        typealias Answer = CephReport
+        static let entry = CommandEntry(
+            "mgr dump", "Show who leads, and where.", isShown: false, script: CephForm(.allOfCeph), .read(managerDump)
+        )
+    }
+
+    static func managerDump(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult
+    {
+        let more: JSONFields = [
+            "epoch": view.map.epoch.rawValue, "active_gid": 0, "active_change": CephFields.time(view.began),
+            "active_mgr_features": CephFields.features, "available_modules": available,
+            "always_on_modules": [CephRelease.name: alwaysOn] as JSONFields, "last_failure_osd_epoch": 0,
+            "active_clients": [JSONFields](),
+        ]
+        return CommandResult(CephReport(managers(view, AddressForm(view, arguments)).with(more)))
+    }
+
+    /// The modules of Ceph's manager whose work the monitors do: those that always run there, and those that
+    /// administrators enable.
+    private static let alwaysOn = ["crash", "devicehealth", "pg_autoscaler", "progress", "rbd_support", "status"]
+    private static let enabled = ["prometheus"]
+    private static let available = enabled.map {
+        ["name": $0, "can_run": true, "error_string": "", "module_options": [:] as JSONFields] as JSONFields
+    }
+
+    struct Modules: ClusterCommand {
+        typealias Answer = CephReport
+        static let entry = CommandEntry(
+            "mgr module ls", "Show what monitors do of a manager's work.", isShown: false, .read(showModules))
+    }
+
+    static func showModules(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult
+    {
+        CommandResult(
+            CephReport(
+                [
+                    "always_on_modules": alwaysOn, "enabled_modules": enabled, "disabled_modules": [JSONFields](),
+                ] as JSONFields))
+    }
+
+    struct EnableModule: ClusterCommand {
+        static let entry = CommandEntry(
+            "mgr module enable", "Check that a module of a manager has its work done here.", isShown: false,
+            .read(enable))
+        @Argument(help: "Its name.") var name: String
+        @Flag(help: "Yes.") var force = false
+        var arguments: [String: String] { ["module": name] }
+    }
+
+    static func enable(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        let name = try arguments.required("module")
+        guard (alwaysOn + enabled).contains(name) else {
+            throw CommandFailure(
+                EOPNOTSUPP, "there is no manager whose module '\(Text.short(name))' could be enabled: leave this out")
+        }
+        return CommandResult("module '\(name)' is already enabled" + (alwaysOn.contains(name) ? " (always-on)" : ""))
+    }
+
+    struct DisableModule: ClusterCommand {
+        static let entry = CommandEntry(
+            "mgr module disable", "Check that a module of a manager does nothing.", isShown: false, .read(disable))
+        @Argument(help: "Its name.") var name: String
+        var arguments: [String: String] { ["module": name] }
+    }
+
+    static func disable(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        let name = try arguments.required("module")
+        guard !(alwaysOn + enabled).contains(name) else {
+            throw CommandFailure(EINVAL, "module '\(name)' cannot be disabled (always-on)")
+        }
+        return CommandResult("")
+    }
+
+    struct ManagerVersions: ClusterCommand {
+        typealias Answer = CephReport
+        static let entry = CommandEntry(
+            "mgr versions", "Show which versions of monitors run.", isShown: false, .read(CephStatusReports.versions))
+        var arguments: [String: String] { ["sort": "mgr"] }
+    }
+
+    // MARK: All of them
+
+    struct Nodes: ClusterCommand {
+        typealias Answer = CephReport
+        static let entry = CommandEntry("node ls", "Show which daemons run on which host.", .read(nodes))
+        enum Sort: String, ExpressibleByArgument, CaseIterable { case all, osd, mon, mds, mgr }
+        @Argument(help: "Only one type of daemons.") var sort: Sort?
+        var arguments: [String: String] { sort.map { ["type": $0.rawValue] } ?? [:] }
+    }
+
+    static func nodes(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        var (osds, monitors) = ([String: [Int32]](), [String: [String]]())
+        for (id, record) in view.map.osdsInOrder { osds[record.machine ?? "", default: []].append(id.rawValue) }
+        let machines = machines(view)
+        for monitor in view.monitors.mons { monitors[machines[monitor.name] ?? "", default: []].append(monitor.name) }
+        let places = JSONFields(monitors.sorted { $0.key < $1.key }.map { ($0.key, $0.value) })
+        let all: [(String, any JSONPart)] = [
+            ("mon", places),
+            ("osd", JSONFields(osds.sorted { $0.key < $1.key }.map { ($0.key, $0.value) })),
+            ("mds", [:] as JSONFields), ("mgr", places),
+        ]
+        let sort = arguments.optional("type") ?? "all"
+        guard sort != "all" else { return CommandResult(CephReport(JSONFields(all))) }
+        return CommandResult(CephReport(JSONFields(all)[sort]))
+    }
+
+    struct Features: ClusterCommand {
+        typealias Answer = CephReport
+        static let entry = CommandEntry(
+            "features", "Show how many daemons and clients are connected.", isShown: false, .read(features))
+    }
+
+    static func features(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        func group(_ count: Int) -> [JSONFields] {
+            count == 0 ? [] : [["features": "0x3f01cfbdfffdffff", "release": CephRelease.clients, "num": count]]
+        }
+        let (osds, clients) = view.peerLevels()
+        let monitors = group(view.monitors.mons.count { $0.isHere != false })
+        return CommandResult(
+            CephReport(
+                [
+                    "mon": monitors, "osd": group(osds.count), "client": group(clients.count), "mgr": monitors,
+                ] as JSONFields))
+    }
+
+    struct WholeReport: ClusterCommand {
+        typealias Answer = CephReport
+        static let entry = CommandEntry(
+            "report", "Show everything about the cluster as JSON.", script: CephForm(.allOfCeph), .read(report))
+    }
+
+    static func report(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        func part(_ function: CommandTable.Read) throws(CommandFailure) -> JSONText {
+            JSONText(json: String(try function(view, arguments).output))
+        }
+        let form = AddressForm(view, arguments)
+        let fields: JSONFields = [
+            "version": CephRelease.number, "release": Release.name, "timestamp": Text.time(view.wallSeconds),
+            "health": JSONText(view.health), "monmap": CephStatusReports.monitorMap(view, form),
+            "quorum": view.quorumReport.quorum, "osdmap": CephMapReports.fields(view, arguments),
+            "pgmap": JSONText(view.groupCounts),
+            "df": try part(SpaceCommands.free), "osd_metadata": try part(InventoryCommands.metadata),
+            "config": try part(SettingCommands.dump), "crushmap": try part(HierarchyCommands.tree),
+        ]
+        return CommandResult(CephReport(fields))
+    }
+
+    struct Version: ClusterCommand {
+        typealias Answer = CephReport
+        static let entry = CommandEntry(
+            "version", "Show the version of the monitor that answers.", script: CephForm(.all), .read(version))
+    }
+
+    static func version(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        let line = arguments.isOfCeph ? CephRelease.line(Release.name) : Release.name
+        return CommandResult(CephReport(["version": line] as JSONFields, text: line))
+    }
+}

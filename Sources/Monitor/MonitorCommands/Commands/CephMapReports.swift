@@ -1,0 +1,274 @@
+import ArgumentParser
+import CRUSH
+import ClusterMap
+import Glibc
+import Protocol
+import Wire
+
+/// The map for programs: OSDs, pools and the CRUSH map, under the names that programs for Ceph look for.
+enum CephMapReports {
+    static func dump(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        CommandResult(CephReport(fields(view, arguments)))
+    }
+
+    /// The map. In our own form, fields that earlier releases have keep their meaning.
+    static func fields(_ view: ClusterView, _ arguments: CommandArguments) -> JSONFields {
+        let map = view.map, isForCeph = arguments.isOfCeph, form = AddressForm(view, arguments)
+        var fields = JSONFields(OSDCommands.report(view))
+        let ids = map.osds.keys.map(\.rawValue)
+        let osds = map.osdsInOrder.map { Self.fields(of: $0.id, $0.record, form) }
+        let last = map.pools.keys.map(\.rawValue).max()
+        var more: [(String, any JSONPart)] = [
+            ("crush_version", map.epoch.rawValue), ("full_ratio", FullRatio.full),
+            ("backfillfull_ratio", FullRatio.full), ("nearfull_ratio", FullRatio.near), ("pool_max", last ?? 0),
+            ("max_osd", (ids.max() ?? -1) + 1), ("require_min_compat_client", CephRelease.clients),
+            (
+                "min_compat_client",
+                map.exceptions.upmaps.isEmpty && map.exceptions.upmapItems.isEmpty ? "jewel" : "luminous"
+            ),
+            ("blocklist", blocklist(view, ofRanges: false, forCeph: isForCeph)),
+            ("range_blocklist", blocklist(view, ofRanges: true, forCeph: isForCeph)),
+            ("pools", map.poolsInOrder.map { view.fields(of: $0, numberedAs: "pool") }),
+            ("osds", osds), ("osd_xinfo", map.osdsInOrder.map { history(of: $0.id, $0.record) }),
+            ("last_up_change", CephFields.time(view.records.time(of: .up))),
+            ("last_in_change", CephFields.time(view.records.time(of: .in))),
+        ]
+        more += keptIn(view)
+        if isForCeph {
+            more += [
+                ("flags", (map.flags.words + standingFlags.map(\.name)).joined(separator: ",")),
+                ("flags_set", (map.flags.words + standingFlags.map(\.name)).sorted()),
+                ("flags_num", standingFlags.reduce(map.flags.rawValue & 0xff_ffff) { $0 | $1.bit }),
+                ("require_osd_release", CephRelease.name),
+            ]
+        }
+        for (name, value) in more { fields[name] = value }
+        return fields.with(CephFields.map)
+    }
+
+    /// Flags that every map of Ceph has. Its clients find them in ours, too.
+    private static let standingFlags: [(name: String, bit: UInt32)] = [
+        ("sortbitwise", 1 << 15), ("recovery_deletes", 1 << 19), ("purged_snapdirs", 1 << 20),
+    ]
+
+    /// Buckets and classes whose OSDs stay in while they are down.
+    private static func keptIn(_ view: ClusterView) -> [(String, any JSONPart)] {
+        func flags(_ names: [String]) -> JSONFields { JSONFields(names.map { ($0, ["noout"]) }) }
+        let crush = view.map.crush, names = view.records.keptIn.filter { crush.item(named: $0)?.osd == nil }
+        return [
+            ("crush_node_flags", flags(names.filter { crush.item(named: $0) != nil })),
+            ("device_class_flags", flags(names.filter { crush.item(named: $0) == nil })),
+        ]
+    }
+
+    /// What else Ceph tells of an OSD's past.
+    private static func history(of id: OSDID, _ record: OSDRecord) -> JSONFields {
+        [
+            "osd": id.rawValue, "down_stamp": CephFields.never, "laggy_probability": 0, "laggy_interval": 0,
+            "features": CephFields.features, "old_weight": record.keptReweight ?? 0,
+            "last_purged_snaps_scrub": CephFields.never, "dead_epoch": record.deadAt.rawValue,
+        ]
+    }
+
+    private static func blocklist(_ view: ClusterView, ofRanges: Bool, forCeph isForCeph: Bool) -> JSONFields {
+        var fields: [(String, any JSONPart)] = []
+        for (entry, end) in BlocklistEntry.all(in: view.map) where entry.isRange == ofRanges {
+            let name = isForCeph ? entry.markedAddress(view.records) : entry.name
+            fields.append((name, isForCeph ? CephFields.time(end) : Text.time(end)))
+        }
+        return JSONFields(fields)
+    }
+
+    // MARK: OSDs
+
+    struct Info: ClusterCommand {
+        typealias Answer = CephReport
+        static let entry = CommandEntry(
+            "osd info", "Show the entries of OSDs in the map.", isShown: false, script: CephForm(.allOfCeph),
+            .read(info))
+        @Argument(help: "A number, or osd.N. Default: all.") var osd: String?
+        var arguments: [String: String] { osd.map { ["ids": $0] } ?? [:] }
+    }
+
+    static func info(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        let form = AddressForm(view, arguments)
+        guard arguments.optional("ids") != nil else {
+            let all = view.map.osdsInOrder
+            return CommandResult(
+                CephReport(
+                    all.map { fields(of: $0.id, $0.record, form) },
+                    text: all.map { line(of: $0.id, $0.record, form) }.joined()))
+        }
+        let id = try arguments.osd(), record = try view.map.existing(id)
+        return CommandResult(CephReport(fields(of: id, record, form), text: line(of: id, record, form)))
+    }
+
+    private static func fields(of id: OSDID, _ record: OSDRecord, _ form: AddressForm) -> JSONFields {
+        let place = record.endpoint?.description ?? ""
+        let back = (record.clusterEndpoint ?? record.endpoint)?.description ?? ""
+        let nonce = record.nonce
+        let (shown, shownBack) = (form.single(place, nonce: nonce), form.single(back, nonce: nonce))
+        let (front, behind) = (
+            CephStatusReports.addresses(place, nonce: nonce), CephStatusReports.addresses(back, nonce: nonce)
+        )
+        return [
+            "osd": id.rawValue, "uuid": record.uuid.description, "up": record.isUp ? 1 : 0, "in": record.isIn ? 1 : 0,
+            "weight": CRUSHCommands.share(record.reweight),
+            "primary_affinity": CRUSHCommands.share(record.primaryAffinity), "up_from": record.upFrom.rawValue,
+            "up_thru": record.upThru.rawValue, "down_at": record.downAt.rawValue, "lost_at": record.lostAt.rawValue,
+            "last_clean_begin": 0, "last_clean_end": 0, "public_addrs": front, "cluster_addrs": behind,
+            "heartbeat_back_addrs": behind, "heartbeat_front_addrs": front, "public_addr": shown,
+            "cluster_addr": shownBack, "heartbeat_back_addr": shownBack, "heartbeat_front_addr": shown,
+            "state": ["exists"] + (record.isUp ? ["up"] : []),
+        ]
+    }
+
+    private static func line(of id: OSDID, _ record: OSDRecord, _ form: AddressForm) -> String {
+        let place = record.endpoint.map { form.withProtocol($0.description, nonce: record.nonce) } ?? "-"
+        return "\(id) \(record.isUp ? "up  " : "down") \(record.isIn ? "in " : "out") weight "
+            + "\(Layout.short(CRUSHCommands.share(record.reweight))) up_from \(record.upFrom) up_thru \(record.upThru) down_at "
+            + "\(record.downAt) \(place) exists\(record.isUp ? ",up" : "") "
+            + "\(record.uuid)\n"
+    }
+
+    /// One OSD alone, or a list of all.
+    static func metadata(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        let wanted = arguments.optional("ids") == nil ? nil : try arguments.osds()
+        let form = AddressForm(view, arguments)
+        var found: [JSONFields] = []
+        for id in wanted ?? Array(view.map.osds.keys) {
+            let metadata = try InventoryCommands.metadata(of: id, view)
+            let nonce = view.map.osds[id]?.nonce ?? 0
+            let front = form.withProtocol(metadata.frontAddr, nonce: nonce)
+            let back = metadata.backAddr.map { form.withProtocol($0, nonce: nonce) }
+            var fields = JSONFields(metadata)
+            let more: [(String, any JSONPart)] = [
+                ("ceph_release", CephRelease.name), ("ceph_version", CephRelease.line(metadata.version)),
+                ("ceph_version_short", CephRelease.number), ("default_device_class", metadata.deviceClass),
+                ("front_addr", front), ("back_addr", back), ("hb_back_addr", back ?? ""), ("hb_front_addr", front),
+                ("osd_objectstore", "nacre"), ("os", "Linux"), ("back_iface", ""), ("front_iface", ""),
+                ("device_ids", ""), ("device_paths", ""), ("osdspec_affinity", ""),
+            ]
+            for (name, value) in more { fields[name] = value }
+            found.append(fields)
+        }
+        if found.count == 1, wanted != nil { return CommandResult(CephReport(found[0])) }
+        return CommandResult(CephReport(found))
+    }
+
+    static func find(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        let place = try InventoryCommands.place(view, arguments)
+        var fields = JSONFields(place)
+        let nonce = view.map.osds[OSDID(place.osd)]?.nonce ?? 0
+        fields["addrs"] = CephStatusReports.addresses(place.addr, nonce: nonce)
+        return CommandResult(CephReport(fields))
+    }
+
+    // MARK: The CRUSH map
+
+    static func tunables(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        CommandResult(CephReport(tunables(of: view.map.crush)))
+    }
+
+    /// The tunables, with the features that a client needs for them.
+    private static func tunables(of crush: CRUSHMap) -> JSONFields {
+        let report = TunablesReport(crush.tunables)
+        var fields = JSONFields(report)
+        func flag(_ isSet: Bool) -> Int { isSet ? 1 : 0 }
+        let needs: [(String, any JSONPart)] = [
+            ("optimal_tunables", flag(report.profile == "jewel")),
+            ("legacy_tunables", flag(report.profile == "argonaut")),
+            ("minimum_required_version", report.profile == "unknown" ? "jewel" : report.profile),
+            ("require_feature_tunables", flag(report.profile != "argonaut")),
+            ("require_feature_tunables2", flag(report.chooseleafDescendOnce > 0)),
+            ("require_feature_tunables3", flag(report.chooseleafVaryR > 0)),
+            ("require_feature_tunables5", flag(report.chooseleafStable > 0)), ("has_v2_rules", 0), ("has_v3_rules", 0),
+            ("has_v4_buckets", flag(crush.buckets.contains { $0.kind == .straw2 })), ("has_v5_rules", 0),
+        ]
+        for (name, value) in needs { fields[name] = value }
+        return fields
+    }
+
+    struct CRUSHDump: ClusterCommand {
+        typealias Answer = CephReport
+        static let entry = CommandEntry("osd crush dump", "Show the whole CRUSH map as JSON.", .read(crush))
+    }
+
+    static func crush(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        let crush = view.map.crush
+        let devices = crush.devices.map {
+            ["id": $0.id.rawValue, "name": $0.name, "class": $0.deviceClass] as JSONFields
+        }
+        let types = crush.types.sorted { $0.key < $1.key }.map {
+            ["type_id": Int($0.key.rawValue), "name": $0.value] as JSONFields
+        }
+        let buckets = (crush.buckets + crush.shadowBuckets).map { bucket in
+            let items = bucket.items.enumerated().map { place, item in
+                ["id": item.id.rawValue, "weight": item.weight.rawValue, "pos": place] as JSONFields
+            }
+            return [
+                "id": bucket.id.rawValue, "name": crush.fullName(of: bucket),
+                "type_id": Int(bucket.type.rawValue), "type_name": crush.types[bucket.type] ?? "\(bucket.type)",
+                "weight": bucket.weight.rawValue, "alg": "\(bucket.kind)", "hash": "rjenkins1", "items": items,
+            ] as JSONFields
+        }
+        return CommandResult(
+            CephReport(
+                [
+                    "devices": devices, "types": types, "buckets": buckets,
+                    "rules": JSONText(crush.rules.map { RuleCommands.report($0, crush) }),
+                    "tunables": tunables(of: crush), "choose_args": [:] as JSONFields,
+                ] as JSONFields))
+    }
+}
+
+extension CRUSHMap {
+    /// The name of a bucket. A shadow bucket has its class in the name, such as `default~ssd`.
+    func fullName(of bucket: Bucket) -> String {
+        guard let original = original(ofShadow: bucket.id) else { return bucket.name }
+        return "\(original.bucket.name)~\(original.deviceClass)"
+    }
+}
+
+extension ClusterView {
+    /// A pool for programs. The field with its number has a different name in each report.
+    func fields(of pool: Pool, numberedAs number: String) -> JSONFields {
+        let report = PoolReport(pool)
+        let flags = flags(of: pool)
+        let fields: JSONFields = [
+            number: report.pool, "pool_name": report.poolName, "type": Int(pool.kind.rawValue), "size": report.size,
+            "min_size": report.minSize, "crush_rule": report.crushRule, "object_hash": Int(pool.objectHash.rawValue),
+            "flags": flags.reduce(0) { $0 | $1.bit }, "flags_names": flags.map(\.name).joined(separator: ","),
+            "pg_autoscale_mode": "off", "pg_num": report.pgNum,
+            "pg_placement_num": report.pgPlacementNum, "pg_placement_num_target": report.pgNumTarget,
+            "pg_num_target": report.pgNumTarget, "pg_num_pending": report.pgNumPending, "created": report.created,
+            "snap_mode": "selfmanaged", "snap_seq": pool.snapshots?.sequence.rawValue ?? 0,
+            "quota_max_bytes": report.quotaMaxBytes, "quota_max_objects": report.quotaMaxObjects,
+            "tiers": [Int](), "tier_of": -1, "read_tier": -1, "write_tier": -1, "cache_mode": "none",
+            "erasure_code_profile": "", "stripe_width": 0, "fast_read": false, "application": report.application,
+            "options": options(of: pool), "application_metadata": PoolApplicationCommands.purposes(of: pool, records),
+        ]
+        return fields.with(CephFields.pool)
+    }
+
+    /// The flags of a pool, with Ceph's names and bits.
+    private func flags(of pool: Pool) -> [(name: String, bit: Int)] {
+        let all: [(name: String, bit: Int, isSet: Bool)] = [
+            ("hashpspool", 1 << 0, pool.hashesPoolNumber), ("full", 1 << 1, pool.quota?.isReached == true),
+            ("nodelete", 1 << 4, records.option("nodelete", of: pool.id) == "true"),
+            ("nopgchange", 1 << 5, records.option("nopgchange", of: pool.id) == "true"),
+            ("nosizechange", 1 << 6, records.option("nosizechange", of: pool.id) == "true"),
+            ("full_quota", 1 << 10, pool.quota?.isReached == true),
+            ("selfmanaged_snaps", 1 << 13, pool.snapshots != nil),
+        ]
+        return all.filter(\.isSet).map { ($0.name, $0.bit) }
+    }
+
+    private func options(of pool: Pool) -> JSONFields {
+        var fields: JSONFields = [:]
+        for (name, value) in records.options(of: pool.id) {
+            if case .hint = PoolOptions.kind(name) { fields[name] = value }
+        }
+        return fields
+    }
+}

@@ -1,0 +1,302 @@
+import ArgumentParser
+import ClusterMap
+import Glibc
+import Protocol
+import Wire
+
+/// `pg …` for programs: groups, OSDs and pools, in the fields where programs for Ceph look for them.
+enum CephPGReports {
+    /// The parts of `pg dump` that can be requested.
+    enum Part: String, ExpressibleByArgument, CaseIterable {
+        case all, summary, sum, delta, pools, osds, pgs
+        case brief = "pgs_brief"
+    }
+
+    static func stat(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        let counts = view.groupCounts
+        let states = counts.pgsByState.map { ["name": $0.stateName, "num": $0.count] as JSONFields }
+        let summary: JSONFields = [
+            "num_pg_by_state": states, "num_pgs": counts.numPgs, "num_bytes": counts.data.dataBytes,
+            "total_bytes": counts.bytesTotal, "total_avail_bytes": counts.bytesAvail,
+            "total_used_bytes": counts.bytesUsed, "total_used_raw_bytes": counts.bytesUsed,
+        ]
+        var fields: JSONFields = arguments.isOfCeph ? [:] : JSONFields(counts)
+        fields["pg_ready"] = true
+        fields["pg_summary"] = summary
+        return CommandResult(CephReport(fields))
+    }
+
+    /// In our own form, the text for people has not changed, and programs find more fields.
+    static func dump(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        let dump = PGCommands.report(view)
+        let parts = (arguments.optional("what") ?? "").split(separator: " ").compactMap { Part(rawValue: String($0)) }
+        let hasAll = parts.isEmpty || parts.contains(.all)
+        func wants(_ part: Part) -> Bool { hasAll || parts.contains(part) }
+        var fields: JSONFields = ["pg_ready": true]
+        var texts: [String] = []
+        if parts == [.brief] {
+            fields["pg_stats"] = dump.pgStats.map(brief)
+            texts.append(table(brief: dump.pgStats))
+        } else if hasAll {
+            var map = JSONFields(sums(view))
+            map["version"] = view.map.epoch.rawValue
+            map["stamp"] = CephFields.time(view.wallSeconds)
+            (map["last_osdmap_epoch"], map["last_pg_scan"]) = (view.map.epoch.rawValue, 0)
+            (map["pg_stats_delta"], map["pool_statfs"]) = (CephFields.change, [Int]())
+            if arguments.isOfCeph { map["pg_stats"] = Self.fields(of: view.allStates, view) }
+            (map["osd_stats"], map["pool_stats"]) = (osds(view), pools(view))
+            if !arguments.isOfCeph { fields = JSONFields(dump) }
+            fields["pg_ready"] = true
+            fields["pg_map"] = map
+            texts.append(dump.text)
+        } else {
+            if wants(.pgs) { fields["pg_stats"] = Self.fields(of: view.allStates, view) }
+            if wants(.pools) { fields["pool_stats"] = pools(view) }
+            if wants(.osds) { fields["osd_stats"] = osds(view) }
+            if wants(.summary) || wants(.sum) { for (name, value) in sums(view) { fields[name] = value } }
+            if wants(.pgs) { texts.append(dump.text) }
+        }
+        if wants(.pools), parts != [.brief] { texts.append(table(pools: view)) }
+        if wants(.osds), parts != [.brief] { texts.append(table(osds: view)) }
+        if wants(.summary) || wants(.sum), parts != [.brief] {
+            texts.append("\(view.groupCounts.text)\n")
+        }
+        let isPlain = !arguments.isOfCeph && hasAll
+        let name = parts.isEmpty ? "all" : parts.map(\.rawValue).joined(separator: ",")
+        return CommandResult(
+            CephReport(
+                fields, text: isPlain ? dump.text : texts.joined(separator: "\n"),
+                note: isPlain ? nil : "dumped \(name)"))
+    }
+
+    private static func brief(_ group: PGDump.Group) -> JSONFields {
+        [
+            "pgid": group.pgid, "state": group.state, "up": group.up, "acting": group.acting,
+            "up_primary": group.upPrimary, "acting_primary": group.actingPrimary,
+        ]
+    }
+
+    private static func table(brief groups: [PGDump.Group]) -> String {
+        func set(_ osds: [Int32]) -> String { "[\(osds.map(String.init).joined(separator: ","))]" }
+        let titles: [(String, Alignment)] = [
+            ("PG_STAT", .left), ("STATE", .left), ("UP", .left), ("UP_PRIMARY", .right), ("ACTING", .left),
+            ("ACTING_PRIMARY", .right),
+        ]
+        return Layout.table(
+            titles,
+            groups.map { group in
+                [
+                    group.pgid, group.state, set(group.up), "\(group.upPrimary ?? -1)", set(group.acting),
+                    "\(group.actingPrimary)",
+                ]
+            })
+    }
+
+    // MARK: OSDs and pools
+
+    private static func table(osds view: ClusterView) -> String {
+        let (held, titles) = (view.heldGroups, ["USED", "AVAIL", "USED_RAW", "TOTAL", "PG_SUM", "PRIMARY_PG_SUM"])
+        var leading: [OSDID: Int] = [:]
+        for primary in view.allStates.compactMap(\.group.placement.primary) { leading[primary, default: 0] += 1 }
+        let rows = view.map.osdsInOrder.compactMap { id, _ -> [String]? in
+            guard let said = view.watch.reports[id]?.statistics else { return nil }
+            let (size, used) = (said.capacity, min(said.used, said.capacity))
+            return ["\(id.rawValue)"] + [used, size - used, used, size].map(Layout.bytes)
+                + ["\(held[id, default: 0])", "\(leading[id, default: 0])"]
+        }
+        let counts = view.groupCounts
+        let sum = [counts.bytesUsed, counts.bytesAvail, counts.bytesUsed, counts.bytesTotal].map(Layout.bytes)
+        return Layout.table([("OSD_STAT", .left)] + titles.map { ($0, .right) }, rows + [["sum"] + sum + ["", ""]])
+    }
+
+    private static func table(pools view: ClusterView) -> String {
+        let rows = view.map.poolsInOrder.map { pool in
+            let contents = view.contents(of: pool)
+            return ["\(pool.id)", "\(contents.objects)", "\(contents.bytes)"]
+        }
+        return Layout.table([("POOLID", .left), ("OBJECTS", .right), ("BYTES", .right)], rows)
+    }
+
+    // MARK: Chosen groups
+
+    /// `pg ls` and its forms. Our own program makes these lists from `pg dump`, which monitors of all releases answer.
+    /// Ceph's programs ask for them.
+    static func list(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        var states = view.allStates
+        let filter = PGFilter((arguments.optional("states") ?? "").split(separator: " "))
+        if arguments.optional("poolstr") != nil {
+            let pool = try view.map.existingPool(arguments.name("poolstr")).id
+            states.removeAll { $0.id.pool != pool }
+        }
+        if arguments.optional("ids") != nil {
+            let osd = try arguments.osd()
+            _ = try view.map.existing(osd)
+            let leads = arguments.flag("primary")
+            states.removeAll {
+                leads ? $0.group.placement.primary != osd : !$0.group.placement.acting.contains(osd)
+            }
+        }
+        states.removeAll { !filter.admits($0.name, inPool: $0.id.pool.rawValue) }
+        let dump = PGDump(epoch: view.map.epoch.rawValue, pgStats: states.map(PGCommands.entry), pgReady: true)
+        return CommandResult(
+            CephReport(
+                ["pg_ready": true, "epoch": dump.epoch, "pg_stats": fields(of: states, view)] as JSONFields,
+                text: dump.listing))
+    }
+
+    struct List: ClusterCommand {
+        typealias Answer = CephReport
+        static let entry = CommandEntry("pg ls", "Show groups with their objects.", .read(list))
+        @Argument(help: "The number of a pool, and states.") var states: [String] = []
+        var arguments: [String: String] { ["states": states.joined(separator: " ")] }
+    }
+
+    struct ListByPool: ClusterCommand {
+        typealias Answer = CephReport
+        static let entry = CommandEntry("pg ls-by-pool", "Show the groups of a pool.", .read(list))
+        @Argument(help: "The pool's name.") var poolstr: String
+        @Argument(help: "States.") var states: [String] = []
+        var arguments: [String: String] { ["poolstr": poolstr, "states": states.joined(separator: " ")] }
+    }
+
+    struct ListByOSD: ClusterCommand {
+        typealias Answer = CephReport
+        static let entry = CommandEntry("pg ls-by-osd", "Show the groups that an OSD has copies of.", .read(list))
+        @Argument(help: "A number, or osd.N.") var osd: String
+        @Argument(help: "The number of a pool, and states.") var states: [String] = []
+        var arguments: [String: String] { ["ids": osd, "states": states.joined(separator: " ")] }
+    }
+
+    struct ListByPrimary: ClusterCommand {
+        typealias Answer = CephReport
+        static let entry = CommandEntry("pg ls-by-primary", "Show the groups that an OSD leads.", .read(list))
+        @Argument(help: "A number, or osd.N.") var osd: String
+        @Argument(help: "The number of a pool, and states.") var states: [String] = []
+        var arguments: [String: String] {
+            ["ids": osd, "primary": "true", "states": states.joined(separator: " ")]
+        }
+    }
+
+    // MARK: Single groups
+
+    struct Map: ClusterCommand {
+        typealias Answer = CephReport
+        static let entry = CommandEntry("pg map", "Show which OSDs a group is on.", .read(map))
+        @Argument(help: "The group, such as 1.2f.") var pgid: String
+        var arguments: [String: String] { ["pgid": pgid] }
+    }
+
+    static func map(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        let group = try arguments.group(in: view.map)
+        let placement = view.map.placement(of: group)
+        let (up, acting) = (placement.up.map(\.rawValue), placement.acting.map(\.rawValue))
+        func set(_ osds: [Int32]) -> String { "[\(osds.map(String.init).joined(separator: ","))]" }
+        return CommandResult(
+            CephReport(
+                [
+                    "epoch": view.map.epoch.rawValue, "raw_pgid": group.description, "pgid": group.description,
+                    "up": up,
+                    "acting": acting,
+                ] as JSONFields,
+                text: "osdmap e\(view.map.epoch) pg \(group) (\(group)) -> up \(set(up)) acting \(set(acting))"))
+    }
+
+    struct Stuck: ClusterCommand {
+        typealias Answer = CephReport
+        static let entry = CommandEntry(
+            "pg dump_stuck", "Show groups that are inactive, unclean, undersized or degraded.", aliases: ["dump-stuck"],
+            .read(stuck))
+        @Argument(help: "inactive, unclean, stale, undersized or degraded. Default: unclean.") var states: [String] = []
+        var arguments: [String: String] { states.isEmpty ? [:] : ["stuckops": states.joined(separator: " ")] }
+    }
+
+    static func stuck(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        let known = ["inactive", "unclean", "stale", "undersized", "degraded"]
+        // In Ceph, a number is the time after which a group counts as stuck. Here it counts immediately.
+        let wanted = (arguments.optional("stuckops") ?? "unclean").split(separator: " ").map(String.init).filter {
+            Int($0) == nil
+        }
+        if let other = wanted.first(where: { !known.contains($0) }) {
+            throw CommandFailure(EINVAL, "'\(Text.short(other))' is not known: give \(known.joined(separator: ", "))")
+        }
+        let found = view.allStates.filter { group in
+            let words = Set(group.name.split(separator: "+").map(String.init))
+            return wanted.contains { name in
+                switch name {
+                case "inactive": !words.contains("active")
+                case "unclean": !words.contains("clean")
+                case "stale": words.contains("unknown")
+                default: words.contains(name)
+                }
+            }
+        }
+        return CommandResult(
+            CephReport(
+                ["pg_ready": true, "stuck_pg_stats": fields(of: found, view)] as JSONFields,
+                text: table(brief: found.map(PGCommands.entry)), note: "ok"))
+    }
+
+    struct Hurry: ClusterCommand {
+        typealias Answer = CephReport
+        static let entry = CommandEntry(
+            "pg force-recovery", "For scripts written for Ceph: groups with the fewest copies always come first.",
+            aliases: ["force-backfill", "cancel-force-recovery", "cancel-force-backfill"], isShown: false, .read(hurry))
+        @Argument(help: "Groups, such as 1.2f.") var pgids: [String]
+        var arguments: [String: String] { ["pgid": pgids.joined(separator: " ")] }
+    }
+
+    static func hurry(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        for word in try arguments.required("pgid").split(separator: " ") {
+            _ = try CommandArguments.group(String(word), in: view.map)
+        }
+        return CommandResult(
+            CephReport(
+                [:] as JSONFields, text: "", note: "the order stays: groups with the fewest copies are recovered first"
+            ))
+    }
+
+    struct Debug: ClusterCommand {
+        typealias Answer = CephReport
+        static let entry = CommandEntry(
+            "pg debug", "Say whether there are unfound objects, or degraded groups.", isShown: false, .read(debug))
+        @Argument(help: "unfound_objects_exist or degraded_pgs_exist.") var question: String
+        var arguments: [String: String] { ["debugop": question] }
+    }
+
+    static func debug(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        let question = try arguments.required("debugop"), isTrue: Bool
+        switch question {
+        case "unfound_objects_exist": isTrue = view.dataCounts.counts.unfound > 0
+        case "degraded_pgs_exist": isTrue = view.allStates.contains(where: \.isDegraded)
+        default:
+            throw CommandFailure(
+                EINVAL, "'\(Text.short(question))' is not known: give unfound_objects_exist or degraded_pgs_exist")
+        }
+        return CommandResult(CephReport(isTrue, text: isTrue ? "TRUE" : "FALSE"))
+    }
+}
+
+extension CommandArguments {
+    /// The group of the argument `pgid`.
+    func group(in map: OSDMap) throws(CommandFailure) -> PGID { try Self.group(required("pgid"), in: map) }
+
+    static func group(_ text: String, in map: OSDMap) throws(CommandFailure) -> PGID {
+        guard let group = PGID(text) else {
+            throw CommandFailure(
+                EINVAL, "'\(Text.short(text))' is no placement group: give POOL-ID.NUMBER, such as 1.2f")
+        }
+        guard let pool = map.pools[group.pool], group.seed < pool.groupCount else {
+            throw CommandFailure(ENOENT, "pg '\(group)' does not exist: `pg ls` names those that do")
+        }
+        return group
+    }
+}
+
+extension ClusterView {
+    /// The number of copies of groups on each OSD.
+    var heldGroups: [OSDID: Int] {
+        allStates.reduce(into: [:]) { held, state in
+            for osd in state.group.placement.acting where osd != .none { held[osd, default: 0] += 1 }
+        }
+    }
+}

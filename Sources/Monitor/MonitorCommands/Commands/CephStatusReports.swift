@@ -1,0 +1,206 @@
+import CRUSH
+import ClusterMap
+import Protocol
+import Wire
+
+/// The fields that `status`, `df` and other reports on the whole cluster have for programs, beyond those that `nacre`
+/// has always had. They are in the places where programs for Ceph look for them.
+enum CephStatusReports {
+    static func status(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        let quorum = view.quorumReport
+        let form = AddressForm(view, arguments)
+        var shown = view.monitors
+        for index in shown.mons.indices { shown.mons[index].addr = form.single(form.monitor(shown.mons[index].addr)) }
+        var monitors = JSONFields(shown)
+        monitors["epoch"] = view.map.epoch.rawValue
+        monitors["min_mon_release_name"] = CephRelease.name
+        return CommandResult(
+            CephReport(
+                [
+                    "fsid": view.map.cluster.description, "health": JSONText(view.health),
+                    "election_epoch": view.map.epoch.rawValue, "quorum": quorum.quorum,
+                    "quorum_names": quorum.quorumNames, "quorum_leader_name": quorum.quorumLeaderName,
+                    "quorum_age": view.quorumAge, "monmap": monitors, "osdmap": osds(view),
+                    "pgmap": groups(view, arguments),
+                    "fsmap": ["epoch": 1, "by_rank": [Int](), "up:standby": 0] as JSONFields,
+                    "mgrmap": CephDaemonReports.managers(view, form),
+                    "servicemap": [
+                        "epoch": 1, "modified": CephFields.never, "services": [:] as JSONFields,
+                    ] as JSONFields,
+                    "progress_events": [:] as JSONFields, "gateways": JSONFields(view.gatewayCounts),
+                ] as JSONFields))
+    }
+
+    private static func osds(_ view: ClusterView) -> JSONFields {
+        var osds = JSONFields(view.osdCounts)
+        osds["num_remapped_pgs"] = view.remapped
+        osds["osd_up_since"] = view.records.time(of: .up)
+        osds["osd_in_since"] = view.records.time(of: .in)
+        return osds
+    }
+
+    static func osdStat(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        CommandResult(CephReport(osds(view)))
+    }
+
+    private static func groups(_ view: ClusterView, _ arguments: CommandArguments) -> JSONFields {
+        let counts = view.groupCounts, data = counts.data
+        guard arguments.isOfCeph else { return JSONFields(counts) }
+        // Fields that are 0 are omitted, which tells programs that there is nothing to show.
+        func some(_ value: UInt64?) -> UInt64? { value == 0 ? nil : value }
+        func some(_ value: Double) -> Double? { value == 0 ? nil : value }
+        let waiting: JSONText? = counts.waiting.isEmpty ? nil : JSONText(counts.waiting)
+        let degraded = data.degradedObjects == 0 ? nil : data.degradedTotal
+        let misplaced = data.misplacedObjects == 0 ? nil : data.misplacedTotal
+        return [
+            "pgs_by_state": states(counts), "num_pgs": counts.numPgs, "num_pools": counts.numPools,
+            "num_objects": data.numObjects, "data_bytes": data.dataBytes, "bytes_used": counts.bytesUsed,
+            "bytes_avail": counts.bytesAvail, "bytes_total": counts.bytesTotal,
+            "waiting": waiting, "degraded_objects": some(data.degradedObjects), "degraded_total": degraded,
+            "degraded_ratio": some(data.degradedRatio), "misplaced_objects": some(data.misplacedObjects),
+            "misplaced_total": misplaced,
+            "misplaced_ratio": some(data.misplacedRatio), "unfound_objects": some(data.unfoundObjects),
+            "recovering_objects_per_sec": some(data.recoveringObjectsPerSec.rounded()),
+            "recovering_bytes_per_sec": some(data.recoveringBytesPerSec.rounded()),
+            "read_bytes_sec": some(data.readBytesSec), "write_bytes_sec": some(data.writeBytesSec),
+            "read_op_per_sec": some(data.readOpPerSec), "write_op_per_sec": some(data.writeOpPerSec),
+        ]
+    }
+
+    /// Groups by state. Monitoring software refuses the whole answer if it does not know a state, and none knows
+    /// `premerge`: such a group has peered, and does not serve.
+    private static func states(_ counts: PGCounts) -> [JSONFields] {
+        var (order, sums) = ([String](), [String: Int]())
+        for state in counts.pgsByState {
+            let words = state.stateName.split(separator: "+").filter { $0 != "premerge" }
+            let name = words.isEmpty ? "peered" : words.joined(separator: "+")
+            if sums[name] == nil { order.append(name) }
+            sums[name, default: 0] += state.count
+        }
+        return order.map { ["state_name": $0, "count": sums[$0] ?? 0] }
+    }
+
+    // MARK: Monitors
+
+    static func monitorStat(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult
+    {
+        let report = view.quorumReport
+        let form = AddressForm(view, arguments), present = report.mons.filter(\.isHere)
+        let here = present.map { ["rank": $0.rank, "name": $0.name] as JSONFields }
+        let fields: JSONFields = [
+            "epoch": view.map.epoch.rawValue, "min_mon_release_name": CephRelease.name, "num_mons": report.mons.count,
+            "leader": report.quorumLeaderName, "quorum": here,
+        ]
+        let places = report.mons.map { "\($0.name)=\(form.withProtocol(form.monitor($0.addr)))" }.joined(separator: ",")
+        let leader = report.mons.first { $0.name == report.quorumLeaderName }?.rank ?? 0
+        let ranks = present.map { "\($0.rank)" }.joined(separator: ","),
+            names = report.quorumNames.joined(separator: ",")
+        let text =
+            "e\(report.epoch): \(report.mons.count) mons at {\(places)}, election epoch \(report.epoch), "
+            + "leader \(leader) \(report.quorumLeaderName), quorum \(ranks) \(names)\n"
+        return CommandResult(CephReport(fields, text: text))
+    }
+
+    static func monitorMap(_ view: ClusterView, _ form: AddressForm) -> JSONFields {
+        let report = view.quorumReport
+        func fields(_ members: [QuorumReport.Member]) -> [JSONFields] {
+            members.map { member in
+                let place = form.monitor(member.addr)
+                var fields = JSONFields(member)
+                fields["addr"] = form.single(place)
+                fields["public_addr"] = form.single(place)
+                fields["public_addrs"] = addresses(place)
+                return fields.with(CephFields.monitor)
+            }
+        }
+        let known: JSONFields = [
+            "epoch": report.epoch, "fsid": report.fsid, "min_mon_release": CephRelease.major,
+            "min_mon_release_name": CephRelease.name, "mons": fields(report.mons), "quorum": report.quorum,
+            "quorum_names": report.quorumNames, "quorum_leader_name": report.quorumLeaderName,
+            "candidates": fields(report.candidates),
+        ]
+        return known.with(CephFields.monitors)
+    }
+
+    static func monitorDump(
+        _ view: ClusterView, _ arguments: CommandArguments
+    ) throws(CommandFailure) -> CommandResult {
+        try MonCommands.checkEpoch(view, arguments)
+        let form = AddressForm(view, arguments), report = view.quorumReport
+        var lines = [
+            "epoch \(report.epoch)", "fsid \(report.fsid)", "last_changed \(CephFields.never)",
+            "created \(CephFields.never)", "min_mon_release \(CephRelease.major) (\(CephRelease.name))",
+            "election_strategy: 1",
+        ]
+        lines += report.mons.map { "\($0.rank): \(form.withProtocol(form.monitor($0.addr))) mon.\($0.name)" }
+        return CommandResult(CephReport(monitorMap(view, form), text: lines.joined(separator: "\n") + "\n"))
+    }
+
+    static func quorum(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        let report = view.quorumReport
+        return CommandResult(
+            CephReport(
+                [
+                    "election_epoch": report.epoch, "quorum": report.quorum, "quorum_names": report.quorumNames,
+                    "quorum_leader_name": report.quorumLeaderName, "quorum_age": view.quorumAge,
+                    "features": [
+                        "quorum_con": "\(CephFields.features)", "quorum_mon": CephFields.monitorFeatures,
+                    ] as JSONFields, "monmap": monitorMap(view, AddressForm(view, arguments)),
+                ] as JSONFields))
+    }
+
+    /// An address in Ceph's form: a list, with the protocol and a number that distinguishes runs of a daemon.
+    static func addresses(_ endpoint: String?, nonce: UInt32 = 0) -> JSONFields {
+        let one: JSONFields = ["type": "v2", "addr": endpoint ?? "", "nonce": nonce]
+        return ["addrvec": endpoint?.isEmpty == false ? [one] : []]
+    }
+
+    // MARK: Versions
+
+    /// The number of daemons that run each version, by type of daemon.
+    static func versions(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        let counts = view.versionCounts
+        func fields(_ counts: [String: Int]) -> JSONFields {
+            var fields: JSONFields = [:]
+            for (release, count) in counts.sorted(by: { $0.key < $1.key }) { fields[CephRelease.line(release)] = count }
+            return fields
+        }
+        switch arguments.optional("sort") {
+        case "osd": return CommandResult(CephReport(fields(counts.osd)))
+        case "mon", "mgr": return CommandResult(CephReport(fields(counts.mon)))
+        default: break
+        }
+        return CommandResult(
+            CephReport(
+                [
+                    "mon": fields(counts.mon), "mgr": fields(counts.mon), "osd": fields(counts.osd),
+                    "mds": [:] as JSONFields, "overall": fields(counts.overall),
+                ] as JSONFields))
+    }
+}
+
+extension ClusterView {
+    /// For how many seconds the same monitor has led.
+    var quorumAge: UInt64 { wallSeconds - min(began, wallSeconds) }
+
+    /// Groups whose acting set differs from the up set, which CRUSH has chosen.
+    var remapped: Int { allStates.count { $0.group.placement.up != $0.group.placement.acting } }
+
+    /// The client traffic of a pool since its OSDs started.
+    func traffic(of pool: PoolID) -> OSDPerformance.ClientTraffic {
+        watch.reports.values.reduce(into: .init()) { sum, report in
+            for told in report.statistics.pools where told.pool == pool { sum.add(told.traffic) }
+        }
+    }
+
+    /// The client traffic of a pool per second.
+    func rates(of pool: PoolID) -> (reads: (things: Double, bytes: Double), writes: (things: Double, bytes: Double)) {
+        var sum = (reads: (things: 0.0, bytes: 0.0), writes: (things: 0.0, bytes: 0.0))
+        for rates in watch.reports.values.compactMap({ $0.pools[pool] }) {
+            let (reads, writes) = (rates.reads.rate, rates.writes.rate)
+            sum.reads = (sum.reads.things + reads.things, sum.reads.bytes + reads.bytes)
+            sum.writes = (sum.writes.things + writes.things, sum.writes.bytes + writes.bytes)
+        }
+        return sum
+    }
+}

@@ -1,0 +1,91 @@
+import ArgumentParser
+import ClusterMap
+import Glibc
+import Wire
+
+/// `turn …`: hosts stop their daemons one host at a time, for upgrades and reboots.
+enum MaintenanceLockCommands {
+    struct Show: ClusterCommand {
+        typealias Answer = [MaintenanceLock]
+        static let entry = CommandEntry("turn show", "Show which host may stop its daemons now.", .read(show))
+        func text(_ turns: [MaintenanceLock]) -> String { turns.text }
+    }
+
+    static func show(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        CommandResult(view.records.turn.map { [$0] } ?? [])
+    }
+
+    struct End: ClusterCommand {
+        static let entry = CommandEntry(
+            "turn end", "End the turn of a host, so that the next host can have it.",
+            discussion: "A turn ends by itself once all daemons of its host serve again.", .change(end))
+        @Argument(help: "Its name, as `turn show` has it.") var host: String
+        var arguments: [String: String] { ["host": host] }
+    }
+
+    static func end(
+        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
+    ) throws(CommandFailure) -> CommandResult {
+        let host = try arguments.required("host")
+        guard let turn = draft.records.turn, turn.host == host else {
+            let other = draft.records.turn.map { "host \($0.host) has it" } ?? "no host has it"
+            throw CommandFailure(ENOENT, "host '\(Text.short(host))' does not have the turn: \(other)")
+        }
+        draft.setRecord(MonitorRecords.hostTurn, to: nil)
+        return CommandResult("the turn of host \(host) has ended")
+    }
+
+    /// Gives a host its turn if no other host has it and the cluster is whole. The host repeats the request while it is at
+    /// work.
+    static func take(
+        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
+    ) throws(CommandFailure) -> CommandResult {
+        let host = try arguments.required("host"), purpose = try arguments.required("purpose")
+        guard host == Text.short(host) else { throw CommandFailure(EINVAL, "'\(Text.short(host))' is no host's name") }
+        let osds = try arguments.optional("ids")?.isEmpty == false ? arguments.osds().map(\.rawValue) : []
+        let monitors = arguments.optional("monitors")?.split(separator: " ").map { Text.short(String($0)) } ?? []
+        guard !osds.isEmpty || !monitors.isEmpty else {
+            throw CommandFailure(EINVAL, "host \(host) has no OSD and no monitor, and needs no turn")
+        }
+        var turn = MaintenanceLock(
+            host: host, purpose: Text.short(purpose), osds: osds.sorted(), monitors: monitors.sorted(),
+            since: view.wallSeconds)
+        if arguments.flag("restarts") { turn.restartsAfter = draft.epoch.rawValue }
+        if let present = draft.records.turn {
+            guard present.isOf(turn) else { return wait(for: present) }
+            turn.since = present.since
+            turn.restartsAfter = turn.restartsAfter ?? present.restartsAfter
+            // A daemon that is down now is still waited for.
+            turn.osds = Set(turn.osds).union(present.osds).sorted()
+            turn.monitors = Set(turn.monitors).union(present.monitors).sorted()
+            if turn != present { draft.setRecord(MonitorRecords.hostTurn, to: turn.json()) }
+        } else {
+            let troubles = view.troubles(besides: turn)
+            guard troubles.isEmpty else {
+                return CommandResult(MaintenanceLockReport(isGranted: false, waiting: troubles))
+            }
+            draft.setRecord(MonitorRecords.hostTurn, to: turn.json())
+            let line = "host \(host) has the turn: \(turn.purpose)"
+            draft.log(
+                LogLine(seconds: view.wallSeconds, monitor: view.identity.name, level: .info, text: line), in: .cluster)
+        }
+        // To restart a daemon of this host may be what repairs another one.
+        let troubles = view.troubles(besides: arguments.flag("stopping") ? turn : nil)
+        return CommandResult(MaintenanceLockReport(isGranted: true, waiting: troubles))
+    }
+
+    private static func wait(for turn: MaintenanceLock) -> CommandResult {
+        let line =
+            "host \(turn.host) has the turn since \(Text.time(turn.since)): \(turn.purpose). If it is gone for good, "
+            + "`nacre turn end \(turn.host)` ends its turn"
+        return CommandResult(MaintenanceLockReport(isGranted: false, waiting: [line]))
+    }
+}
+
+extension MaintenanceLock {
+    /// Whether it is the turn of the same host. Machines with the same name have different daemons.
+    fileprivate func isOf(_ other: MaintenanceLock) -> Bool {
+        let isApart = Set(osds).isDisjoint(with: other.osds) && Set(monitors).isDisjoint(with: other.monitors)
+        return host == other.host && !isApart
+    }
+}

@@ -1,0 +1,49 @@
+import ArgumentParser
+
+/// The arguments of `ceph osd pool create` after the name of the pool: `[PG [PGP]] [replicated] [RULE]`.
+struct NewPoolArguments {
+    /// The number of placement groups; nil when it is not given.
+    private(set) var groupCount: UInt32?
+    /// The CRUSH rule's name.
+    private(set) var rule: String?
+
+    init(_ words: [String]) throws(ValidationError) {
+        var rest = words[...]
+        if let count = try Self.number(&rest) {
+            // `ceph` takes 0 for the default number.
+            groupCount = count == 0 ? nil : count
+            // A new pool has no data yet that a different pgp_num could keep together.
+            if let placed = try Self.number(&rest), placed != count {
+                throw ValidationError("pgp_num is \(placed) and pg_num \(count): a new pool has as many of both")
+            }
+        }
+        if rest.first == "erasure" { throw ValidationError("pools are replicated: there is no erasure coding yet") }
+        if rest.first == "replicated" { rest.removeFirst() }
+        rule = rest.popFirst()
+        guard let extra = rest.first else { return }
+        throw ValidationError("'\(extra)' is one word too many: give NAME [PG [PGP]] [replicated] [RULE]")
+    }
+
+    /// Adds the values of options. Refuses a value that the words have given already.
+    mutating func addOptions(groupCount: UInt32?, rule: String?) throws(ValidationError) {
+        if let groupCount {
+            guard self.groupCount == nil else { throw ValidationError("pg_num is given twice") }
+            self.groupCount = groupCount
+        }
+        if let rule {
+            guard self.rule == nil else {
+                throw ValidationError("the rule is given twice: '\(self.rule ?? "")' and '\(rule)'")
+            }
+            self.rule = rule
+        }
+    }
+
+    private static func number(_ words: inout ArraySlice<String>) throws(ValidationError) -> UInt32? {
+        guard let word = words.first, word.allSatisfy(\.isNumber) else { return nil }
+        words.removeFirst()
+        guard let number = UInt32(word) else {
+            throw ValidationError("'\(word)' is no possible number of placement groups")
+        }
+        return number
+    }
+}

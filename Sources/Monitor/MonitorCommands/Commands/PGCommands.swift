@@ -1,0 +1,122 @@
+import ArgumentParser
+import CRUSH
+import ClusterMap
+import ClusterState
+import Glibc
+import Wire
+
+/// `pg …` and `osd map`: where groups and objects are, and their state.
+enum PGCommands {
+    struct Stat: ClusterCommand {
+        typealias Answer = PGCounts
+        static let entry = CommandEntry(
+            "pg stat", "Show how many groups are in which state.", script: CephForm(.programs, CephPGReports.stat),
+            .read(stat))
+    }
+
+    static func stat(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        CommandResult(view.groupCounts)
+    }
+
+    struct Dump: ClusterCommand {
+        typealias Answer = PGDump
+        static let entry = CommandEntry(
+            "pg dump", "Show every group.", script: CephForm(.all, CephPGReports.dump), .read(dump))
+        @Argument(help: "Only a part: pgs, pgs_brief, pools, osds or summary. Default: all.")
+        var parts: [CephPGReports.Part] = []
+        var arguments: [String: String] {
+            parts.isEmpty ? [:] : ["what": parts.map(\.rawValue).joined(separator: " ")]
+        }
+    }
+
+    static func dump(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        CommandResult(report(view))
+    }
+
+    static func report(_ view: ClusterView) -> PGDump {
+        PGDump(epoch: view.map.epoch.rawValue, pgStats: view.allStates.map(entry), pgReady: true)
+    }
+
+    /// A group in the answer to `pg dump`.
+    static func entry(of state: PGState) -> PGDump.Group {
+        PGDump.Group(
+            pgid: state.id.description, state: state.name, version: state.lastUpdate?.description ?? "0'0",
+            up: state.group.placement.up.map(\.rawValue), acting: state.group.placement.acting.map(\.rawValue),
+            actingPrimary: state.group.placement.primary?.rawValue ?? -1,
+            waitingFor: state.waitingFor.map(\.rawValue), reason: state.reason,
+            statSum: state.statistics.map(PGDump.GroupData.init),
+            upPrimary: state.group.placement.upPrimary?.rawValue ?? -1,
+            lastScrubStamp: state.statistics.map { Text.time($0.lastScrub) },
+            lastDeepScrubStamp: state.statistics.map { Text.time($0.lastDeepScrub) })
+    }
+
+    struct MapObject: ClusterCommand {
+        typealias Answer = ObjectMapping
+        static let entry = CommandEntry("osd map", "Show where an object is, or would be.", .read(mapObject))
+        @Argument(help: "The pool's name.") var pool: Name
+        @Argument(help: "The object's name.") var object: String
+        @Argument(help: "Its namespace.") var namespace: String?
+        var arguments: [String: String] {
+            var arguments = ["pool": pool.text, "object": object]
+            arguments["nspace"] = namespace
+            return arguments
+        }
+    }
+
+    /// Where an object is, or would be.
+    static func mapObject(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        let pool = try view.map.existingPool(arguments.name("pool"))
+        let objectName = try arguments.required("object")
+        var bytes = Array(objectName.utf8)
+        let namespace = arguments.optional("nspace") ?? ""
+        if !namespace.isEmpty { bytes = Array(namespace.utf8) + [ObjectName.namespaceSeparator] + bytes }
+        guard let object = ObjectName(bytes) else {
+            throw CommandFailure(
+                ENAMETOOLONG, "the name has \(objectName.utf8.count) bytes, the limit is \(ObjectName.limit)")
+        }
+        let hash = pool.hash(of: object)
+        let group = pool.group(ofHash: hash)
+        let placement = view.map.placement(of: group)
+        return CommandResult(
+            ObjectMapping(
+                epoch: view.map.epoch.rawValue, pool: pool.name, poolId: pool.id.rawValue,
+                objname: namespace.isEmpty ? objectName : "\(namespace)/\(objectName)",
+                rawPgid: PGID(pool: pool.id, seed: hash).description, pgid: group.description,
+                up: placement.up.map(\.rawValue), upPrimary: placement.upPrimary?.rawValue ?? -1,
+                acting: placement.acting.map(\.rawValue), actingPrimary: placement.primary?.rawValue ?? -1))
+    }
+}
+
+extension ClusterView {
+    /// Numbers of pools and groups, and the space they use.
+    var groupCounts: PGCounts {
+        let states = allStates
+        var byState: [String: Int] = [:]
+        for state in states { byState[state.name, default: 0] += 1 }
+        let sorted = byState.sorted { $0.value == $1.value ? $0.key < $1.key : $0.value > $1.value }
+        let reports = watch.reports.values.map(\.statistics)
+        let total = reports.reduce(0) { $0 &+ $1.capacity }
+        let used = reports.reduce(0) { $0 &+ $1.used }
+        return PGCounts(
+            numPools: map.pools.count, numPgs: states.count,
+            pgsByState: sorted.map { PGCounts.State(stateName: $0.key, count: $0.value) },
+            waiting: waiting(states), bytesUsed: used, bytesAvail: total > used ? total - used : 0, bytesTotal: total,
+            data: DataReport(dataCounts))
+    }
+
+    /// The reasons why groups do not serve, ordered by the first group of each.
+    private func waiting(_ states: [PGState]) -> [PGCounts.Waiting] {
+        var found: [PGCounts.Waiting] = []
+        var places: [String: Int] = [:]
+        for state in states {
+            guard let reason = state.reason else { continue }
+            if let place = places[reason] {
+                found[place].count += 1
+            } else {
+                places[reason] = found.count
+                found.append(PGCounts.Waiting(reason: reason, count: 1, pgid: state.id.description))
+            }
+        }
+        return found
+    }
+}

@@ -1,0 +1,71 @@
+import Wire
+
+/// An answer whose text for people and JSON for programs are both made by the monitor. Commands that exist only for
+/// Ceph's scripts answer in this form. So do other commands if these scripts expect something else than `nacre` has always printed.
+package struct CephReport: ReadableReport, Hashable, Sendable {
+    /// The answer for programs.
+    package var json: String
+    /// The answer for people; nil if they get the JSON, too.
+    package var plain: String?
+    /// An additional line that is not part of the result.
+    package var note: String?
+
+    /// An answer with these forms.
+    package init(_ value: some JSONPart, text: String? = nil, note: String? = nil) {
+        (json, plain, self.note) = (value.json, text, note)
+    }
+
+    package var text: String { plain ?? pretty }
+
+    /// The JSON over several lines.
+    package var pretty: String { String(Bytes(JSONLayout.pretty(Array(json.utf8)))) }
+}
+
+/// When and how a command answers scripts for Ceph differently from its normal answer.
+struct CephForm: Sendable {
+    /// The clients that get the other answer.
+    enum Readers: Sendable {
+        /// Programs that ask `ceph` for JSON or XML.
+        case programsOfCeph
+        /// Every client that calls `ceph`.
+        case allOfCeph
+        /// All programs. The answer also contains what they already know.
+        case programs
+        /// All programs, and every client that calls `ceph`.
+        case programsAndCeph
+        /// Every client.
+        case all
+    }
+
+    let readers: Readers
+    /// Nil if the function of the command handles both forms.
+    let function: CommandTable.Read?
+
+    init(_ readers: Readers, _ function: CommandTable.Read? = nil) {
+        (self.readers, self.function) = (readers, function)
+    }
+
+    /// Whether this client gets the other answer.
+    func isFor(ceph isCeph: Bool, program isProgram: Bool) -> Bool {
+        switch readers {
+        case .programsOfCeph: isCeph && isProgram
+        case .allOfCeph: isCeph
+        case .programs: isProgram
+        case .programsAndCeph: isProgram || isCeph
+        case .all: true
+        }
+    }
+}
+
+/// The version of Ceph that scripts see.
+package enum CephRelease {
+    /// The release whose commands and answers are imitated.
+    package static let number = "16.2.15"
+    package static let name = "pacific"
+    static let major = 16
+    /// The oldest clients that Ceph's own map would admit.
+    static let clients = "luminous"
+
+    /// The version line of a program. Scripts read the third word to find out which commands exist.
+    package static func line(_ release: String) -> String { "ceph version \(number) (\(release)) \(name) (stable)" }
+}

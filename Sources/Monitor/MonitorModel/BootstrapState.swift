@@ -1,0 +1,32 @@
+import Authentication
+import ClusterMap
+import Wire
+
+/// What a new monitor receives from those that it joins.
+public struct BootstrapState: Sendable {
+    /// The first map of their cluster.
+    public var firstMap: OSDMap
+    /// Its own key, if keys are required.
+    public var key: Keyring.Entry?
+
+    package var encoded: Bytes {
+        Bytes.encoding { writer in
+            writer.writeBytes(firstMap.encoded)
+            writer.writeOptional(key) { $0.writeString(Keyring([$1]).text) }
+        }
+    }
+
+    /// Decodes the answer of a monitor.
+    public init(decoding bytes: Bytes) throws(WireError) {
+        var reader = ByteReader(bytes)
+        firstMap = try OSDMap(decoding: try reader.readBytes(atMost: MapLimits.encodedSize))
+        let keyring = try reader.readOptional { r throws(WireError) in try r.readString(atMost: MonitorBounds.record) }
+        key = keyring.flatMap { (try? Keyring($0))?.entries.first }
+        try reader.expectEnd()
+    }
+
+    package init(firstMap: OSDMap, key: Keyring.Entry?) {
+        self.firstMap = firstMap
+        self.key = key
+    }
+}

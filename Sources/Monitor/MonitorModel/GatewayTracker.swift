@@ -1,0 +1,87 @@
+import Protocol
+import Wire
+
+/// What gateways report about themselves, while they do. The records contain the list of known gateways: see `GatewayRecord`.
+///
+/// A gateway is silent when its session is gone, or when it has missed several reports: the host at the other end of a
+/// session may fail without closing it.
+package struct GatewayTracker {
+    /// The latest report of a gateway.
+    package struct Seen {
+        package var report: GatewayReport
+        /// The entity whose key it has shown, and a checksum that distinguishes the key from others.
+        package var entity: String
+        package var keyMark: UInt32
+        fileprivate var session: SessionID
+        fileprivate var isConnected = true
+        /// When it was last heard.
+        fileprivate var heard: UInt64
+    }
+
+    package private(set) var seen: [String: Seen] = [:]
+    /// The names of gateways, by the sessions in which they reported.
+    private var names: [SessionID: String] = [:]
+    private var now: UInt64
+    private var lastLook: UInt64
+    /// A new leader gives all gateways time to reconnect.
+    private let since: UInt64
+
+    /// Gateways report every 5 s, those of earlier releases every 15 s.
+    private static let patience: UInt64 = 50_000
+    /// Milliseconds between two checks for silent gateways.
+    private static let pause: UInt64 = 1000
+
+    /// For a monitor that begins to lead.
+    package init(now: UInt64) { (self.now, lastLook, since) = (now, now, now) }
+
+    /// Advances the time. True when it is time to check for silent gateways.
+    package mutating func tick(now: UInt64) -> Bool {
+        self.now = now
+        guard now - lastLook >= Self.pause else { return false }
+        lastLook = now
+        return true
+    }
+
+    /// Records a report. `keyMark` is the checksum of the entity's current key, which a new session has just shown.
+    package mutating func record(
+        _ report: GatewayReport, from session: SessionID, by entity: String, _ keyMark: @autoclosure () -> UInt32
+    ) {
+        let before = seen[report.name]
+        // While a gateway serves, no other entity may report under its name.
+        if let before, before.entity != entity, silence(of: report.name) == nil { return }
+        guard before != nil || seen.count < MonitorBounds.gateways else { return }
+        let isGoingOn = before.map { $0.session == session && $0.isConnected } ?? false
+        if let before { names[before.session] = nil }
+        names[session] = report.name
+        seen[report.name] = Seen(
+            report: report, entity: entity, keyMark: isGoingOn ? before?.keyMark ?? 0 : keyMark(), session: session,
+            heard: now)
+    }
+
+    /// The connection of a session has broken, or the session is over.
+    package mutating func lost(_ session: SessionID) {
+        guard let name = names[session], seen[name]?.isConnected == true else { return }
+        seen[name]?.isConnected = false
+        seen[name]?.heard = now
+    }
+
+    /// The gateway received a new key in its session.
+    package mutating func renew(_ name: String, _ keyMark: UInt32) { seen[name]?.keyMark = keyMark }
+
+    /// The record of the gateway was removed.
+    package mutating func forget(_ name: String) {
+        if let one = seen.removeValue(forKey: name) { names[one.session] = nil }
+    }
+
+    /// For how many milliseconds a gateway has been silent; nil while it serves.
+    package func silence(of name: String) -> UInt64? {
+        guard let one = seen[name] else { return now - since }
+        let time = now - one.heard
+        return one.isConnected && time < Self.patience ? nil : time
+    }
+
+    /// The one that tells Prometheus what Ceph's clients do with images: the first by name of those that serve and ask for it.
+    package var followerOfCephClients: String? {
+        seen.filter { $0.value.report.followsCephClients && silence(of: $0.key) == nil }.keys.min()
+    }
+}

@@ -1,0 +1,179 @@
+import CephSession
+import CephWire
+import ClusterMap
+import Protocol
+import Wire
+
+/// The connections of Ceph's clients to an OSD.
+package protocol CephConnections: AnyObject {
+    func send(_ message: CephMessage, to session: SessionID)
+    /// Ends a connection. Nothing more is heard of it.
+    func close(_ session: SessionID)
+    /// Begins a lookup, which ends in `CephClientHandler.lookedUp` after this has returned.
+    func lookUp(_ lookup: CephLookup, _ ticket: CephRequests.Ticket)
+    /// A line for the log.
+    func report(_ line: String)
+}
+
+/// Ceph's clients at an OSD. What they ask for is a request of the core like any other, and what the core answers
+/// becomes what they understand. Has no I/O, so that it runs in the simulation, too.
+package final class CephClientHandler<Environment: OSDEnvironment> {
+    private unowned let core: OSDCore<Environment>
+    private unowned let connections: any CephConnections
+    private var requests = CephRequests()
+    private var maps = CephMaps()
+
+    /// Nobody is connected.
+    package init(_ core: OSDCore<Environment>, _ connections: any CephConnections) {
+        (self.core, self.connections) = (core, connections)
+        if let map = core.map { maps.follow(map, nil) }
+    }
+
+    // MARK: From the core
+
+    package func send(_ message: Message, to session: SessionID) {
+        switch message {
+        case .operationReply(let reply):
+            do throws(WireError) {
+                for answer in try requests.answers(
+                    to: reply, on: session, epoch: core.epoch, now: core.nowMicroseconds)
+                {
+                    connections.send(answer, to: session)
+                }
+            } catch {
+                end(session, because: "an answer makes no sense: \(error)")
+            }
+            if case .misdirected = reply.outcome { tellMap(session) }
+        case .watchEvent(let event):
+            if let event = requests.event(event, for: session) { connections.send(event, to: session) }
+        default: break
+        }
+    }
+
+    /// The core ends a session.
+    package func close(_ session: SessionID) {
+        connections.close(session)
+        requests.closed(session)
+    }
+
+    /// The core has gone on to another map.
+    package func mapsReceived(_ newest: OSDMap, _ increments: [OSDMap.Increment]) {
+        maps.follow(newest, increments.count == 1 ? increments[0] : nil)
+        // Clients do not ask for maps while all is well, and groups have forgotten what they have sent.
+        guard maps.lastMove == maps.epoch else { return }
+        for session in requests.waiting { tellMap(session) }
+    }
+
+    private func tellMap(_ session: SessionID) {
+        guard requests.tells(maps.epoch, session), let map = maps.newest() else { return }
+        connections.send(map, to: session)
+    }
+
+    /// To be called several times a second.
+    package func tick() {
+        requests.boundWaiting()
+        continueWaiting(of: nil)
+        let (now, epoch) = (core.nowMicroseconds, core.epoch)
+        for session in requests.overdue(now: now, epoch: epoch, since: { core.interval(ofLed: $0) }) {
+            end(session, because: "it has not sent a request again")
+        }
+    }
+
+    // MARK: Requests that wait
+
+    /// Continues what can go on now: for one session, or for all.
+    private func continueWaiting(of session: SessionID?) {
+        let due = requests.takeDue(of: session, now: core.nowMicroseconds, epoch: core.epoch) { [core] group in
+            core.hosted[group]?.hasSpace ?? true
+        }
+        for (request, session) in due.requests { core.received(.operation(request), from: session) }
+        for (lookup, request, ticket) in due.lookups {
+            if let errno = objection(to: lookup, for: request, on: ticket.session) {
+                lookedUp(ticket, .failed(errno))
+            } else {
+                connections.lookUp(lookup, ticket)
+            }
+        }
+        for session in due.resends { end(session, because: "there is space now for writes that it must send again") }
+    }
+
+    /// Why a lookup is not made. The OSD makes it with its own key, so the client's rights are checked here.
+    private func objection(to lookup: CephLookup, for request: OperationRequest, on session: SessionID) -> Int32? {
+        guard core.allows(request, on: session) else { return Errno.notPermitted }
+        core.fence.note(request.id.client, on: session)
+        guard !core.isBlocklisted(request.id.client) else { return Errno.blocklisted }
+        guard case .source(let place, let snap, _) = lookup else { return nil }
+        guard let object = place.object, object != request.object || snap != .head else { return Errno.invalid }
+        guard core.map?.pools[place.pool] != nil else { return Errno.noEntry }
+        let group = PGID(pool: place.pool, seed: 0)
+        let read = OperationRequest(id: request.id, epoch: request.epoch, group: group, object: object, steps: [.stat])
+        return core.allows(read, on: session) ? nil : Errno.notPermitted
+    }
+
+    /// A lookup has ended.
+    package func lookedUp(_ ticket: CephRequests.Ticket, _ result: CephLookup.Result) {
+        let refusal = requests.lookedUp(ticket, result, epoch: core.epoch) { [core] in
+            core.allows($0, on: ticket.session)
+        }
+        if let refusal { connections.send(refusal, to: ticket.session) }
+        // The next tick is soon enough for a cluster that does not answer.
+        if case .retry = result { return }
+        continueWaiting(of: ticket.session)
+    }
+
+    /// See `CephRequests.imageUse`.
+    package var imageUse: Bytes { requests.imageUse(at: core.id, now: core.nowMicroseconds) }
+
+    // MARK: From clients
+
+    /// A client has connected. False if its address says nothing: then the connection has to be closed.
+    package func opened(_ session: SessionID, by client: CephClient) -> Bool {
+        guard requests.opened(session, by: client) else { return false }
+        let addresses = [client.address.host, client.source].compactMap(\.numeric)
+        core.opened(session, by: .client(client.name), proven: client.proven, at: addresses)
+        return true
+    }
+
+    package func received(_ message: CephMessage, from session: SessionID) {
+        if message.kind == CephMessage.Kind.managerCommand.rawValue {
+            connections.send(
+                CephManager.answer(Errno.notSupported, "OSDs take no commands from Ceph's clients", tid: message.tid),
+                to: session)
+        }
+        // All else that clients send to OSDs needs no answer.
+        guard message.kind == CephMessage.Kind.request.rawValue else { return }
+        do throws(WireError) {
+            let request = try CephObjectRequest(message)
+            if request.epoch < maps.lastMove { tellMap(session) }
+            let outcome = try requests.translate(request, from: session, epoch: core.epoch, now: core.nowMicroseconds) {
+                [core] in core.allows($0, on: session)
+            }
+            switch outcome {
+            case .perform(let operation): core.received(.operation(operation), from: session)
+            case .answer(let answer): connections.send(answer, to: session)
+            case .putOff: if request.mayNeedLookup { continueWaiting(of: session) }
+            }
+        } catch { end(session, because: "\(error)") }
+    }
+
+    /// The client is gone.
+    package func closed(_ session: SessionID) {
+        requests.closed(session)
+        core.closed(session)
+    }
+
+    /// Ends a session that the core does not know to be over.
+    private func end(_ session: SessionID, because reason: String) {
+        connections.report("ended the connection of a client of Ceph's: \(reason)")
+        connections.close(session)
+        closed(session)
+    }
+}
+
+extension CephObjectRequest {
+    /// False for plain reads and writes. If many of these wait, each new one must not cost a look at all of them.
+    fileprivate var mayNeedLookup: Bool {
+        let codes: [CephOperation.Code] = [.call, .rollBack, .copyFrom, .copyFromWithTruncation]
+        return operations.contains { operation in codes.contains { $0.rawValue == operation.code } }
+    }
+}

@@ -1,0 +1,83 @@
+import Protocol
+import Wire
+
+/// How fast an OSD is, measured with a few of its writes, and with its own ticks.
+struct PerformanceTracker {
+    /// What clients have done since the OSD started, by pool.
+    private(set) var traffic: [PoolID: OSDPerformance.ClientTraffic] = [:]
+    /// Milliseconds until a write is on disk: a moving average in which each second counts a quarter.
+    private(set) var commitMilliseconds = 0.0
+    /// The fraction of the time in which the process could not run its ticks: an average over some ten seconds.
+    private(set) var standstill = 0.0
+
+    /// How many transactions the store was given, and how many of them are on disk. They complete in order.
+    private var submitted: UInt64 = 0
+    private var committed: UInt64 = 0
+    /// The transaction that is being measured, and when it was submitted.
+    private var sample: (number: UInt64, since: UInt64)?
+    /// The measurements of this second.
+    private var measured = (sum: 0.0, count: 0.0)
+    private var lastTick: UInt64?
+
+    /// Milliseconds between two ticks of an OSD that is not held up.
+    private static let tick: UInt64 = 200
+    /// Milliseconds after which older values count half.
+    private static let memory = 10_000.0
+
+    mutating func submit(now: @autoclosure () -> UInt64) {
+        submitted += 1
+        if sample == nil { sample = (submitted, now()) }
+    }
+
+    mutating func commit(now: @autoclosure () -> UInt64) {
+        committed += 1
+        guard let sample, committed >= sample.number else { return }
+        measured = (measured.sum + Double(max(now(), sample.since) - sample.since), measured.count + 1)
+        self.sample = nil
+    }
+
+    mutating func secondPassed(now: UInt64) {
+        var latest = measured.count > 0 ? measured.sum / measured.count : 0
+        // A commit that does not end says more than those before it. It may have begun after the tick.
+        if let sample, now > sample.since { latest = max(latest, Double(now - sample.since)) }
+        commitMilliseconds += (latest - commitMilliseconds) / 4
+        measured = (0, 0)
+    }
+
+    mutating func tick(now: UInt64) {
+        defer { lastTick = now }
+        guard let lastTick, now > lastTick else { return }
+        let passed = now - lastTick
+        let late = passed > 2 * Self.tick ? Double(passed - Self.tick) : 0
+        standstill += (late / Double(passed) - standstill) * Double(passed) / (Double(passed) + Self.memory)
+    }
+
+    /// Counts a request that reads or writes data. True for a write, false for a read, nil for neither.
+    mutating func count(_ steps: [ObjectOperation], in pool: PoolID) -> Bool? {
+        traffic[pool, default: .init()].count(steps)
+    }
+}
+
+extension OSDPerformance.ClientTraffic {
+    fileprivate mutating func count(_ steps: [ObjectOperation]) -> Bool? {
+        var isRead = false, isWrite = false
+        for step in steps {
+            switch step {
+            case .read(_, let length), .sparseRead(_, let length):
+                isRead = true
+                readBytes &+= UInt64(length)
+            case .write(_, let data), .writeFull(let data), .append(let data):
+                isWrite = true
+                writtenBytes &+= UInt64(data.count)
+            case .writeSame(_, let length, _):
+                isWrite = true
+                writtenBytes &+= length
+            case .zero: isWrite = true
+            default: break
+            }
+        }
+        if isRead { reads += 1 }
+        if isWrite { writes += 1 }
+        return isWrite ? true : isRead ? false : nil
+    }
+}

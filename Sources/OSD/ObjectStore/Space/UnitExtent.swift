@@ -1,0 +1,39 @@
+import Wire
+
+/// Where a unit of an object is: in a unit of the data region, or in a part of one that small objects share.
+package struct UnitExtent: Hashable, CustomStringConvertible {
+    /// The number in the data region.
+    package var unit: UInt32
+    /// The first of its blocks, and how many belong to this place.
+    package var first: UInt8 = 0
+    package var count = UInt8(StoreLimits.blocksPerUnit)
+
+    /// All of a unit.
+    package init(unit: UInt32) { self.unit = unit }
+
+    /// `count` blocks of a unit, from `first` on.
+    package init(unit: UInt32, first: Int, count: Int) {
+        self.unit = unit
+        self.first = UInt8(first)
+        self.count = UInt8(count)
+    }
+
+    /// Whether other objects may have the rest of the unit.
+    package var isPart: Bool { count < UInt8(StoreLimits.blocksPerUnit) }
+
+    /// The blocks of the unit that belong to this place.
+    var blocks: UInt16 { UInt16(truncatingIfNeeded: ((UInt32(1) << UInt32(count)) - 1) << UInt32(first)) }
+
+    package var description: String { isPart ? "\(unit).\(first)" : "\(unit)" }
+
+    /// A part as one byte: its first block in the upper half, and how many there are.
+    package var part: UInt8 { first << 4 | count }
+
+    /// The place that `part` encodes.
+    package init(unit: UInt32, part: UInt8) throws(WireError) {
+        self.init(unit: unit, first: Int(part >> 4), count: Int(part & 15))
+        guard count > 0, Int(first) + Int(count) <= StoreLimits.blocksPerUnit else {
+            throw WireError("\(count) blocks from \(first) on are no part of a unit")
+        }
+    }
+}

@@ -1,0 +1,151 @@
+import DequeModule
+import Protocol
+import Storage
+import Wire
+
+/// The newest operations of a placement group in order, and the client requests that made them. Requests are remembered
+/// for longer than operations, because a resend may come late.
+public struct PGLog: Sendable {
+    /// What is in the log, oldest first.
+    package private(set) var entries = PackedEntries()
+    /// Version of the newest operation: the last entry, or the tail of an empty log.
+    public private(set) var head: Version
+    /// Version of the newest operation that is no longer in the log.
+    public private(set) var tail: Version
+    /// Requests whose operations left the log, in the batches that left together; oldest first.
+    public private(set) var trimmed: Deque<Batch> = []
+    private var trimmedCount = 0
+    private var requests = KnownRequests()
+
+    /// The result of a request.
+    public struct Outcome: Hashable, Sendable {
+        /// The version that the request made.
+        public var version: Version
+        /// The errno that the client got; 0 for success.
+        public var errno: Int32
+    }
+
+    /// Requests that left the log together.
+    public struct Batch: Sendable {
+        /// The version that the log was trimmed to.
+        public var upTo: Version
+        /// The requests, oldest first.
+        public var requests: [RecordedRequest]
+
+        /// A batch of these requests.
+        public init(upTo: Version, requests: [RecordedRequest]) {
+            self.upTo = upTo
+            self.requests = requests
+        }
+    }
+
+    /// An empty log after `tail`.
+    public init(tail: Version = .zero) {
+        self.tail = tail
+        head = tail
+    }
+
+    /// A log of `entries` after `tail`. Entries must be in order.
+    public init(tail: Version, entries: some Sequence<LogEntry>) {
+        self.init(tail: tail)
+        for entry in entries { append(entry) }
+    }
+
+    /// The history as seen by one of the groups that this group was split into. Operations on other groups' objects
+    /// keep their places, so that members agree on versions as before, but their entries have no meaning any more.
+    public func part(where isOwn: (ObjectID) -> Bool) -> PGLog {
+        var part = PGLog(tail: tail)
+        for batch in trimmed { part.remember(batch) }
+        for entry in entries { part.append(isOwn(entry.object) ? entry : entry.withoutMeaning) }
+        return part
+    }
+
+    public mutating func append(_ entry: LogEntry) {
+        precondition(entry.version > head, "log entry \(entry.version) is not after \(head)")
+        entries.append(entry)
+        head = entry.version
+        if entry.request != .none {
+            requests.note(Outcome(version: entry.version, errno: entry.errno), of: entry.request)
+        }
+    }
+
+    /// Adds requests that left the log earlier, as they were stored; newer batches must come later.
+    public mutating func remember(_ batch: Batch) {
+        trimmed.append(batch)
+        trimmedCount += batch.requests.count
+        for record in batch.requests where requests.outcome(of: record.request) == nil {
+            requests.note(Outcome(version: record.version, errno: record.errno), of: record.request)
+        }
+    }
+
+    /// The result of a client's request, if the log remembers it.
+    public func outcome(of request: RequestID) -> Outcome? { requests.outcome(of: request) }
+
+    /// True when `version` is an entry or the tail: a history that ends there is a prefix of this one.
+    public func reaches(_ version: Version) -> Bool {
+        if version == tail { return true }
+        let index = entries.index(after: version)
+        return index > 0 && entries.version(at: index - 1) == version
+    }
+
+    /// The entry of `version`.
+    public func entry(_ version: Version) -> LogEntry? {
+        let index = entries.index(after: version)
+        guard index > 0, entries.version(at: index - 1) == version else { return nil }
+        return entries[index - 1]
+    }
+
+    /// The entries after `version`, oldest first.
+    public func entries(after version: Version) -> [LogEntry] { Array(entries[entries.index(after: version)...]) }
+
+    /// Drops everything after `version`.
+    public mutating func rewind(to version: Version) {
+        while let last = entries.last, last.version > version {
+            requests.forget([RecordedRequest(request: last.request, version: last.version, errno: last.errno)])
+            entries.removeLast()
+        }
+        head = entries.isEmpty ? tail : entries.version(at: entries.count - 1)
+    }
+
+    /// Drops everything up to and including `version`, but keeps its requests. Drops the oldest requests if enough
+    /// others remain.
+    ///
+    /// - Returns: the batch that was added, and the `upTo` of each batch that was dropped; the caller has to store both
+    ///   changes.
+    @discardableResult
+    public mutating func trim(
+        to version: Version, requestsKept: Int = PGLimits.requestsKept
+    ) -> (added: Batch?, dropped: [Version]) {
+        let number = entries.index(after: version)
+        if number > 0 { tail = entries.version(at: number - 1) }
+        var records: [RecordedRequest] = []
+        records.reserveCapacity(number)
+        for index in 0..<number {
+            let record = entries.request(at: index)
+            if record.request != .none { records.append(record) }
+        }
+        entries.removeFirst(number)
+        var added: Batch?
+        if !records.isEmpty {
+            let batch = Batch(upTo: tail, requests: records)
+            trimmed.append(batch)
+            trimmedCount += records.count
+            added = batch
+        }
+        var dropped: [Version] = []
+        while let first = trimmed.first, trimmedCount - first.requests.count >= requestsKept {
+            trimmed.removeFirst()
+            trimmedCount -= first.requests.count
+            dropped.append(first.upTo)
+            requests.forget(first.requests)
+        }
+        return (added, dropped)
+    }
+
+    /// How far the log may be trimmed, given that everything up to `committed` is on every member's disk. The log is
+    /// not trimmed until it reaches its limit; then it is trimmed down to the number of entries to keep.
+    public func trimTarget(committed: Version, _ tuning: PGTuning = PGTuning()) -> Version {
+        guard entries.count >= tuning.logCut else { return .zero }
+        return min(entries.version(at: entries.count - tuning.logKept), committed)
+    }
+}

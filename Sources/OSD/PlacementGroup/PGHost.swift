@@ -1,0 +1,223 @@
+import ClusterMap
+import ObjectClass
+import Protocol
+import Storage
+import Wire
+
+/// What a placement group needs from the OSD that hosts it: the store, the other members, the clients, its share of the
+/// OSD's time, and the clocks.
+///
+/// Everything is confined to the OSD's event loop.
+public protocol PGHost: PGStore, PGPeers, PGClients, PGBudget {
+    /// This OSD.
+    var osd: OSDID { get }
+    /// The epoch of its newest map.
+    var epoch: Epoch { get }
+    /// A monotonic clock.
+    var nowMilliseconds: UInt64 { get }
+    /// The time of day on this machine, in nanoseconds since 1970. It is for people to read; no correctness depends on
+    /// it.
+    var wallNanoseconds: UInt64 { get }
+    /// The copy of an object on this OSD is damaged, and will be replaced.
+    func foundDamage(in object: ObjectID)
+    /// Reports that something rare has happened; tests count these.
+    func occurred(_ branch: RareBranch)
+}
+
+/// The store.
+///
+/// Metadata reads wait for the disk unless their need was loaded. They see everything committed through `commit`, on
+/// disk or not; data reads and commits complete later, through the group's own methods.
+public protocol PGStore: AnyObject {
+    /// True once the OSD has to stop because the store could not be read: data that seems to be absent may exist.
+    var hasStopped: Bool { get }
+    /// True when the store accepts no more data from clients; its reserve is for the log and recovery.
+    var isFull: Bool { get }
+    /// False when the store cannot even accept writes that need no new space for data, because other users have filled
+    /// the disk.
+    var takesOverwrites: Bool { get }
+    /// False when no more copies should be moved to this store. That happens before the store is full, because clients
+    /// need the remaining space.
+    var mayBeFilled: Bool { get }
+    /// True while the store has space for one more object that a complete copy lacks; such an object may use the
+    /// reserve. An object without data needs no space of its own.
+    func mayRecover(withData: Bool) -> Bool
+
+    /// Hands a transaction to the store. When it is durable, the group's `committed()` is called: once for each call of
+    /// this method, in order.
+    func commit(_ transaction: Transaction, for group: PGSlot)
+    func commit(_ change: Overwrite, for group: PGSlot)
+    /// True if the store has the need in memory. Otherwise it loads this, and the group's `loadCompleted` follows.
+    func load(_ need: StoreNeed, number: UInt32, for group: PGSlot) -> Bool
+    /// A short write with the stored bytes around it, up to the ends of its blocks; nil if these are not in memory.
+    func widened(_ object: ObjectID, offset: UInt64, data: Bytes) -> (offset: UInt64, data: Bytes)?
+    /// Reads data; the result goes to the group's `readCompleted`. It is undefined if the range changes meanwhile.
+    func read(_ object: ObjectID, offset: UInt64, length: Int, number: UInt32, for group: PGSlot)
+
+    func size(of object: ObjectID) -> UInt64?
+    /// The parts of a range of an object that hold data, in order; the rest reads as zeros.
+    func extents(of object: ObjectID, offset: UInt64, length: UInt64) -> [Range<UInt64>]
+    func attribute(_ name: Name, of object: ObjectID) -> Bytes?
+    func attributes(of object: ObjectID) -> [Attribute]
+    func omapValue(of object: ObjectID, _ key: Bytes) -> Bytes?
+    /// Entries with keys after `after` that begin with `prefix`, in order: at most `limit`, and fewer if they are
+    /// large.
+    func omap(of object: ObjectID, after: Bytes, prefix: Bytes, limit: Int) -> OmapPage
+    /// Bytes that the store logs for an object's omap when it clones the object; counting stops once it passes `limit`.
+    func omapSize(of object: ObjectID, limit: Int) -> Int
+    /// Objects of the range after `after`, in storage order, at most `limit`.
+    func objects(in range: ObjectRange, after: ObjectID?, limit: Int) -> [ObjectID]
+    /// How many objects of the range there are after `after`, counting `limit` at most.
+    func count(in range: ObjectRange, after: ObjectID?, limit: Int) -> ObjectCount
+    /// Keys of the group in `from ..< to`, in order, at most `limit`.
+    func groupKeys(_ group: PGID, from: Bytes, to: Bytes, limit: Int) -> [KeyValue]
+}
+
+/// The other members, and the monitors.
+public protocol PGPeers: AnyObject {
+    func send(_ message: PGMessage, to osd: OSDID)
+    /// Sends a primary's message to several members, encoding it once.
+    func send(_ message: PGMessage, to osds: [OSDID])
+    /// True when the OSD is up in this OSD's newest map.
+    func isUp(_ osd: OSDID) -> Bool
+    /// True when the process that served in intervals under this OSD number, the last of which ended with `epoch`, is
+    /// known to have ended.
+    func isKnownDead(_ osd: OSDID, afterServingUntil epoch: Epoch) -> Bool
+
+    /// Until when this OSD has a lease from all of these members: in milliseconds of `nowMilliseconds`,
+    /// `UInt64.max` for no members, 0 without a lease. Once returned, the time may only be extended.
+    func leaseEnd(from members: [OSDID]) -> UInt64
+    /// For how many more milliseconds `osd` has a lease from this OSD, counting leases that this OSD may have given
+    /// before its last start.
+    func promise(to osd: OSDID) -> UInt32
+
+    /// Has the monitors commit that this OSD is alive in `epoch`: `advance` then gets a later map with that `up_thru`.
+    /// The host repeats the request until then, so one call for each interval is enough.
+    func requestUpThru(_ epoch: Epoch)
+    /// Has the monitors make `osds` the group's acting set, or the up set again if `osds` is empty; nil withdraws the
+    /// request. The host repeats the request until an interval with that acting set begins, which `advance` reports.
+    func requestActing(_ osds: [OSDID]?, for group: PGID)
+    /// Has the group's state reported to the monitor soon.
+    func reportSoon()
+}
+
+/// The clients.
+public protocol PGClients: AnyObject {
+    /// The object classes that requests can call.
+    var classes: ObjectClasses { get }
+    func reply(_ reply: OperationReply, to client: SessionID)
+    /// A client's request has to wait, and for what.
+    func waits(_ request: OperationRequest, from client: SessionID, for cause: RequestTimes.Cause)
+    /// A request that has waited is begun.
+    func begins(_ request: OperationRequest, from client: SessionID)
+    /// Tells a client of a watch; lost when its session is gone.
+    func tell(_ event: WatchEvent, to client: SessionID)
+    /// The name that a client gives itself; nil when its session is gone.
+    func name(of client: SessionID) -> String?
+    /// True while the OSD reads nothing from a client because too many requests wait; for nil, true while that is so
+    /// for any client.
+    func isUnread(_ client: SessionID?) -> Bool
+    /// Whether the OSD's map blocklists any client, so that each client has to be looked up.
+    var hasBlocklist: Bool { get }
+    /// Whether the OSD's map blocklists this client instance.
+    func isBlocklisted(_ client: UInt64) -> Bool
+    /// True when the pool has reached its quota: it accepts nothing more that needs space.
+    func isAtQuota(_ pool: PoolID) -> Bool
+}
+
+/// The share of the OSD's time that recovery, scrubs and removals get.
+public protocol PGBudget: AnyObject {
+    /// How much a group keeps and does at a time.
+    var tuning: PGTuning { get }
+    /// What an administrator has suspended.
+    var flags: MapFlags { get }
+    /// True while clients ask for so little that recovery need not leave them a share.
+    var areClientsQuiet: Bool { get }
+
+    /// Asks for one of the OSD's turns; the group's `turnGranted` grants it later. Repeated requests count as one.
+    func requestTurn(_ kind: ReservationKind, for group: PGSlot)
+    /// Gives a turn back, or withdraws the request.
+    func releaseTurn(_ kind: ReservationKind, for group: PGSlot)
+    /// Has the group's `scrubMayGoOn` called when the OSD has time for a step: soon, or, if not `isUrgent`, later and
+    /// alongside clients.
+    func requestScrubStep(for group: PGSlot, isUrgent: Bool)
+    /// True when the OSD may recover one more object now; `endRecovery` gives this permission back. When it is false, a
+    /// call of the group's `recoveryMayGoOn` follows.
+    func beginRecovery(for group: PGSlot) -> Bool
+    func endRecovery()
+    /// An object's copy was recovered.
+    func recovered(bytes: UInt64)
+    /// True when background work must pause, so that clients keep their share. The group's `pauseEnded` is then called
+    /// later, with the same number. `took` is how long the last part of the work took, in milliseconds.
+    func pause(_ number: UInt32, after work: SharedWork, for group: PGSlot, took: UInt64) -> Bool
+}
+
+extension PGClients {
+    public func isAtQuota(_ pool: PoolID) -> Bool { false }
+    public func waits(_ request: OperationRequest, from client: SessionID, for cause: RequestTimes.Cause) {}
+    public func begins(_ request: OperationRequest, from client: SessionID) {}
+}
+
+extension PGBudget {
+    public var flags: MapFlags { [] }
+}
+
+extension PGStore {
+    /// All keys of the group in `from ..< to`, in order.
+    func groupKeys(_ group: PGID, from: Bytes, to: Bytes) -> [KeyValue] {
+        groupKeys(group, from: from, to: to, limit: .max)
+    }
+}
+
+/// Consecutive entries of an object's omap: at least one of the requested entries, if there are any.
+public struct OmapPage: Sendable {
+    public var entries: [KeyValue]
+    /// True when there may be more after the last.
+    public var isCut: Bool
+
+    /// Ends `found` after `limit` entries, or after the entry with which they reach `PGLimits.omapPage` bytes.
+    public init(_ found: [KeyValue], limit: Int) {
+        var size = 0
+        let last = found.prefix(limit).firstIndex { entry in
+            size += entry.key.count + entry.value.count
+            return size >= PGLimits.omapPage
+        }
+        entries = Array(found.prefix(last.map { $0 + 1 } ?? limit))
+        isCut = last != nil || found.count >= limit
+    }
+}
+
+/// Where the OSD keeps a group: an index that finds it without a lookup.
+public struct PGSlot: Hashable, Sendable {
+    public var index: UInt32
+
+    public init(index: UInt32) {
+        self.index = index
+    }
+}
+
+/// How a data read ended.
+public enum ReadOutcome: Sendable {
+    /// The bytes; fewer than requested if the object ends earlier.
+    case data(Bytes)
+    /// The store could not verify the data.
+    case failed(String)
+}
+
+/// The work that an OSD does for a limited number of groups at a time: both sides of backfill and of scrub, and the
+/// removal of copies.
+public enum ReservationKind: UInt8, CaseIterable, Hashable, Sendable {
+    /// This OSD's group backfills another OSD.
+    case filling
+    /// This OSD's copy is backfilled.
+    case beingFilled
+    /// This OSD's group is scrubbed.
+    case scrubbing
+    /// This OSD's copy is compared for another OSD's scrub.
+    case beingScrubbed
+    /// A part of this OSD's copy is removed; each part needs a new request.
+    case removing
+}
+
+/// Work alongside clients; each kind has a share of the time.
+public enum SharedWork: Sendable { case recovery, scrub }

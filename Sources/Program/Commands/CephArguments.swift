@@ -1,0 +1,62 @@
+import Glibc
+
+/// What `ceph` accepts in addition to the words of a command.
+public enum CephArguments {
+    /// Options that control how much the program itself prints, or how it waits.
+    private static let switches: Set<String> = ["--verbose", "--concise", "--block"]
+
+    /// The typed words without these options. A daemon's socket becomes the command `daemon`.
+    public static func normal(_ typed: [String]) -> [String] {
+        var (words, rest) = ([String](), typed[...])
+        var socket: String?
+        while let word = rest.popFirst() {
+            if word == "--" { return words + [word] + rest }
+            if switches.contains(word) { continue }
+            let parts = word.split(separator: "=", maxSplits: 1).map(String.init)
+            switch parts.first {
+            case "--admin-daemon": socket = parts.count == 2 ? parts[1] : rest.popFirst()
+            case "--period" where parts.count == 2: break
+            case "--period": rest = rest.dropFirst()
+            default: words.append(word)
+            }
+        }
+        return socket.map { ["daemon", $0] + words } ?? words
+    }
+
+    /// Options that choose the cluster, the identity and the format of the answer.
+    private static let options: Set<String> = [
+        "-m", "--mon-host", "--mon_host", "-c", "--conf", "--cluster", "-n", "--name", "--id", "--user", "-k",
+        "--keyring",
+        "-K", "--keyfile", "--key", "-f", "--format", "--connect-timeout",
+    ]
+
+    /// True if no command was typed. Each line of standard input is then a command.
+    public static func hasNoCommand(_ typed: [String]) -> Bool {
+        var rest = typed[...]
+        while let word = rest.popFirst() {
+            guard options.contains(String(word.prefix { $0 != "=" })) else { return false }
+            if !word.contains("=") { rest = rest.dropFirst() }
+        }
+        return true
+    }
+
+    /// Splits a line into words like a shell: quotes keep blanks together. Throws when a quote is not closed.
+    public static func split(_ line: String) throws(CommandError) -> [String] {
+        var (words, word, quote, isWord) = ([String](), "", Character?.none, false)
+        for character in line {
+            if let open = quote {
+                if character == open { quote = nil } else { word.append(character) }
+            } else if character == "\"" || character == "'" {
+                (quote, isWord) = (character, true)
+            } else if character.isWhitespace {
+                if isWord { words.append(word) }
+                (word, isWord) = ("", false)
+            } else {
+                word.append(character)
+                isWord = true
+            }
+        }
+        guard quote == nil else { throw CommandError(errno: EINVAL, "a quote has no end: \(line)", isUsage: true) }
+        return isWord ? words + [word] : words
+    }
+}

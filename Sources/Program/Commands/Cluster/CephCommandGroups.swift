@@ -1,0 +1,74 @@
+import ArgumentParser
+import MonitorCommands
+
+/// Words that come before other words, and are no command by themselves.
+protocol CommandGroupWords: Sendable {
+    static var words: String { get }
+    static var help: String { get }
+    /// Families within it.
+    static var families: [any ParsableCommand.Type] { get }
+    /// False if only scripts for Ceph use it.
+    static var isShown: Bool { get }
+}
+
+extension CommandGroupWords {
+    static var families: [any ParsableCommand.Type] { [] }
+    static var isShown: Bool { false }
+}
+
+/// The commands after such words, all of which monitors answer.
+struct Family<Name: CommandGroupWords>: AsyncParsableCommand {
+    static var configuration: CommandConfiguration {
+        CommandConfiguration(
+            commandName: Name.words.split(separator: " ").last.map(String.init), abstract: Name.help,
+            shouldDisplay: Name.isShown, subcommands: ClusterCommands.below(Name.words) + Name.families)
+    }
+}
+
+/// The families that scripts for Ceph use.
+enum CephCommandGroups {
+    static let all: [any ParsableCommand.Type] = [
+        Family<Gateways>.self, Family<Keys>.self, Family<Nodes>.self, Family<Manager>.self, Family<Balancer>.self,
+        Family<Crashes>.self,
+        Family<Devices>.self, Family<FileSystems>.self, Family<MetadataServers>.self, Family<Services>.self,
+        Family<Telemetry>.self, TellCommand.self,
+    ]
+
+    enum Gateways: CommandGroupWords {
+        static let (words, help, isShown) = ("gateway", "Show the gateways, which serve images over NBD.", true)
+    }
+    enum Keys: CommandGroupWords {
+        static let (words, help, isShown) = ("config-key", "Store values of other programs with the monitors.", true)
+    }
+    enum Nodes: CommandGroupWords {
+        static let (words, help, isShown) = ("node", "Show which daemons run on which host.", true)
+    }
+    enum Manager: CommandGroupWords {
+        static let (words, help) = ("mgr", "For scripts written for Ceph: the monitors do a manager's work.")
+        static var families: [any ParsableCommand.Type] { [Family<Modules>.self] }
+    }
+    enum Modules: CommandGroupWords {
+        static let (words, help) = ("mgr module", "Show what monitors do of a manager's work.")
+    }
+    enum Balancer: CommandGroupWords {
+        static let (words, help) = ("balancer", "For scripts written for Ceph: see `osd balance`.")
+    }
+    enum Crashes: CommandGroupWords {
+        static let (words, help) = ("crash", "For scripts written for Ceph: daemons have their own logs.")
+    }
+    enum Devices: CommandGroupWords {
+        static let (words, help) = ("device", "For scripts written for Ceph: see `osd metadata`.")
+    }
+    enum FileSystems: CommandGroupWords {
+        static let (words, help) = ("fs", "For scripts written for Ceph: there are no file systems.")
+    }
+    enum MetadataServers: CommandGroupWords {
+        static let (words, help) = ("mds", "For scripts written for Ceph: there are no metadata servers.")
+    }
+    enum Services: CommandGroupWords {
+        static let (words, help) = ("service", "For scripts written for Ceph: no services register.")
+    }
+    enum Telemetry: CommandGroupWords {
+        static let (words, help) = ("telemetry", "For scripts written for Ceph: nothing is reported to anybody.")
+    }
+}

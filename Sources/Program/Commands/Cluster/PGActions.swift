@@ -1,0 +1,246 @@
+import MonitorCommands
+import ClusterMap
+import Glibc
+import NIOPosix
+import Protocol
+import RADOS
+import Wire
+
+/// Actions on placement groups that their primaries answer: `nacre pg scrub` and the like.
+struct PGActions: Sendable {
+    private let connection: ClusterConnection
+    let output: Output
+
+    /// How long a primary may take to answer.
+    private static let answerSeconds: Int64 = 15
+
+    /// Commands that ask through `connection` and show in `output`.
+    init(connection: ClusterConnection, output: Output) {
+        self.connection = connection
+        self.output = output
+    }
+
+    /// The actions that a group can be ordered to do.
+    enum Order: String, Sendable {
+        /// Compare its copies' objects and metadata.
+        case scrub
+        /// Compare their data, too.
+        case deepScrub = "deep-scrub"
+        /// Compare their data, and replace bad copies from good ones.
+        case repair
+
+        var command: PGCommand {
+            switch self {
+            case .scrub: .scrub
+            case .deepScrub: .deepScrub
+            case .repair: .repair
+            }
+        }
+    }
+
+    /// Has a group scrubbed or repaired as soon as its OSDs have time for it.
+    func order(_ order: Order, _ name: String) async throws(CommandError) {
+        let group = try await resolve(name)
+        _ = try await ask(group, order.command)
+        output.say("pg \(group.id) is told to \(order.rawValue) by its primary osd.\(group.primary)")
+    }
+
+    /// The same for all groups of a pool, or all groups that an OSD leads; `all` for every OSD.
+    func orderAll(_ order: Order, of name: String, isPool: Bool) async throws(CommandError) {
+        let dump = try await Administration(monitor: connection, output: output).groups()
+        let pools: [Pool]
+        do throws(RADOSError) { pools = try await connection.cluster.pools() } catch { throw CommandError(error) }
+        let isMeant: (PGDump.Group) -> Bool
+        if isPool {
+            guard let pool = pools.first(where: { $0.name == Name(name) }) else {
+                throw CommandError(errno: ENOENT, "pool '\(name)' does not exist: `osd pool ls` names those that do")
+            }
+            isMeant = { $0.pgid.hasPrefix("\(pool.id).") }
+        } else if ["all", "any", "*"].contains(name) {
+            isMeant = { _ in true }
+        } else {
+            guard let osd = Int32(name.hasPrefix("osd.") ? String(name.dropFirst(4)) : name) else {
+                throw CommandError(errno: EINVAL, "'\(name)' is no OSD: give a number or osd.NUMBER", isUsage: true)
+            }
+            isMeant = { $0.actingPrimary == osd }
+        }
+        var count = 0
+        for state in dump.pgStats where isMeant(state) && state.actingPrimary >= 0 {
+            guard let id = PGID(state.pgid), let pool = pools.first(where: { $0.id == id.pool }) else { continue }
+            let group = Group(id: id, pool: pool.name, primary: state.actingPrimary, epoch: dump.epoch)
+            _ = try await ask(group, order.command)
+            count += 1
+        }
+        output.say("\(count) pgs are told to \(order.rawValue)")
+    }
+
+    /// Lists inconsistent objects like `rados`: as JSON, and with its exit status.
+    func listInconsistentObjects(_ name: String) async throws(CommandError) {
+        let actions = PGActions(connection: connection, output: output.asStructured)
+        do throws(CommandError) { try await actions.listInconsistent(name) } catch {
+            throw CommandError(errno: RadosAdministration.status, error.description)
+        }
+    }
+
+    /// Shows the state of a group, as its primary knows it.
+    func query(_ name: String) async throws(CommandError) {
+        let group = try await resolve(name)
+        let answer = try await ask(group, .query)
+        do throws(WireError) {
+            let output = Calling.current.program.isOfCeph ? output.asStructured : output
+            output.show(PGQuery(try PGReport(decoding: answer))) { $0.text }
+        } catch {
+            throw unreadable(group, error)
+        }
+    }
+
+    /// Lists the inconsistent objects of a group, with the errors of each copy.
+    func listInconsistent(_ name: String) async throws(CommandError) {
+        let group = try await resolve(name)
+        var found: [InconsistentObject] = []
+        var hasMore = true
+        while hasMore, found.count < ScrubLimits.inconsistent {
+            let answer = try await ask(group, .listInconsistent(after: found.last?.object))
+            do throws(WireError) {
+                let part = try InconsistencyListing(decoding: answer)
+                found += part.objects
+                hasMore = part.hasMore && !part.objects.isEmpty
+            } catch {
+                throw unreadable(group, error)
+            }
+        }
+        let report = InconsistencyReport(found, primary: group.primary, epoch: group.epoch)
+        output.show(report) { $0.inconsistents.isEmpty ? "No inconsistent objects in pg \(group.id)\n" : $0.text }
+    }
+
+    /// Lists the unfound objects of a group, with the OSDs that may still have them.
+    func listUnfound(_ name: String) async throws(CommandError) {
+        let group = try await resolve(name)
+        var found: [UnfoundObject] = []
+        var hasMore = true
+        while hasMore, found.count < PGLimits.missingObjects {
+            let answer = try await ask(group, .listUnfound(after: found.last?.object))
+            do throws(WireError) {
+                let part = try UnfoundListing(decoding: answer)
+                found += part.objects
+                hasMore = part.hasMore && !part.objects.isEmpty
+            } catch {
+                throw unreadable(group, error)
+            }
+        }
+        let report = UnfoundReport(found, epoch: group.epoch)
+        output.show(report) { $0.objects.isEmpty ? "No unfound objects in pg \(group.id)\n" : $0.text }
+    }
+
+    /// What to do with unfound objects.
+    enum Remedy: String, CaseIterable, Sendable {
+        /// Restore the older versions that the primary has.
+        case revert
+        /// Remove them.
+        case delete
+
+        var decision: UnfoundDecision {
+            switch self {
+            case .revert: .revert
+            case .delete: .delete
+            }
+        }
+    }
+
+    /// How many times objects that are in use, or being searched for again, are retried, every half a second. Reading
+    /// bad sectors takes long.
+    private static let attempts = 240
+
+    /// Gives up the unfound objects of a group, step by step. Throws when an OSD that is down may still have them.
+    func giveUpUnfound(_ name: String, _ remedy: Remedy) async throws(CommandError) {
+        let group = try await resolve(name)
+        var done = UnfoundOutcome(pgid: group.id.description)
+        func show() { output.show(done) { $0.text } }
+        var attempt = 0
+        while true {
+            let answer = try await ask(group, .giveUpUnfound(remedy.decision))
+            let counts: UnfoundCounts
+            do throws(WireError) {
+                counts = try done.add(UnfoundAnswer(decoding: answer))
+            } catch {
+                throw unreadable(group, error)
+            }
+            if let refusal = done.refusal {
+                if done.removed + done.reverted > 0 { show() }
+                throw CommandError(errno: EBUSY, refusal)
+            }
+            guard counts.left > 0 else { return show() }
+            guard counts.removed + counts.reverted == 0 else { continue }
+            attempt += 1
+            guard attempt < Self.attempts else {
+                if done.removed + done.reverted > 0 { show() }
+                throw CommandError(
+                    errno: EBUSY,
+                    "pg \(group.id): \(counts.left) unfound objects are in use or looked for once more: try again")
+            }
+            try? await Task.sleep(for: .milliseconds(500))
+        }
+    }
+
+    private struct Group {
+        var id: PGID
+        var pool: Name
+        var primary: Int32
+        var epoch: UInt32
+    }
+
+    /// The group with this name, which must have a primary.
+    private func resolve(_ name: String) async throws(CommandError) -> Group {
+        guard let id = PGID(name) else {
+            throw CommandError(
+                errno: EINVAL, "'\(name.prefix(80))' is no placement group: give POOL-ID.NUMBER, such as 1.2f")
+        }
+        let administration = Administration(monitor: connection, output: output)
+        let dump = try await administration.groups()
+        guard let state = dump.pgStats.first(where: { $0.pgid == id.description }) else {
+            throw CommandError(errno: ENOENT, "pg \(id) does not exist: `nacre pg ls` names those that do")
+        }
+        guard state.actingPrimary >= 0 else {
+            throw CommandError(errno: EAGAIN, "pg \(id) \(state.reason ?? "has no OSD"), so nobody can be asked")
+        }
+        let pools: [Pool]
+        do throws(RADOSError) { pools = try await connection.cluster.pools() } catch { throw CommandError(error) }
+        guard let pool = pools.first(where: { $0.id == id.pool }) else {
+            throw CommandError(errno: ENOENT, "pool \(id.pool) does not exist: `nacre pool ls` names those that do")
+        }
+        return Group(id: id, pool: pool.name, primary: state.actingPrimary, epoch: dump.epoch)
+    }
+
+    /// The primary's answer; ETIMEDOUT when there is none.
+    private func ask(_ group: Group, _ command: PGCommand) async throws(CommandError) -> Bytes {
+        let loop = MultiThreadedEventLoopGroup.singleton.next()
+        let first = loop.makePromise(of: Bytes.self)
+        let limit = loop.scheduleTask(in: .seconds(Self.answerSeconds)) {
+            first.fail(
+                CommandError(
+                    errno: ETIMEDOUT,
+                    "osd.\(group.primary), the primary of pg \(group.id), does not answer: see `nacre health detail`"))
+        }
+        defer { limit.cancel() }
+        let cluster = connection.cluster
+        Task {
+            do {
+                let pool = try await cluster.pool(named: group.pool)
+                first.succeed(try await pool.administer(command, group: group.id.seed))
+            } catch {
+                first.fail(error)
+            }
+        }
+        do {
+            return try await first.futureResult.get()
+        } catch {
+            throw CommandError(error)
+        }
+    }
+
+    private func unreadable(_ group: Group, _ error: WireError) -> CommandError {
+        CommandError(
+            errno: EPROTO,
+            "the answer of osd.\(group.primary) cannot be read: \(error): is it of this program's version?")
+    }
+}

@@ -1,0 +1,169 @@
+import ArgumentParser
+import MonitorCommands
+import Wire
+
+struct PlacementGroupCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "pg", abstract: "Show, scrub and repair placement groups.",
+        subcommands: ClusterCommands.below("pg") + [
+            List.self, ListByPool.self, ListByOSD.self, ListByPrimary.self, Query.self, Scrub.self, DeepScrub.self,
+            Repair.self, ListInconsistent.self,
+            ListUnfound.self, GiveUpUnfound.self,
+        ])
+
+    struct List: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "ls", abstract: "Show groups with their objects, and when they were scrubbed.",
+            discussion: "`nacre pg ls inconsistent` shows only the damaged ones.")
+        @Argument(help: "States; a group in any of them is shown. Default: all.") var states: [String] = []
+        @Option(help: "Only groups of this pool.") var pool: Name?
+        @OptionGroup var asking: ClientOptions
+        func run() async throws {
+            try await asking.administrate { try await $0.groupList(pool: pool, states: states) }
+        }
+    }
+
+    struct ListByPool: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "ls-by-pool", abstract: "Show the groups of a pool, as `pg ls` does.")
+        @Argument(help: "The pool's name.") var pool: Name
+        @Argument(help: "States; a group in any of them is shown. Default: all.") var states: [String] = []
+        @OptionGroup var asking: ClientOptions
+        func run() async throws {
+            try await asking.administrate { try await $0.groupList(pool: pool, states: states) }
+        }
+    }
+
+    struct ListByOSD: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "ls-by-osd", abstract: "Show the groups that an OSD has copies of, as `pg ls` does.")
+        @Argument(help: "A number, or osd.N.") var osd: String
+        @Argument(help: "States; a group in any of them is shown. Default: all.") var states: [String] = []
+        @OptionGroup var asking: ClientOptions
+        func run() async throws {
+            try await asking.administrate { try await $0.groupList(states: states, on: osd) }
+        }
+    }
+
+    struct ListByPrimary: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "ls-by-primary", abstract: "Show the groups that an OSD leads, as `pg ls` does.")
+        @Argument(help: "A number, or osd.N.") var osd: String
+        @Argument(help: "States; a group in any of them is shown. Default: all.") var states: [String] = []
+        @OptionGroup var asking: ClientOptions
+        func run() async throws {
+            try await asking.administrate { try await $0.groupList(states: states, on: osd, isPrimary: true) }
+        }
+    }
+
+    struct Query: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "query", abstract: "Show the state of a group, as its primary knows it.")
+        @Argument(help: "The group, such as 1.2f.") var pgid: String
+        @OptionGroup var asking: ClientOptions
+        func run() async throws { try await asking.actOnGroups { try await $0.query(pgid) } }
+    }
+
+    struct Scrub: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "scrub",
+            abstract: "Compare which objects the copies of a group have, and their metadata.")
+        @Argument(help: "The group, such as 1.2f.") var pgid: String
+        @OptionGroup var asking: ClientOptions
+        func run() async throws { try await asking.actOnGroups { try await $0.order(.scrub, pgid) } }
+    }
+
+    struct DeepScrub: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "deep-scrub", abstract: "Compare the data of all copies of a group.")
+        @Argument(help: "The group, such as 1.2f.") var pgid: String
+        @OptionGroup var asking: ClientOptions
+        func run() async throws { try await asking.actOnGroups { try await $0.order(.deepScrub, pgid) } }
+    }
+
+    struct Repair: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "repair",
+            abstract: "Compare the data of all copies of a group, and replace bad copies.",
+            discussion: """
+                Only a copy whose checksums verify, and which has the version that the log names, is used to replace \
+                others. An object without such a copy stays in the list.
+                """)
+        @Argument(help: "The group, such as 1.2f.") var pgid: String
+        @OptionGroup var asking: ClientOptions
+        func run() async throws { try await asking.actOnGroups { try await $0.order(.repair, pgid) } }
+    }
+
+    struct ListInconsistent: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "list-inconsistent",
+            abstract:
+                "Show the objects of a group that have inconsistent copies, and what is wrong with each copy.")
+        @Argument(help: "The group, such as 1.2f.") var pgid: String
+        @OptionGroup var asking: ClientOptions
+        func run() async throws { try await asking.actOnGroups { try await $0.listInconsistent(pgid) } }
+    }
+
+    struct ListUnfound: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "list-unfound",
+            abstract: "Show the lost objects of a group, and the OSDs that may still have them.",
+            aliases: ["list_unfound"])
+        @Argument(help: "The group, such as 1.2f.") var pgid: String
+        @OptionGroup var asking: ClientOptions
+        func run() async throws { try await asking.actOnGroups { try await $0.listUnfound(pgid) } }
+    }
+
+    struct GiveUpUnfound: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "mark-unfound-lost",
+            abstract: "Give up a group's unfound objects, so that clients no longer wait for them.",
+            discussion: """
+                `revert` restores the older versions that the primary has, and later changes are lost. If another OSD \
+                has a newer version than the primary, the object stays lost: make that OSD the primary with `nacre osd \
+                primary-affinity`. `delete` removes the objects, and keeps their snapshots. Both are refused while an \
+                OSD that is down may still have them: start it, or declare it lost with `nacre osd lost`.
+                """, aliases: ["mark_unfound_lost"])
+        @Argument(help: "The group, such as 1.2f.") var pgid: String
+        @Argument(help: "revert to older versions, or delete.") var remedy: PGActions.Remedy
+        @OptionGroup var asking: ClientOptions
+        func run() async throws { try await asking.actOnGroups { try await $0.giveUpUnfound(pgid, remedy) } }
+    }
+}
+
+extension PGActions.Remedy: ExpressibleByArgument {}
+
+extension ClientOptions {
+    /// Sends requests to the primaries of groups.
+    func actOnGroups(_ body: (PGActions) async throws -> Void) async throws {
+        let output = output
+        try await withCluster { try await body(PGActions(connection: $0, output: output)) }
+    }
+}
+
+/// Actions on all groups that an OSD leads, or that a pool has.
+struct ScrubOrder<Kind: ScrubKind, Place: ScrubPlace>: AsyncParsableCommand {
+    static var configuration: CommandConfiguration {
+        CommandConfiguration(
+            commandName: Kind.order.rawValue,
+            abstract:
+                "Do what `pg \(Kind.order.rawValue)` does for all groups of \(Place.isPool ? "a pool" : "an OSD").")
+    }
+
+    @Argument(help: ArgumentHelp(Place.isPool ? "The pools' names." : "A number, osd.N, or all.")) var names: [String]
+    @OptionGroup var asking: ClientOptions
+
+    func run() async throws {
+        try await asking.actOnGroups { actions in
+            for name in names { try await actions.orderAll(Kind.order, of: name, isPool: Place.isPool) }
+        }
+    }
+}
+
+protocol ScrubKind: Sendable { static var order: PGActions.Order { get } }
+protocol ScrubPlace: Sendable { static var isPool: Bool { get } }
+enum Shallow: ScrubKind { static let order = PGActions.Order.scrub }
+enum Deep: ScrubKind { static let order = PGActions.Order.deepScrub }
+enum Repairing: ScrubKind { static let order = PGActions.Order.repair }
+enum OfOSD: ScrubPlace { static let isPool = false }
+enum OfPool: ScrubPlace { static let isPool = true }

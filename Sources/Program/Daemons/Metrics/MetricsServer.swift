@@ -1,0 +1,138 @@
+import ClusterMap
+import Commands
+import Logging
+import NIOCore
+import NIOHTTP1
+import NIOPosix
+import Protocol
+import RADOS
+import Wire
+
+/// The door where Prometheus finds the figures of all daemons of a process, and people a page. Nothing depends on it: where it cannot open, the log says so once,
+/// and it tries again now and then.
+public actor MetricsServer {
+    /// The port of monitors, and of `nacre up`, which has everything in one process.
+    public static let port: UInt16 = 9283
+    /// The port of gateways that run on the same host as a monitor.
+    public static let gatewayPort: UInt16 = 9284
+
+    /// The address of the endpoint.
+    public enum Place: Hashable, Sendable {
+        /// The address in the cluster's settings, with this port.
+        case asSet(port: UInt16)
+        case at(Endpoint)
+        case nowhere
+
+        /// `HOST:PORT`, or `none`.
+        public init(_ text: String?, port: UInt16) throws(CommandError) {
+            guard let text else {
+                self = .asSet(port: port)
+                return
+            }
+            self = text == "none" ? .nowhere : .at(try Endpoint(reading: text, defaultPort: port))
+        }
+    }
+
+    private let place: Place
+    private var sources: [MetricsSource] = []
+    private let visitors = Visitors()
+    private var open: (endpoint: Endpoint, channel: any Channel)?
+    /// The last logged reason why it cannot open.
+    private var lastProblem = ""
+    private var keeping: Task<Void, Never>?
+
+    /// The time between two checks of the settings.
+    private static let pause: Duration = .seconds(5)
+
+    /// An endpoint that opens with the first daemon.
+    public init(_ place: Place) { self.place = place }
+
+    /// Adds the metrics of a daemon that serves.
+    func add(_ source: MetricsSource?) {
+        guard let source, place != .nowhere else { return }
+        sources.append(source)
+        guard keeping == nil else { return }
+        keeping = Task { [weak self] in
+            while !Task.isCancelled {
+                await self?.look()
+                do { try await Task.sleep(for: Self.pause) } catch { return }
+            }
+        }
+    }
+
+    /// Opens the endpoint at its present address, and closes it at the previous one.
+    private func look() async {
+        let wanted: Endpoint?
+        switch place {
+        case .nowhere: wanted = nil
+        case .at(let endpoint): wanted = endpoint
+        case .asSet(let port):
+            var reach: String?
+            for source in sources where reach == nil { reach = await source.reach() }
+            wanted = reach == "none" ? nil : Endpoint(host: reach == "all" ? "::" : "127.0.0.1", port: port)
+        }
+        guard wanted != open?.endpoint else { return }
+        if let open { try? await open.channel.close() }
+        open = nil
+        guard let wanted else { return }
+        do {
+            open = (wanted, try await listen(at: wanted))
+            if !lastProblem.isEmpty || wanted.host != "127.0.0.1" {
+                DaemonLog.logger("metrics").notice("Prometheus finds figures at \(wanted), under /metrics")
+            }
+            lastProblem = ""
+        } catch {
+            let problem = "\(wanted)"
+            guard problem != lastProblem else { return }
+            lastProblem = problem
+            // If several daemons run on a host, all but one find the default port in use.
+            let level: Logger.Level = place == .at(wanted) || !wanted.isLoopback ? .warning : .notice
+            DaemonLog.logger("metrics").log(
+                level: level,
+                "no figures for Prometheus at \(wanted), which another program has or this host lacks: give --metrics-listen HOST:PORT, or none"
+            )
+        }
+    }
+
+    private func listen(at endpoint: Endpoint) async throws -> any Channel {
+        let bootstrap = ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+            .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
+            .childChannelInitializer { channel in
+                channel.eventLoop.makeCompletedFuture {
+                    let pipeline = channel.pipeline.syncOperations
+                    try pipeline.configureHTTPServerPipeline()
+                    try pipeline.addHandler(IdleStateHandler(allTimeout: MetricsHandler.patience))
+                    try pipeline.addHandler(
+                        MetricsHandler { [weak self] request in
+                            await self?.answer(request)
+                                ?? MetricsResponse(.serviceUnavailable, "this daemon is stopping")
+                        })
+                }
+            }
+        do { return try await bootstrap.bind(host: endpoint.host, port: Int(endpoint.port)).get() } catch {
+            // This host has no IPv6.
+            guard endpoint.host == "::" else { throw error }
+            return try await bootstrap.bind(host: "0.0.0.0", port: Int(endpoint.port)).get()
+        }
+    }
+
+    private func answer(_ request: MetricsRequest) async -> MetricsResponse {
+        switch request.path {
+        case "/metrics": return MetricsResponse(await text(), type: "text/plain; version=0.0.4; charset=utf-8")
+        case "/", "/overview.json":
+            if let objection = request.objection(on: HostName.current) { return MetricsResponse(.forbidden, objection) }
+            let monitors = sources.flatMap(\.monitors)
+            let overview = await visitors.overview(as: request.key, from: monitors)
+            // Browsers ask people for a key when they open the page itself.
+            return request.path == "/" && overview.status != .unauthorized ? StatusPage.answer : overview
+        default: return MetricsResponse(.notFound, "there are only / and /metrics")
+        }
+    }
+
+    /// What all daemons say, one after the other.
+    private func text() async -> Bytes {
+        var parts: [UInt8] = []
+        for source in sources { parts += await source.text().array }
+        return Bytes(parts)
+    }
+}

@@ -1,0 +1,103 @@
+import ClusterMap
+import Commands
+import Logging
+import Wire
+
+/// The OSDs of one process. Each has copies of the others' data, so it continues without those that end.
+package actor OSDSupervisor {
+    /// The directories of OSDs that serve or that are still expected to start.
+    private var left: Set<String>
+    /// The serving OSDs, by their directories.
+    private var running: [String: RunningDaemon] = [:]
+    /// OSDs that have served and then ended by themselves. Only a restart of the process can bring them back.
+    private var ended: Set<OSDID> = []
+    private let canSpare: @Sendable (Set<OSDID>) async -> Bool
+    private let isNeeded: @Sendable () async -> Bool
+    private let isRemoved: @Sendable (String) async -> Bool
+
+    /// For the OSDs in these directories, none of which has started yet. `canSpare` tells whether groups can serve
+    /// without the OSDs that have ended. `isNeeded` tells whether the process is useful without any OSD. `isRemoved`
+    /// tells whether the cluster has removed the OSD of a directory.
+    package init(
+        _ directories: [String], canSpare: @escaping @Sendable (Set<OSDID>) async -> Bool,
+        isNeeded: @escaping @Sendable () async -> Bool = { false },
+        isRemoved: @escaping @Sendable (String) async -> Bool = { _ in false }
+    ) {
+        left = Set(directories)
+        self.canSpare = canSpare
+        self.isNeeded = isNeeded
+        self.isRemoved = isRemoved
+    }
+
+    /// Adds a serving OSD. The result is a daemon that fails only if this OSD was the last one, or groups cannot serve without it.
+    package func add(_ osd: RunningDaemon, _ id: OSDID, in directory: String) -> RunningDaemon {
+        left.insert(directory)
+        running[directory] = osd
+        return RunningDaemon(
+            ready: osd.ready,
+            failed: {
+                guard let error = await osd.failed() else { return nil }
+                return await self.hasEnded(id, in: directory, error)
+            },
+            stop: { await self.stop(directory) })
+    }
+
+    /// If too few are left, the process ends, so that its supervisor restarts everything. Otherwise, clients would wait forever.
+    private func hasEnded(_ id: OSDID, in directory: String, _ error: CommandError) async -> CommandError? {
+        ended.insert(id)
+        // Its sockets would keep the others waiting for it, while a refused connection proves to them that it is gone.
+        await stop(directory)
+        let last: CommandError?
+        if await isRemoved(directory) {
+            ended.remove(id)
+            last = leave(directory, error)
+        } else if await canSpare(ended) {
+            last = goOn(without: directory, error)
+        } else {
+            return CommandError(
+                errno: error.errno, "\(error.description). Too few OSDs are left without it: start `nacre up` again")
+        }
+        guard let last else { return nil }
+        guard await isNeeded() else { return last }
+        DaemonLog.logger("up").error("this host goes on without an OSD until its next start: \(last.description)")
+        return nil
+    }
+
+    /// An OSD cannot start. Returns the reason if none is left.
+    func cannotStart(_ directory: String, _ error: CommandError) async -> CommandError? {
+        await isRemoved(directory) ? leave(directory, error) : goOn(without: directory, error)
+    }
+
+    private func leave(_ directory: String, _ error: CommandError) -> CommandError? {
+        left.remove(directory)
+        return left.isEmpty ? error : nil
+    }
+
+    /// An OSD cannot start, or has ended by itself. Returns the reason if none is left.
+    package func goOn(without directory: String, _ error: CommandError) -> CommandError? {
+        if let last = leave(directory, error) { return last }
+        DaemonLog.logger("up").error(
+            """
+            the OSD in \(directory) has ended: \(error.description). The others continue. Restart `nacre up` when it is repaired, \
+            or remove it with `nacre osd purge` if its data is complete elsewhere
+            """)
+        return nil
+    }
+
+    /// The serving OSDs no longer wait for the others. False when none is serving.
+    func goOnWithoutHanging() -> Bool {
+        guard !running.isEmpty else { return false }
+        for directory in left.filter({ running[$0] == nil }).sorted() {
+            left.remove(directory)
+            DaemonLog.logger("up").error(
+                """
+                the OSD in \(directory) is still starting. The others continue, and it joins them when it serves. If it never \
+                does, its disk may hang
+                """)
+        }
+        return true
+    }
+
+    /// The first caller stops it.
+    private func stop(_ directory: String) async { await running.removeValue(forKey: directory)?.stop() }
+}

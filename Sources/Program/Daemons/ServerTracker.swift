@@ -1,0 +1,18 @@
+import Commands
+import Glibc
+import NBD
+
+/// If another process has taken or removed the sockets of an NBD server, the server continues only for connected
+/// clients. When the last of them disconnects, it is useless, so it ends, and does not keep its cluster connection forever.
+enum ServerTracker {
+    private static let period: Duration = .seconds(5)
+
+    /// Returns when the server has become useless, with the reason; nil when the task is cancelled.
+    static func end<Directory: ExportDirectory>(of server: NBDServer<Directory>) async -> CommandError? {
+        while await server.isOfUse() {
+            do { try await Task.sleep(for: period) } catch { return nil }
+        }
+        return CommandError(
+            errno: ENOENT, "the socket of this server was removed or taken by another, and no client is left: it ends")
+    }
+}

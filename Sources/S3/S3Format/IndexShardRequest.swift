@@ -1,0 +1,247 @@
+import Storage
+import Wire
+
+/// One of the things that a leaf is told to do.
+public enum IndexShardChange: Hashable, Sendable {
+    /// The object is this from now on, whatever it was. `upload` is the one that it comes from, and which ends with that.
+    case put(name: Bytes, entry: ObjectEntry, details: Bytes, content: Bytes, upload: UInt64?)
+    /// There is no such object any more, whether there was or not.
+    case remove(name: Bytes)
+    /// An upload in parts has begun.
+    case begin(name: Bytes, UploadEntry)
+    /// It is given up: its parts are to be removed.
+    case abandon(name: Bytes, upload: UInt64)
+    /// The contents of these rows of garbage are gone.
+    case forget(keys: [Bytes])
+}
+
+/// An upload in parts, as lists show it: a row of the leaf that will have the object.
+public struct UploadEntry: Hashable, Sendable {
+    public var number: UInt64
+    /// Milliseconds since 1970.
+    public var began: UInt64
+
+    public init(number: UInt64, began: UInt64) { (self.number, self.began) = (number, began) }
+
+    /// The key of its row: by name, then by number.
+    public static func key(_ name: Bytes, _ number: UInt64) -> Bytes {
+        .encoding(capacity: name.count + 10) { writer in
+            writer.writeU8(IndexShardRow.upload.rawValue)
+            writer.writeRaw(name)
+            writer.writeU8(0)
+            writer.writeU64(number.byteSwapped)
+        }
+    }
+
+    /// The name and the upload of a row.
+    public static func read(_ row: KeyValue) throws(WireError) -> (name: Bytes, entry: UploadEntry) {
+        guard row.key.count >= 10 else { throw WireError("an upload's key of \(row.key.count) bytes") }
+        var reader = ByteReader(row.key[row.key.count - 8..<row.key.count])
+        let number = try reader.readU64().byteSwapped
+        var value = ByteReader(row.value)
+        return (row.key[1..<row.key.count - 9], UploadEntry(number: number, began: try value.readU64()))
+    }
+
+    /// The value of its row.
+    public var value: Bytes { .encoding(capacity: 8) { $0.writeU64(began) } }
+}
+
+/// What the method `apply` of the object class `s3` takes. Its changes happen together, or none of them.
+///
+/// It fails with ESTALE when the bucket is another by now, with ERANGE when an object belongs to another leaf, with EBUSY when it is on its
+/// way to one, with ENODATA when the upload of a new object was given up, and with ETIMEDOUT when the request is too old. Its output is a `IndexShardOutcome`; a request that was sent again has
+/// none, and the rows tell.
+public struct IndexShardRequest: Hashable, Sendable {
+    public static let className = "s3"
+    public static let method = "apply"
+    /// Removes a bucket with its last leaf. Takes the bucket's number; ENOTEMPTY while there are objects, uploads or other leaves, and
+    /// EBUSY while there is garbage.
+    public static let removeMethod = "remove"
+
+    /// Milliseconds after which a request is refused, by the OSD's clock: whoever sent it may have given up, and others may have changed the
+    /// same object since.
+    public static let life: UInt64 = 30_000
+
+    /// Milliseconds by which a gateway's clock may be ahead of the OSD's. The life of its requests grows by as much.
+    public static let clockSkew: UInt64 = 10_000
+
+    public var bucket: UniqueID
+    /// Milliseconds since 1970.
+    public var now: UInt64
+    public var changes: [IndexShardChange]
+
+    public init(bucket: UniqueID, now: UInt64, changes: [IndexShardChange]) {
+        (self.bucket, self.now, self.changes) = (bucket, now, changes)
+    }
+
+    public init(decoding bytes: Bytes) throws(WireError) {
+        var reader = ByteReader(bytes)
+        self = try reader.versioned("a request to a leaf", supported: 1) { r, _ throws(WireError) in
+            IndexShardRequest(
+                bucket: try UniqueID(from: &r), now: try r.readU64(),
+                changes: try r.readArray(atMost: S3FormatLimits.changes) { r throws(WireError) in
+                    try IndexShardChange(from: &r)
+                })
+        }
+    }
+
+    public var encoded: Bytes {
+        .encoding(capacity: 512) { writer in
+            writer.versioned(1) { writer in
+                bucket.encode(into: &writer)
+                writer.writeU64(now)
+                writer.writeArray(changes) { $1.encode(into: &$0) }
+            }
+        }
+    }
+
+}
+
+/// What `apply` gives: how the leaf is now, and what is to be removed elsewhere.
+public struct IndexShardOutcome: Hashable, Sendable {
+    public var sums: IndexShardUsage
+    public var garbage: [Garbage]
+
+    public init(_ sums: IndexShardUsage, _ garbage: [Garbage]) { (self.sums, self.garbage) = (sums, garbage) }
+
+    public init(decoding bytes: Bytes) throws(WireError) {
+        var reader = ByteReader(bytes)
+        self = try reader.versioned("a leaf's answer", supported: 1) { r, _ throws(WireError) in
+            IndexShardOutcome(
+                try IndexShardUsage(decoding: try r.readBytes(atMost: 255)),
+                try r.readArray(atMost: 2 * S3FormatLimits.changes) { r throws(WireError) in
+                    try Garbage(KeyValue(try r.readBytes(atMost: 64), try r.readBytes(atMost: 64)))
+                })
+        }
+    }
+
+    public var encoded: Bytes {
+        .encoding { writer in
+            writer.versioned(1) { writer in
+                writer.writeBytes(sums.encoded)
+                writer.writeArray(garbage) { writer, garbage in
+                    let row = garbage.row
+                    writer.writeBytes(row.key)
+                    writer.writeBytes(row.value)
+                }
+            }
+        }
+    }
+}
+
+/// What the method `reshape` takes: gives a leaf another range while rows come to it or go. ECANCELED when the range is not `old` any more.
+public struct IndexShardReshape: Hashable, Sendable {
+    public static let method = "reshape"
+
+    public var old: IndexShardRange
+    public var new: IndexShardRange
+    /// What comes, by steps of the same request.
+    public var arriving = IndexShardUsage()
+    /// What goes: all rows from the new end on.
+    public var leaving = IndexShardUsage()
+
+    public init(_ old: IndexShardRange, to new: IndexShardRange) { (self.old, self.new) = (old, new) }
+
+    /// The step that does it.
+    public var input: Bytes {
+        .encoding { writer in
+            writer.versioned(1) { writer in
+                for part in [old.encoded, new.encoded, arriving.encoded, leaving.encoded] { writer.writeBytes(part) }
+            }
+        }
+    }
+
+    public init(decoding bytes: Bytes) throws(WireError) {
+        var reader = ByteReader(bytes)
+        self = try reader.versioned("another range of a leaf", supported: 1) { r, _ throws(WireError) in
+            func part(_ r: inout ByteReader) throws(WireError) -> Bytes { try r.readBytes(atMost: 8192) }
+            var change = IndexShardReshape(
+                try IndexShardRange(decoding: try part(&r)), to: try IndexShardRange(decoding: try part(&r)))
+            change.arriving = try IndexShardUsage(decoding: try part(&r))
+            change.leaving = try IndexShardUsage(decoding: try part(&r))
+            return change
+        }
+    }
+}
+
+extension IndexShardChange {
+    private static func name(_ reader: inout ByteReader) throws(WireError) -> Bytes {
+        let name = try reader.readBytes(atMost: S3FormatLimits.name)
+        guard !name.isEmpty else { throw WireError("an object without a name") }
+        return name
+    }
+
+    init(from reader: inout ByteReader) throws(WireError) {
+        switch try reader.readU8() {
+        case 1:
+            self = .put(
+                name: try Self.name(&reader), entry: try ObjectEntry(decoding: try reader.readBytes(atMost: 1024)),
+                details: try reader.readBytes(atMost: S3FormatLimits.details),
+                content: try reader.readBytes(atMost: S3FormatLimits.content),
+                upload: try reader.readOptional { r throws(WireError) in try r.readU64() })
+        case 2: self = .remove(name: try Self.name(&reader))
+        case 3:
+            let name = try Self.name(&reader)
+            self = .begin(name: name, UploadEntry(number: try reader.readU64(), began: try reader.readU64()))
+        case 4: self = .abandon(name: try Self.name(&reader), upload: try reader.readU64())
+        case 5:
+            self = .forget(
+                keys: try reader.readArray(atMost: S3FormatLimits.changes) { r throws(WireError) in
+                    try r.readBytes(atMost: 64)
+                })
+        case let other: throw WireError("unknown change \(other) of a leaf")
+        }
+    }
+
+    func encode(into writer: inout ByteWriter) {
+        switch self {
+        case .put(let name, let entry, let details, let content, let upload):
+            writer.writeU8(1)
+            writer.writeBytes(name)
+            writer.writeBytes(entry.encoded)
+            writer.writeBytes(details)
+            writer.writeBytes(content)
+            writer.writeOptional(upload) { $0.writeU64($1) }
+        case .remove(let name):
+            writer.writeU8(2)
+            writer.writeBytes(name)
+        case .begin(let name, let upload):
+            writer.writeU8(3)
+            writer.writeBytes(name)
+            writer.writeU64(upload.number)
+            writer.writeU64(upload.began)
+        case .abandon(let name, let upload):
+            writer.writeU8(4)
+            writer.writeBytes(name)
+            writer.writeU64(upload)
+        case .forget(let keys):
+            writer.writeU8(5)
+            writer.writeArray(keys) { $0.writeBytes($1) }
+        }
+    }
+
+    /// Whether it adds more than it takes away, apart from garbage.
+    public var needsRoom: Bool {
+        switch self {
+        case .put, .begin: true
+        case .remove, .abandon, .forget: false
+        }
+    }
+
+    /// About how many bytes it has.
+    public var size: Int {
+        switch self {
+        case .put(let name, _, let details, let content, _): name.count + details.count + content.count + 128
+        case .remove(let name), .begin(let name, _), .abandon(let name, _): name.count + 32
+        case .forget(let keys): 48 * keys.count
+        }
+    }
+
+    /// The object that it is about, if it is about one.
+    public var name: Bytes? {
+        switch self {
+        case .put(let name, _, _, _, _), .remove(let name), .begin(let name, _), .abandon(let name, _): name
+        case .forget: nil
+        }
+    }
+}
