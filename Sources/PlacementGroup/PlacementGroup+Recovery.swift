@@ -131,6 +131,8 @@ extension PlacementGroup {
 
     private func isHeldUpByScrub(_ request: OperationRequest) -> Bool {
         if request.isWrite { return scrub.isExamined(request.object) }
+        // Finding the clone may wait for the disk.
+        guard !scrub.inspections.isEmpty else { return false }
         if scrub.inspections[request.object] != nil { return true }
         return clone(neededBy: request).map { scrub.inspections[$0] != nil } ?? false
     }
@@ -138,6 +140,7 @@ extension PlacementGroup {
     private func whatBlocks(_ request: OperationRequest) -> ObjectID? {
         let object = request.object
         guard request.isWrite else {
+            guard !copy.missing.isEmpty else { return nil }
             if copy.missing[object] != nil { return object }
             return clone(neededBy: request).flatMap { copy.missing[$0] != nil ? $0 : nil }
         }

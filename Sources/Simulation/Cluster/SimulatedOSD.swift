@@ -176,10 +176,16 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
         } else {
             let before = store.counters.blockingReads
             core.received(disk.takesFlatWrites ? message : message.inGeneralForm, from: session)
-            if message.mustNotBlock, store.counters.blockingReads != before {
+            if message.mustNotBlock, store.counters.blockingReads != before, !isRepairing(for: message) {
                 cluster.stops.append("\(identity.entity) waited for its disk in \(message)")
             }
         }
+    }
+    /// A request that depends on recovery or repair may wait for the disk, as these do.
+    private func isRepairing(for message: Message) -> Bool {
+        guard case .operation(let request) = message, !request.isForReplica else { return false }
+        return cluster.rottingDisk != nil
+            || core.statistics.groups.contains { $0.group == request.group && !$0.state.isActiveClean }
     }
     func opened(_ session: SessionID, peer: PeerIdentity, resumed: Bool) {
         if monitor.owns(session) { return monitor.opened(session, peer: peer, resumed: resumed) }
