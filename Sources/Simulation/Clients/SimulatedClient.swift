@@ -46,6 +46,8 @@ final class SimulatedClient: ObjecterEnvironment, MonitorClientEnvironment, Netw
         var number: UInt64
         var osd: OSDID
     }
+    /// From this time on, it chooses its local OSDs anew for each request. So it compares the replicas with each other.
+    private var staysUntil: UInt64 = 0
     /// The reads that replicas have not answered.
     private var replicaReads: Set<ReplicaRead> = []
     /// Objects whose latest requests are being refused.
@@ -64,7 +66,6 @@ final class SimulatedClient: ObjecterEnvironment, MonitorClientEnvironment, Netw
         identity = Identity(cluster: cluster.id, entity: .client(name), incarnation: incarnation)
         messenger = SimulatedMessenger(identity, of: self, in: cluster.network)
         objecter = Objecter(client: incarnation, environment: self)
-        objecter.localOSDs = cluster.anyOSDs(Int.random(in: 0...2, using: &cluster.random))
         if isOfCeph { ceph = CephObjecter(of: self, in: cluster) }
         monitor = MonitorClient(monitors: cluster.monitorEndpoints(), cluster: cluster.id, environment: self)
         monitor.start()
@@ -78,8 +79,8 @@ final class SimulatedClient: ObjecterEnvironment, MonitorClientEnvironment, Netw
         ceph?.kill()
     }
 
-    /// From now on, the client is on the host of this OSD.
-    func move(to osd: OSDID) { objecter.localOSDs = [osd] }
+    /// For as long as a partition lasts, the client is on the host of this OSD.
+    func move(to osd: OSDID) { (objecter.localOSDs, staysUntil) = ([osd], cluster.events.now + 15_000_000) }
 
     /// Breaks a connection to an OSD, if this is one of Ceph's clients. The network breaks those of ours.
     func cutSomething() { ceph?.cutSomething() }
@@ -104,9 +105,12 @@ final class SimulatedClient: ObjecterEnvironment, MonitorClientEnvironment, Netw
         guard cluster.isWorking, let slot, pending.count < mostRequests else { return }
         let object = Int.random(in: 0..<cluster.workload.objects.count, using: &cluster.random)
         guard pending.values.count(where: { $0.object == object }) < Self.atOnce else { return }
+        if cluster.events.now >= staysUntil {
+            objecter.localOSDs = cluster.anyOSDs(Int.random(in: 0...2, using: &cluster.random))
+        }
         let request =
             isReader
-            ? Workload.read(using: &cluster.random)
+            ? Workload.read(isPlain: cluster.options.omittedRule != nil, using: &cluster.random)
             : cluster.workload.request(on: object, knowing: book, using: &cluster.random)
         start(request, on: object, in: slot)
     }

@@ -114,9 +114,9 @@ struct Workload {
         }
     }
 
-    /// A request of a client that changes nothing. Half of them may go to replicas.
-    static func read(using random: inout SeededGenerator) -> Request {
-        guard Bool.random(using: &random) else { return Request(steps: readAll) }
+    /// A request of a client that changes nothing. Half of them may go to replicas; with `isPlain`, all.
+    static func read(isPlain: Bool, using random: inout SeededGenerator) -> Request {
+        guard isPlain || Bool.random(using: &random) else { return Request(steps: readAll) }
         return Request(steps: [.read(Int.random(in: 0..<blocks, using: &random)..<blocks)])
     }
 

@@ -160,10 +160,14 @@ extension SimulatedCluster {
         let osd = Entity.osd(OSDID(Int32(index)))
         count("partition", "\(osd)")
         var cut = links(of: osd, out: true, back: true)
+        // The other OSDs would tell the readers of the new epoch.
+        let informed = monitorEntities + existing.filter { $0 != index }.map { .osd(OSDID(Int32($0))) }
         for client in clients.indices where clients[client]?.isReader == true {
-            cut += monitorEntities.map { ($0, .client("client\(client)")) }
+            cut += informed.map { ($0, .client("client\(client)")) }
             clients[client]?.move(to: OSDID(Int32(index)))
         }
+        // The OSD answers as a replica only after its primaries have confirmed their writes.
+        if options.omittedRule != nil { run(milliseconds: 1000) }
         cutOff(cut, markingDown: index)
     }
 
