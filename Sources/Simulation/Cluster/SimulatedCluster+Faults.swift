@@ -122,7 +122,6 @@ extension SimulatedCluster {
         for client in clients.indices where ofReaders ? clients[client]?.isReader == true : Bool.random(using: &random)
         {
             cut += monitorEntities.map { ($0, .client("client\(client)")) }
-            clients[client]?.move(to: OSDID(Int32(index)))
         }
         let isMarkedDown = Bool.random(using: &random)
         cutOff(cut, markingDown: isMarkedDown ? index : nil)
