@@ -2,8 +2,7 @@
 
 #include "spinning.h"
 
-// Replaces the C library's function, in which SwiftNIO's event loop would sleep: the event loop cannot be told to poll
-// first.
+// Replaces the C library's function, in which SwiftNIO's event loop sleeps. SwiftNIO has no option to poll first.
 int epoll_wait(int descriptor, struct epoll_event *events, int limit, int timeout) {
     return nacre_epoll_wait(descriptor, events, limit, timeout);
 }

@@ -5,15 +5,15 @@ import Wire
 
 /// `auth enable` and `auth disable`.
 extension Administration {
-    /// For how many seconds running OSDs are waited for.
-    private static let handing = 15
+    /// How many seconds to wait for running OSDs to store their keys.
+    private static let keyWaitSeconds = 15
 
-    /// Creates the missing keys, has running OSDs store theirs, and writes the administrator's into a keyring. Only
-    /// then does every connection need proof of identity. Until this last step nothing changes for anyone, and the
-    /// command can be repeated.
+    /// Creates the missing keys, makes running OSDs store theirs, and writes the administrator's key to a keyring. Only
+    /// then must every connection authenticate. Until that last step, clients are unaffected, and the command can be
+    /// repeated.
     public func enableAuthentication(keyring path: String?, cluster: String?) async throws(CommandError) {
         var report: AccessReport = try await report("auth prepare")
-        for _ in 0..<(Self.handing * 5) where !report.waiting.isEmpty {
+        for _ in 0..<(Self.keyWaitSeconds * 5) where !report.waiting.isEmpty {
             do { try await Task.sleep(for: .milliseconds(200)) } catch { throw .interrupted }
             report = try await self.report("auth prepare")
         }
@@ -59,13 +59,13 @@ extension Administration {
         _ = try await tell("auth caps", wanted.merging(["entity": name.text]) { $1 })
     }
 
-    /// How another host joins, as text.
+    /// The instructions with which another host can join.
     public func invitation() async throws(CommandError) -> String {
         let report: InvitationReport = try await report("auth invite")
         return report.text
     }
 
-    /// Lets clients of this host connect without proof again.
+    /// Lets clients on this host connect without authentication again.
     func disableAuthentication() async throws(CommandError) {
         output.say(try await tell("auth release"))
     }
@@ -82,8 +82,8 @@ extension Administration {
             )
         }
         if access(path, F_OK) == 0 {
-            let there = try KeyFiles.read(path)
-            if there[mine.name]?.secret == mine.secret { return }
+            let existing = try KeyFiles.read(path)
+            if existing[mine.name]?.secret == mine.secret { return }
             throw CommandError(
                 errno: EEXIST, "\(path) has other keys: move it away, or name another place with --keyring FILE")
         }

@@ -15,13 +15,13 @@ public struct Administration: Sendable {
     private let monitor: any CommandAnswering
     let output: Output
 
-    /// Commands that ask `monitor` and show in `output`.
+    /// Sends commands to `monitor`, and prints the results to `output`.
     public init(monitor: any CommandAnswering, output: Output) {
         self.monitor = monitor
         self.output = output
     }
 
-    /// Runs a command as it was typed.
+    /// Runs a parsed command, and prints its result.
     package func run<Command: ClusterCommand>(
         _ command: Command, files: CommandFiles = CommandFiles()
     ) async throws(CommandError) {
@@ -34,7 +34,7 @@ public struct Administration: Sendable {
         try await PoolDeletion.check(entry.asked, arguments, monitor)
         let reply = try await monitor.ask(
             entry.asked.split(separator: " ").map(String.init), arguments, try files.read(Command.inputKind))
-        // Monitors of earlier releases know only one form.
+        // Monitors of earlier releases support only one report format.
         let special =
             form == nil && Command.Answer.self != CephReport.self ? nil : try? CephReport(json: reply.output)
         let names = XMLNames(program.isOfCeph ? entry.root : "report")
@@ -52,12 +52,12 @@ public struct Administration: Sendable {
         } else if !reply.output.isEmpty {
             // The answer may go to a file, which must not contain messages.
             try LocalFile.write(reply.output, to: files.output ?? "-")
-            if files.output ?? "-" == "-", !output.hasOtherPlace { return }
+            if files.output ?? "-" == "-", !output.separatesMessages { return }
         }
         output.say(reply.message)
     }
 
-    /// The monitor's report for a command that reads.
+    /// Sends a read-only command, and returns the monitor's report.
     func report<Answer: Report>(
         _ words: String, _ arguments: [String: String] = [:]
     ) async throws(CommandError) -> Answer {
@@ -84,7 +84,7 @@ public struct Administration: Sendable {
     }
 }
 
-/// The files with a command's input and for its output.
+/// The input and output files of a command.
 public struct CommandFiles: Sendable {
     let input: String?
     let output: String?

@@ -1,11 +1,11 @@
 import Glibc
 
-/// How a command was called: the name of the program, and settings from the environment.
+/// How a command was invoked: the name of the program, and settings from the environment.
 ///
-/// What was typed takes precedence, then the variables of Nacre. When called as a program of Ceph, the command also
-/// follows Ceph's variables, with lower precedence: `CEPH_ARGS`, `CEPH_CONF` and `CEPH_KEYRING`.
+/// The command line takes precedence, then Nacre's variables. When invoked as a Ceph program, the command also honours
+/// Ceph's variables, with the lowest precedence: `CEPH_ARGS`, `CEPH_CONF` and `CEPH_KEYRING`.
 public struct Calling: Sendable {
-    /// For the command that is running.
+    /// The invocation of the running command.
     @TaskLocal public static var current = Calling()
 
     /// The name by which the program was called.
@@ -15,7 +15,7 @@ public struct Calling: Sendable {
     /// The identity that is used if the command line names none.
     public private(set) var identity = KeyChoice.Words()
 
-    /// A call without any environment.
+    /// An invocation with an empty environment.
     public init(_ program: ProgramName = .nacre) { self.program = program }
 
     /// Reads the environment. Options in `CEPH_ARGS` other than the cluster and the key are put before `arguments`.
@@ -59,7 +59,7 @@ public struct Calling: Sendable {
         "-K": \.identity.keyfile, "--keyfile": \.identity.keyfile, "--key": \.identity.key,
     ]
 
-    /// Takes these options out of words, and returns the others.
+    /// Applies these options, and returns the remaining words.
     private mutating func extractOptions(from words: [String]) throws(CommandError) -> [String] {
         var (others, rest) = ([String](), words.filter { $0 != "--" }[...])
         while let word = rest.popFirst() {

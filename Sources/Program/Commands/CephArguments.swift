@@ -1,11 +1,11 @@
 import Glibc
 
-/// What `ceph` accepts in addition to the words of a command.
+/// The global options that `ceph` accepts in addition to a command.
 public enum CephArguments {
     /// Options that control how much the program itself prints, or how it waits.
     private static let switches: Set<String> = ["--verbose", "--concise", "--block"]
 
-    /// The typed words without these options. A daemon's socket becomes the command `daemon`.
+    /// The arguments without these options. `--admin-daemon SOCKET` becomes the command `daemon`.
     public static func normal(_ typed: [String]) -> [String] {
         var (words, rest) = ([String](), typed[...])
         var socket: String?

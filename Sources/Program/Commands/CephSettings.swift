@@ -4,7 +4,7 @@ import RBD
 import Wire
 
 /// Ceph's settings, which its tools accept as options of every command: `--debug-ms 0`, `--rbd_cache=false`,
-/// `--no-mon-config`. Those that mean something here apply to the command that they are given to.
+/// `--no-mon-config`. Supported settings apply to the current command. The others are ignored.
 public struct CephSettings: Sendable {
     /// The settings of the command that is running.
     @TaskLocal public static var given = CephSettings()
@@ -37,8 +37,8 @@ public struct CephSettings: Sendable {
     /// The entity whose sections of the cluster's file apply.
     private(set) var entity = EntityName.administrator.text
     private var values: [String: String] = [:]
-    /// The cluster's file, which can also contain settings. It is read only when one is needed. A command that cannot
-    /// read it fails when it looks for the monitors.
+    /// Selects the cluster's configuration file, which can also contain settings. The file is read only when a setting
+    /// is needed. If it is unreadable, the command fails when it looks up the monitors.
     private var cluster: ClusterArguments?
 
     private func value(_ name: String) -> String? {
@@ -59,8 +59,7 @@ public struct CephSettings: Sendable {
     /// No settings.
     public init() {}
 
-    /// Takes the settings out of the arguments after the program's name. Throws when the command would have to behave
-    /// differently because of one of them, and cannot.
+    /// Removes the settings from the arguments that follow the program's name. Throws if a setting lacks its value.
     public init(from arguments: inout [String]) throws(CommandError) {
         let choices = Calling.current.choices(typed: arguments)
         (cluster, entity) = (choices.cluster, choices.identity.entity)
@@ -101,7 +100,7 @@ public struct CephSettings: Sendable {
             || (name.hasPrefix("no-") && switches.contains(String(name.dropFirst(3))))
     }
 
-    /// The prefixes of settings that concern a client. None of our options has such a prefix.
+    /// The prefixes of client settings. No option of Nacre has such a prefix.
     private static let families = [
         "auth-", "cephx-", "debug-", "err-to-", "log-", "mon-client-", "ms-", "objecter-", "rados-", "rbd-",
     ]

@@ -50,7 +50,7 @@ public struct ClusterConnection: CommandAnswering {
 }
 
 extension KeyChoice {
-    /// Why there is no connection, and, if a key is needed, why there is none to show.
+    /// The error for a failed connection. If access was denied, it also explains why no key was found.
     public func failure(_ error: RADOSError) -> CommandError {
         guard error.errno == EACCES, let problem else { return CommandError(error) }
         return CommandError(errno: EACCES, "\(error). To show a key: \(problem)")

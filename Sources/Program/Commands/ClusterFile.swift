@@ -6,12 +6,12 @@ import Wire
 ///
 /// Unlike Ceph, this also reads settings before the first section, hyphens in names, and comment signs in quotes.
 package struct ClusterFile {
-    /// By section, and by their names with underscores.
+    /// The values by section and by name. Names are normalised to underscores.
     private var sections: [String: [String: String]] = [:]
     private let entity: String
     private let cluster: String
 
-    /// Reads the file of a cluster, whose name is that of the file unless one is given.
+    /// Reads a cluster's configuration file. The cluster's name defaults to that of the file.
     init(_ path: String, for entity: String, cluster: String? = nil) throws(CommandError) {
         let text = try LocalFile.text(path, atMost: 1 << 20, what: "the file of a cluster")
         let name = path.split(separator: "/").last ?? ""
@@ -39,7 +39,7 @@ package struct ClusterFile {
     /// A setting, whose name has underscores. The entity's section comes first, then that of its type, then `[global]`.
     package func value(of name: String) -> String? { value(of: name, within: []) }
 
-    /// The addresses in the sections of single monitors, which old files have.
+    /// The addresses in per-monitor sections, which old files have.
     var monitorAddresses: [String] {
         sections.filter { $0.key.hasPrefix("mon.") }.sorted { $0.key < $1.key }.compactMap { $0.value["mon_addr"] }
     }
@@ -79,7 +79,7 @@ package struct ClusterFile {
     }
 }
 
-/// Goes through the text of a cluster's file.
+/// Tokenises a cluster's configuration file.
 private struct Scanner {
     private var rest: Substring
     private var line = 1
@@ -108,8 +108,8 @@ private struct Scanner {
         guard rest.isEmpty || rest.first == "\n" else { throw failure("something follows the ] or the quotes") }
     }
 
-    /// Reads up to the end of the line, or to one of these characters. A backslash takes the next character as it is,
-    /// or joins two lines.
+    /// Reads up to the end of the line, or to one of these characters. A backslash escapes the next character, or joins
+    /// two lines.
     private mutating func text(until ends: String) -> String {
         var text = ""
         while let character = rest.first, character != "\n", !ends.contains(character) {

@@ -6,12 +6,11 @@ import RBD
 public struct CommandError: Error, Hashable, CustomStringConvertible {
     /// The exit status.
     public let errno: Int32
-    /// The line.
+    /// The message.
     public let description: String
     /// Whether the command line is wrong independently of the cluster. Some of Ceph's programs have a special exit status for this.
     public let isUsage: Bool
 
-    /// An error with these values.
     public init(errno: Int32, _ description: String, isUsage: Bool = false) {
         self.errno = errno
         self.description = description

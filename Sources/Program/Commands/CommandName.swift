@@ -1,17 +1,17 @@
 import Glibc
 
-/// The name of a command, with the commands below it. This finds the command among the typed words before its options are parsed.
+/// The name of a command, with its subcommands. This finds the command among the arguments before its options are
+/// parsed.
 public struct CommandName {
-    /// Its name, followed by aliases. The program itself has no name if it was called by that of a command.
+    /// Its name, followed by aliases. The root has no name if the program was invoked under the name of a command.
     public var names: [String]
-    /// The commands below it. As there are many in all, they are only computed on the way to one.
+    /// Its subcommands. They are computed lazily, because the whole tree is large.
     public var below: () -> [CommandName]
-    /// True if the command accepts any words, too.
+    /// True if the command also accepts arbitrary words.
     public var takesWords = false
-    /// True for `pg`: a group may come before the action, as with `ceph`.
+    /// True for `pg`: the PG id may come before the action, as with `ceph`.
     public var takesGroupFirst = false
 
-    /// A command with these names and those below it.
     public init(_ names: [String], below: @escaping () -> [CommandName] = { [] }) {
         self.names = names
         self.below = below
@@ -25,7 +25,7 @@ public struct CommandName {
         var group: [String] = []
         var rest = arguments[...]
         var command = self, choices = below()
-        // Scripts may put an end of options before the command, too.
+        // Scripts may also put `--` before the command.
         if rest.first == "--", choices.contains(where: { $0.names.contains(rest.dropFirst().first ?? "") }) {
             rest.removeFirst()
         }
@@ -83,7 +83,7 @@ public struct CommandName {
         // with the square of the length.
         let typed = word.prefix(32)
         func distance(_ other: [String]) -> Int {
-            // A command of another family is suggested only if its name is the same, or nearly so.
+            // A command of another group is suggested only if its name is the same, or nearly so.
             (other.last ?? "").difference(from: typed).count + 2 * other.dropLast().difference(from: parents).count
         }
         let nearest = known.min { distance($0) < distance($1) } ?? []

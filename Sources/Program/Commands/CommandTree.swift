@@ -6,13 +6,13 @@ package enum CommandTree {
     package static let rbd: any ParsableCommand.Type = RBDCommand.self
     package static let rados: any ParsableCommand.Type = RadosCommand.self
 
-    /// The families of `nacre`.
+    /// The top-level command groups of `nacre`.
     package static let families: [any ParsableCommand.Type] = [
         rbd, rados, HostCommand.self, PoolCommand.self, PlacementGroupCommand.self, CrushToolCommand.self,
         AuthCommand.self, SettingsCommand.self, LogCommand.self, WatchCommand.self, SlowCommand.self, TopCommand.self,
     ]
 
-    /// The last ones in lists of commands.
+    /// The commands that are listed last.
     package static let others: [any ParsableCommand.Type] =
         [UpgradeCommand.self, TurnCommand.self] + ClusterCommands.below("") + CephCommandGroups.all
 

@@ -4,8 +4,8 @@ import ClusterMap
 import Glibc
 import Wire
 
-/// A host that has joined with a token, and has not removed the invitation yet. Until then, all steps can be repeated
-/// with the same token. Once the directory says where the cluster is, they can also be repeated without it.
+/// A host that has joined with a token, but has not yet revoked the invitation. Until then, all steps can be repeated
+/// with the same token. Once the directory records the cluster's addresses, they can also be repeated without it.
 public struct Guest: Sendable {
     private let name: EntityName
     private let directory: String
@@ -13,7 +13,7 @@ public struct Guest: Sendable {
     /// For how many seconds `end` tries to reach monitors, because they may be electing a leader.
     private static let timeLimit = 30
 
-    /// Joins with a token, and stores everything that is needed from then on in the directory.
+    /// Joins with a token, and stores the key and the membership in the directory.
     public init(token: String, in directory: String) async throws(CommandError) {
         guard let invitation = Invitation(token: token) else {
             throw CommandError(
@@ -21,9 +21,9 @@ public struct Guest: Sendable {
         }
         name = invitation.guest
         self.directory = directory
-        let there = try Membership(in: directory)
+        let existing = try Membership(in: directory)
         // The token may be used up, if the host was stopped after everything was done.
-        if there?.guest == name.text { return }
+        if existing?.guest == name.text { return }
         let connection = try await Self.connect(invitation)
         let answer: Result<(EntityReport, OSDMap), CommandError>
         do throws(CommandError) {
@@ -35,7 +35,7 @@ public struct Guest: Sendable {
         }
         await connection.close()
         let (report, map) = try answer.get()
-        if let cluster = there?.cluster, cluster != map.cluster {
+        if let cluster = existing?.cluster, cluster != map.cluster {
             throw CommandError(
                 errno: EEXIST,
                 "the directory \(directory) belongs to cluster \(cluster), the token to \(map.cluster): join with another "
@@ -45,13 +45,13 @@ public struct Guest: Sendable {
             throw CommandError(errno: EPROTO, "the monitor sent a key that cannot be read")
         }
         try Membership.keep(administrator, in: directory)
-        var member = there ?? Membership(monitors: invitation.monitors, cluster: map.cluster)
+        var member = existing ?? Membership(monitors: invitation.monitors, cluster: map.cluster)
         member.monitors = map.monitors.isEmpty ? invitation.monitors : map.monitors.map(\.endpoint)
         (member.cluster, member.guest, member.isInvited) = (map.cluster, name.text, true)
         try member.save(in: directory)
     }
 
-    /// A host that was interrupted, and continues without its token; nil for a host that has finished joining.
+    /// Resumes an interrupted join without the token; nil for a host that has finished joining.
     public init?(unfinishedIn directory: String) throws(CommandError) {
         guard let member = try Membership(in: directory), member.isInvited,
             let name = member.guest.flatMap({ EntityName($0) })
@@ -72,12 +72,12 @@ public struct Guest: Sendable {
         }
     }
 
-    /// The host serves, so its token becomes invalid.
+    /// Revokes the token, once the host is running.
     public func end(monitors: [Endpoint], key: KeyChoice) async throws(CommandError) {
         let end = ContinuousClock.now + .seconds(Self.timeLimit)
         while true {
             do throws(CommandError) {
-                try await takeAway(monitors, key)
+                try await revoke(monitors, key)
                 return try Membership.change(in: directory) { $0.isInvited = false }
             } catch {
                 guard error.errno == ETIMEDOUT, ContinuousClock.now < end else { throw error }
@@ -86,7 +86,7 @@ public struct Guest: Sendable {
         }
     }
 
-    private func takeAway(_ monitors: [Endpoint], _ key: KeyChoice) async throws(CommandError) {
+    private func revoke(_ monitors: [Endpoint], _ key: KeyChoice) async throws(CommandError) {
         let connection = try await ClusterConnection.open(monitors: monitors, key: key, timeoutSeconds: 10)
         let result: Result<Void, CommandError>
         do throws(CommandError) {

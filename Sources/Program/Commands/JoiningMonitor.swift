@@ -5,16 +5,16 @@ import Protocol
 import Wire
 
 extension ClusterConnection {
-    /// Asks the monitors of a cluster for what a new monitor with this name needs to join them.
+    /// Fetches the state that a new monitor with this name needs to join the cluster.
     public static func primer(
         forMonitor name: String, of monitors: [Endpoint], key: KeyChoice
     ) async throws(CommandError) -> BootstrapState {
         try await primer("monitor", ["name": name], monitors, key)
     }
 
-    /// The same for a monitor that gets a vote automatically as soon as there are enough. Another monitor with another
-    /// address may have the name `name` already, so its key says which name it gets. Nil when the cluster has enough
-    /// monitors, unless `always` is set.
+    /// The same for a monitor that gets a vote automatically as soon as there are enough. A monitor at another address
+    /// may already be called `name`, so the returned key determines the name. Nil if the cluster has enough monitors,
+    /// unless `always` is set.
     public static func primer(
         forVolunteer name: String, at place: Endpoint, always: Bool, of monitors: [Endpoint], key: KeyChoice
     ) async throws(CommandError) -> BootstrapState? {

@@ -4,10 +4,10 @@ import Wire
 
 /// The identity and the key of a program, according to options, the environment and the default files.
 ///
-/// A missing key is not an error: while authentication is disabled, no key is needed, and scripts name keyrings of Ceph
-/// that do not exist. If a client is refused because it has no key, it is told why there is none.
+/// A missing key is not an error: no key is needed while authentication is disabled, and scripts name Ceph keyrings
+/// that do not exist. If a client without a key is refused, the error explains why none was found.
 public struct KeyChoice: Sendable {
-    /// The options that choose it; nil if one is not given.
+    /// The options that select the key. Each is nil if it was not given.
     public struct Words: Sendable {
         /// The whole name, `client.vms`.
         public var name: String?
@@ -22,7 +22,6 @@ public struct KeyChoice: Sendable {
         /// The cluster, which is a part of the names of files.
         public var cluster: String?
 
-        /// No options.
         public init() {}
 
         /// The name of the entity.
@@ -30,7 +29,7 @@ public struct KeyChoice: Sendable {
 
         var hasNoKey: Bool { keyring == nil && keyfile == nil && key == nil }
 
-        /// These options, completed by others where they are missing.
+        /// These options, with missing ones taken from `others`.
         public func or(_ others: Words) -> Words {
             var words = self
             if name == nil, id == nil { (words.name, words.id) = (others.name, others.id) }
@@ -45,7 +44,7 @@ public struct KeyChoice: Sendable {
     public let problem: String?
     /// The file that contains it; nil if there is none, or if it contains only the key.
     public private(set) var file: String?
-    /// A warning for people if others can read the file.
+    /// A warning for the user if others can read the file.
     public private(set) var warning: String?
 
     /// Reads the key again if it came from a file, because it may have been replaced.
@@ -54,7 +53,6 @@ public struct KeyChoice: Sendable {
     /// No key.
     public static let none = KeyChoice(entry: nil, problem: nil)
 
-    /// This key.
     public init(_ entry: Keyring.Entry) { self.init(entry: entry, problem: nil) }
 
     private init(entry: Keyring.Entry?, problem: String?, warning: String? = nil) {
@@ -73,9 +71,9 @@ public struct KeyChoice: Sendable {
             self.init(entry: nil, problem: "'\(text)' is no entity: give -n client.NAME")
             return
         }
-        func alone(_ text: String, _ place: String) -> KeyChoice {
+        func alone(_ text: String, _ source: String) -> KeyChoice {
             guard let secret = Secret(text: text.filter { !$0.isWhitespace && !"\"'".contains($0) }) else {
-                return KeyChoice(entry: nil, problem: "\(place) has no key")
+                return KeyChoice(entry: nil, problem: "\(source) has no key")
             }
             return KeyChoice(Keyring.Entry(name: name, secret: secret))
         }
@@ -134,7 +132,7 @@ public enum KeyFiles {
         return access(end.map { String(path[...$0]) } ?? ".", W_OK) == 0
     }
 
-    /// The file that a link leads to, so that the link is kept.
+    /// Resolves symlinks, so that replacing the file keeps the link.
     private static func real(_ path: String) -> String {
         guard let found = realpath(path, nil) else { return path }
         defer { free(found) }
@@ -157,7 +155,7 @@ public enum KeyFiles {
         }
     }
 
-    /// The warning for a file that is not readable by its owner only.
+    /// The warning for a file that others than its owner can access.
     static func warning(_ path: String) -> String? {
         var status = stat()
         guard stat(path, &status) == 0, status.st_mode & S_IFMT == S_IFREG, status.st_mode & 0o077 != 0 else {

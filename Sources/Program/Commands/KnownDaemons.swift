@@ -1,8 +1,8 @@
 import ClusterMap
 import Wire
 
-/// The daemons that a directory of `nacre up` has had. They distinguish a disk that is not mounted from a place that
-/// has never been used.
+/// The daemons that have run in a directory of `nacre up`. This distinguishes an unmounted disk from a directory that
+/// was never used.
 ///
 /// `cluster.conf` has them in one line: `mon.a, osd.0 UUID 0, osd.1 UUID 4 removed`. Earlier releases omit the line,
 /// and the next start of a later release writes it again.
@@ -13,10 +13,9 @@ public struct KnownDaemons: Hashable, Sendable {
         public var id: UniqueID
         /// The OSD's number in the cluster.
         public var osd: OSDID
-        /// True once the cluster has forgotten the OSD.
+        /// True once the cluster has removed the OSD.
         public var isRemoved = false
 
-        /// The store of an OSD that has served.
         public init(id: UniqueID, osd: OSDID) { (self.id, self.osd) = (id, osd) }
     }
 
@@ -25,10 +24,9 @@ public struct KnownDaemons: Hashable, Sendable {
     /// The stores by the names of the OSDs' directories.
     public var stores: [String: Store] = [:]
 
-    /// No daemons.
     public init() {}
 
-    /// True when there has never been one.
+    /// True if no daemon has ever run here.
     public var isEmpty: Bool { monitor == nil && stores.isEmpty }
 
     private static let monitorPrefix = "mon.", removed = "removed"
@@ -47,7 +45,7 @@ public struct KnownDaemons: Hashable, Sendable {
         }
     }
 
-    /// The line.
+    /// The line for `cluster.conf`.
     package var text: String {
         let osds = stores.sorted { $0.key < $1.key }.map { name, store in
             "\(name) \(store.id) \(store.osd.rawValue)" + (store.isRemoved ? " \(Self.removed)" : "")

@@ -23,7 +23,7 @@ extension Layout {
         return text(parts, "%H:%M:%S")
     }
 
-    /// A moment as Ceph's daemons write it, in UTC and to the microsecond.
+    /// A time as Ceph's daemons write it, in UTC and to the microsecond.
     static func preciseTime(_ nanoseconds: UInt64) -> String {
         var clock = time_t(clamping: nanoseconds / 1_000_000_000)
         var parts = tm()

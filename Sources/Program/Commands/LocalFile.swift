@@ -24,7 +24,7 @@ package enum LocalFile {
         }
     }
 
-    /// Reads a text file, however an editor has saved it. See `read`.
+    /// Reads a text file, normalising its encoding and line endings. See `read`.
     package static func text(_ path: String, atMost limit: Int, what: String) throws(CommandError) -> String {
         String(saved: try read(path, atMost: limit, what: what))
     }
@@ -35,7 +35,7 @@ package enum LocalFile {
     package static func write(_ bytes: Bytes, to path: String, mode: mode_t = 0o666) throws(CommandError) {
         var status = stat()
         let isNewSecret = mode == 0o600 && path != "-" && lstat(path, &status) != 0
-        // If somebody creates a link at this moment, it is not followed.
+        // A symlink that is created concurrently is not followed.
         let flags = O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | (isNewSecret ? O_EXCL : 0)
         let descriptor = path == "-" ? STDOUT_FILENO : open(path, flags, mode)
         guard descriptor >= 0 else { throw failure(path) }
@@ -55,7 +55,7 @@ package enum LocalFile {
             guard count > 0 else { throw failure(path) }
             done += count
         }
-        // It may contain the only copy of a key, without which nobody has access. Pipes and the like have no disk.
+        // The file may hold the only copy of an essential key. Pipes and the like cannot be synced.
         if mode == 0o600, path != "-", fsync(descriptor) != 0, errno != EINVAL { throw failure(path) }
     }
 
@@ -88,7 +88,7 @@ package enum LocalFile {
         path.split(separator: "/").dropLast().reduce(path.hasPrefix("/") ? "/" : "./") { $0 + $1 + "/" }
     }
 
-    /// The ending of a new file's name before it replaces the old one.
+    /// The suffix of a temporary file that will replace another.
     package static let newEnding = ".new"
 
     private static func flush(_ path: String, _ flags: Int32 = O_RDONLY | O_DIRECTORY) throws(CommandError) {

@@ -4,8 +4,8 @@ import Glibc
 import Synchronization
 import Wire
 
-/// How a host belongs to a cluster of several hosts: two files in the directory of `nacre up`. Both are replaced as a
-/// whole. `cluster.conf` is written last, so a host without it has not joined.
+/// A host's membership in a multi-host cluster: two files in the directory of `nacre up`. Both are replaced atomically.
+/// `cluster.conf` is written last, so a host without it has not joined.
 ///
 /// | file | contents |
 /// |---|---|
@@ -31,9 +31,9 @@ public struct Membership: Hashable, Sendable {
     public var osds: Int?
     /// The guest entity with which it has joined; nil for the host where the cluster was created.
     public var guest: String?
-    /// True until its token was made invalid.
+    /// True until its token has been revoked.
     public var isInvited = false
-    /// The daemons that it has had.
+    /// The daemons that have run on the host.
     public var known = KnownDaemons()
 
     /// True for a cluster of one host.
@@ -83,7 +83,6 @@ public struct Membership: Hashable, Sendable {
         }
     }
 
-    /// Writes it to the directory.
     public func save(in directory: String) throws(CommandError) {
         var lines = ["[global]", "\(Key.monitors) = \(monitors.map(\.description).joined(separator: ", "))"]
         if let cluster { lines.append("\(Key.cluster) = \(cluster)") }
@@ -117,7 +116,7 @@ public struct Membership: Hashable, Sendable {
 
     // MARK: Addresses
 
-    /// This host's monitor has a new address from now on.
+    /// Changes the address of this host's monitor.
     public mutating func move(to place: Endpoint) {
         if case .at(let before) = monitor, before != place, let index = monitors.firstIndex(of: before) {
             monitors.removeAll { $0 == place }

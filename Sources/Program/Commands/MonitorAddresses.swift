@@ -3,18 +3,17 @@ import ClusterMap
 import Glibc
 import Wire
 
-/// The options that choose a cluster; nil if one is not given.
+/// The options that select a cluster. Each is nil if it was not given.
 public struct ClusterArguments: Sendable {
     /// Addresses of monitors.
     public var monitors: String?
-    /// A file that has them.
+    /// A configuration file with the addresses of the monitors.
     public var file: String?
     /// The name of the cluster whose file is in `/etc/nacre`.
     public var cluster: String?
     /// A file that the environment names. Its other settings also apply when `monitors` are given.
     var ambientFile: String?
 
-    /// Options with these values.
     public init(monitors: String? = nil, file: String? = nil, cluster: String? = nil) {
         (self.monitors, self.file, self.cluster) = (monitors, file, cluster)
     }
@@ -124,7 +123,7 @@ public enum MonitorAddresses {
 
     private static let protocols = ["v1:", "v2:", "any:"]
 
-    /// Where to look for the monitor that has these addresses.
+    /// The endpoints to try for a monitor with these addresses.
     private static func endpoints(of forms: [Substring]) throws(CommandError) -> [Endpoint] {
         var form = forms.first { $0.hasPrefix("v1:") } ?? forms[0]
         // A host may be called `v2`.
@@ -132,7 +131,7 @@ public enum MonitorAddresses {
         form = form.dropFirst(prefix?.count ?? 0)
         if let slash = form.lastIndex(of: "/"), UInt32(form[slash...].dropFirst()) != nil { form = form[..<slash] }
         let endpoint = try Endpoint(reading: String(form), defaultPort: port)
-        // There a monitor with the default port admits only Ceph's clients.
+        // A monitor with the default port accepts only Ceph's clients on Ceph's port, so the default port is tried too.
         guard prefix != nil, endpoint.port == CephMonitorMap.usualPort else { return [endpoint] }
         return [endpoint, Endpoint(host: endpoint.host, port: port)]
     }

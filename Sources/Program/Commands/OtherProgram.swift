@@ -1,22 +1,23 @@
 import Glibc
 
-/// Runs programs of the system, for functions that need not be written again.
+/// Runs system programs, whose functions Nacre does not reimplement.
 package enum OtherProgram {
-    /// How a program has ended, and its output.
+    /// The exit status and the output of a program.
     package struct End: Sendable {
         /// Its exit status; -1 if a signal has ended it.
         package var status: Int32
         /// The first 64 KiB of standard output and standard error.
         package var text: String
 
-        /// The last line, which usually says what went wrong.
+        /// The last line, which usually describes the failure.
         package var lastLine: String { text.split(whereSeparator: \.isNewline).last.map(String.init) ?? "" }
     }
 
     private static let textLimit = 64 << 10
 
-    /// Runs a program and waits for its end; nil when it cannot be started. With `hearsErrors`, the text includes standard error.
-    package static func run(_ words: [String], hearsErrors: Bool = true) -> End? {
+    /// Runs a program and waits for it to exit; nil if it cannot be started. With `includesStderr`, the text includes
+    /// standard error.
+    package static func run(_ words: [String], includesStderr: Bool = true) -> End? {
         var ends: [Int32] = [0, 0]
         guard pipe(&ends) == 0 else { return nil }
         defer { close(ends[0]) }
@@ -27,7 +28,7 @@ package enum OtherProgram {
         defer { posix_spawn_file_actions_destroy(&actions) }
         posix_spawn_file_actions_addopen(&actions, STDIN_FILENO, "/dev/null", O_RDONLY, 0)
         posix_spawn_file_actions_adddup2(&actions, ends[1], STDOUT_FILENO)
-        if hearsErrors {
+        if includesStderr {
             posix_spawn_file_actions_adddup2(&actions, ends[1], STDERR_FILENO)
         } else {
             posix_spawn_file_actions_addopen(&actions, STDERR_FILENO, "/dev/null", O_WRONLY, 0)

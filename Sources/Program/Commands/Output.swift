@@ -5,22 +5,21 @@ import Wire
 public struct Output: Sendable {
     /// A format of results.
     public enum Format: String, CaseIterable, Sendable {
-        /// For people.
+        /// Human-readable text.
         case plain
         /// For programs.
         case json
         case xml
     }
 
-    /// The format.
     public var format: Format
     /// Whether JSON or XML is formatted over several lines.
     public var isPretty: Bool
     private let write: @Sendable (String) -> Void
     private let tell: (@Sendable (String) -> Void)?
 
-    /// Output in a format. `write` gets text with its line ends. Messages that are not results go to `tell`. Without
-    /// it, they are mixed with the results for people.
+    /// `write` receives text that includes its newlines. Messages that are not results go to `tell`. Without it, they
+    /// are mixed with the plain-text results.
     public init(
         format: Format, isPretty: Bool, write: @escaping @Sendable (String) -> Void,
         tell: (@Sendable (String) -> Void)? = nil
@@ -42,19 +41,19 @@ public struct Output: Sendable {
         if let tell { tell(line + "\n") } else { show(line: line) }
     }
 
-    /// Prints a line of a result that is only for people.
+    /// Prints a line of a result, only in the plain format.
     public func show(line: String) {
         guard format == .plain, !line.isEmpty else { return }
         write(line + "\n")
     }
 
     /// Whether messages are separate from results.
-    var hasOtherPlace: Bool { tell != nil }
+    var separatesMessages: Bool { tell != nil }
 
     /// Writes a text that `text` has returned.
     package func show(text: String) { if !text.isEmpty { write(text) } }
 
-    /// The text of an answer that has its own forms.
+    /// The text of a report that has its own plain and JSON forms.
     package func text(_ answer: CephReport, as names: XMLNames) -> String {
         let text =
             switch format {

@@ -1,8 +1,8 @@
 import MonitorCommands
 import Glibc
 
-/// The name by which the program was called. If that is the name of one of Ceph's programs, through a link, the program
-/// answers like that one, for scripts that were written for it.
+/// The name under which the program was invoked. If a link gives it the name of a Ceph program, it behaves like that
+/// program, for existing scripts.
 public enum ProgramName: String, CaseIterable, Sendable {
     case nacre, ceph, rados, rbd
 
@@ -11,7 +11,7 @@ public enum ProgramName: String, CaseIterable, Sendable {
         self = path?.split(separator: "/").last.flatMap { Self(rawValue: String($0)) } ?? .nacre
     }
 
-    /// Whether scripts expect a program of Ceph.
+    /// Whether scripts expect a Ceph program.
     public var isOfCeph: Bool { self != .nacre }
 
     /// The exit status of a command that ends with this error.

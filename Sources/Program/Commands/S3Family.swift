@@ -4,17 +4,17 @@ import RADOS
 import S3
 import Wire
 
-/// What `nacre s3` does with users of the S3 gateways.
+/// The user management of `nacre s3`.
 public struct S3Administration: Sendable {
     private let cluster: Cluster
     private let output: Output
 
-    /// Where gateways listen when nothing else is said.
+    /// The default port of gateways.
     public static let port: UInt16 = 7480
 
     public init(cluster: Cluster, output: Output) { (self.cluster, self.output) = (cluster, output) }
 
-    /// What buckets and objects are stored in. The pools are made where there are none, if this client may do that.
+    /// The pools that store buckets and objects. Missing ones are created, if this client may do so.
     public static func pools(of cluster: Cluster) async throws(CommandError) -> (index: RADOSPool, data: RADOSPool) {
         (try await pool(S3Store.indexPool, 32, cluster), try await pool(S3Store.dataPool, 64, cluster))
     }
@@ -36,7 +36,7 @@ public struct S3Administration: Sendable {
             guard reply.errno == 0 else {
                 throw CommandError(errno: reply.errno, "pool '\(name)' cannot be made: \(reply.message)")
             }
-            // The map that has it may come a little later than the answer.
+            // The map with the new pool may arrive shortly after the reply.
             let end = ContinuousClock.now + .seconds(10)
             while true {
                 do throws(RADOSError) { return try await cluster.pool(named: name) } catch {
@@ -49,7 +49,7 @@ public struct S3Administration: Sendable {
         }
     }
 
-    /// Bytes that the pool of contents can still take; nil when the monitors do not say.
+    /// The free bytes of the data pool; nil if the monitors do not report them.
     package static func freeSpace(in cluster: Cluster) async -> UInt64? {
         guard let reply = try? await cluster.command(["df"], timeout: ClusterConnection.commandTime), reply.errno == 0,
             let report = try? SpaceReport(json: reply.output),
@@ -64,7 +64,7 @@ public struct S3Administration: Sendable {
         do throws(RADOSError) { try await body(users) } catch { throw CommandError(error) }
     }
 
-    /// Works on buckets and contents. No content is stored, so the store needs no number of its own.
+    /// Runs `body` with the S3 store. It writes no data, so the store needs no instance id.
     private func withStore<Result: Sendable>(
         _ body: (S3Store) async throws(S3Error) -> Result
     ) async throws(CommandError) -> Result {
@@ -75,19 +75,19 @@ public struct S3Administration: Sendable {
         }
     }
 
-    /// Removes what no object has any more; with `isAll` also what downloads may still read.
+    /// Removes data that no object refers to. With `isAll`, also removes data that downloads may still read.
     public func sweep(isAll: Bool) async throws(CommandError) {
         try await withStore { store throws(S3Error) in try await store.sweep(isAll: isAll) }
     }
 
-    /// This moment.
+    /// The current time.
     public static var now: Moment {
         var time = timespec()
         clock_gettime(CLOCK_REALTIME, &time)
         return Moment(milliseconds: UInt64(time.tv_sec) * 1000 + UInt64(time.tv_nsec) / 1_000_000)
     }
 
-    /// A new key; what is given takes the place of what would be drawn.
+    /// A new key. Parts that are not given are random.
     private static func key(_ access: String?, _ secret: String?) -> S3Users.User.Key {
         var key = S3Users.newKey()
         if let access { key.access = access }
@@ -95,7 +95,7 @@ public struct S3Administration: Sendable {
         return key
     }
 
-    /// Makes a user with a key. `endpoint` is what the lines for clients name.
+    /// Creates a user with a key. `endpoint` appears in the example client commands.
     public func createUser(
         _ name: Name, displayName: String?, accessKey: String?, secretKey: String?, endpoint: String
     ) async throws(CommandError) {
@@ -165,14 +165,14 @@ public struct S3Administration: Sendable {
     }
 }
 
-/// An access key, as `nacre s3 user create` answers.
+/// An access key, in the output of `nacre s3 user create`.
 struct S3KeyReport: Report, Hashable, Sendable {
     var user: Name
     var accessKey: String
     var secretKey: String
 }
 
-/// A user, as `nacre s3 user info` answers.
+/// A user, in the output of `nacre s3 user info`.
 struct S3UserReport: Report, Hashable, Sendable {
     var user: Name
     var displayName: String
@@ -199,7 +199,7 @@ struct S3UserReport: Report, Hashable, Sendable {
     }
 }
 
-/// What a bucket has.
+/// The usage of a bucket.
 struct S3BucketReport: Report, Hashable, Sendable {
     var bucket: Name
     var objects: UInt64
@@ -210,7 +210,7 @@ struct S3BucketReport: Report, Hashable, Sendable {
     var replacedSize: UInt64
 }
 
-/// Lines that have clients use a key.
+/// Example commands that configure clients with a key.
 enum S3ClientLines {
     static func text(_ key: S3KeyReport, _ endpoint: String) -> String {
         """

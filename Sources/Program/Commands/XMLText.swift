@@ -11,8 +11,8 @@ public struct XMLNames: Sendable {
     public init(_ root: String, _ row: String = "row") { (self.root, self.row) = (root, row) }
 }
 
-/// A result as XML, with the same names as its JSON, in the order of these. The elements of a list have the list's name
-/// without its last letter.
+/// A result as XML, with the same field names as its JSON, sorted by name. The elements of a list are named after the
+/// list, without its last letter.
 struct XMLText {
     private let isPretty: Bool
     private var text = ""
@@ -52,7 +52,7 @@ struct XMLText {
         }
     }
 
-    /// In `rbd ls -l`, the rows of snapshots have that name.
+    /// In `rbd ls -l`, the rows of snapshots are named `snapshot`.
     private static func row(_ value: Value, _ name: String) -> String {
         guard name == "image or snapshot", case .fields(let fields) = value else { return name }
         return fields["snapshot"] == nil ? "image" : "snapshot"

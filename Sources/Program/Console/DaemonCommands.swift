@@ -11,8 +11,8 @@ import RADOS
 import RBD
 import Wire
 
-/// Says a line at once, also when standard output is a file or a pipe. A disk full of logs, which does not take the
-/// line, keeps no daemon from serving.
+/// Prints a line without buffering, even to a file or a pipe. A failed write, as on a full log disk, does not stop the
+/// daemon.
 @Sendable func announce(_ line: String) {
     Terminal.write(line + "\n", to: STDOUT_FILENO)
 }
@@ -24,7 +24,7 @@ struct NBDListenOptions: ParsableArguments {
 
     static let standard = "127.0.0.1:\(ListenAddress.defaultPort)"
 
-    /// The configuration of a server that listens at these addresses, and on the `sockets` that were opened for it.
+    /// The configuration of a server that listens on these addresses and on the inherited `sockets`.
     func configuration(
         tcp: String, socket: String?, given sockets: [InheritedSocket] = [], _ waiting: PollingOptions
     ) throws(CommandError) -> NBDConfiguration {
@@ -52,8 +52,8 @@ struct AddressOptions: ParsableArguments {
         help: ArgumentHelp("Listen at this host's address in this network, such as 10.1.0.0/24.", valueName: "network"))
     var publicNetwork: String?
 
-    /// The address where it listens, and the one that others are told, if that is different.
-    func door(otherwise: Endpoint) throws(CommandError) -> (listen: Endpoint, announced: Endpoint?) {
+    /// The listen address, and the advertised address if it differs.
+    func listener(otherwise: Endpoint) throws(CommandError) -> (listen: Endpoint, announced: Endpoint?) {
         let announced = try publicAddr.map { text throws(CommandError) in
             try Endpoint(reading: text, defaultPort: otherwise.port)
         }
@@ -81,7 +81,7 @@ struct MetricsOptions: ParsableArguments {
             """, valueName: "host:port"))
     var metricsListen: String?
 
-    func door(port: UInt16 = MetricsServer.port) throws(CommandError) -> MetricsServer {
+    func listener(port: UInt16 = MetricsServer.port) throws(CommandError) -> MetricsServer {
         MetricsServer(try MetricsServer.Place(metricsListen, port: port))
     }
 }
@@ -231,7 +231,7 @@ struct UpCommand: AsyncParsableCommand {
         up.say = announce
         up.isSetup = setup
         try await ProcessRunner.run(
-            last: "ready", endsWhenReady: setup, metrics: metrics.door(), announce: announce
+            last: "ready", endsWhenReady: setup, metrics: metrics.listener(), announce: announce
         ) { [up] in
             try await up.start($0)
         }
@@ -294,17 +294,17 @@ struct MonitorCommand: AsyncParsableCommand {
             DaemonLog.begin()
             var times = MonitorTimes()
             times.downOut = downOutInterval * 1000
-            let door = try addresses.door(otherwise: Endpoint(host: "127.0.0.1", port: MonitorAddresses.port))
+            let listener = try addresses.listener(otherwise: Endpoint(host: "127.0.0.1", port: MonitorAddresses.port))
             var configuration = MonitorConfiguration(
-                directory: data, listen: door.listen, failureDomain: failureDomain, times: times)
-            configuration.announced = door.announced
+                directory: data, listen: listener.listen, failureDomain: failureDomain, times: times)
+            configuration.announced = listener.announced
             configuration.name = name
             configuration.lostEpoch = acceptLostEpochs.map { Epoch($0) }
             if let join { configuration.join = try MonitorAddresses.chosen(ClusterArguments(monitors: join)) }
             var words = KeyChoice.Words()
             words.keyring = keyring
             let key = join == nil ? .none : KeyChoice(words.or(Calling.current.identity))
-            try await ProcessRunner.run(metrics: metrics.door(), announce: announce) { [configuration] serving in
+            try await ProcessRunner.run(metrics: metrics.listener(), announce: announce) { [configuration] serving in
                 serving(try await RunningDaemon.monitor(configuration, key: key))
             }
         }
@@ -314,7 +314,6 @@ struct MonitorCommand: AsyncParsableCommand {
 extension NewCluster.FailureDomain: ExpressibleByArgument {}
 extension Encryption: ExpressibleByArgument {}
 
-/// `nacre osd …`.
 struct OSDCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "osd",
@@ -375,11 +374,11 @@ struct OSDRunCommand: AsyncParsableCommand {
     func run() async throws {
         DaemonLog.begin()
         let ports = try ports.map { text throws(CommandError) in try HostAddresses.ports(text) }
-        let door = try addresses.door(otherwise: Endpoint(host: "127.0.0.1", port: ports?.lowerBound ?? 0))
+        let listener = try addresses.listener(otherwise: Endpoint(host: "127.0.0.1", port: ports?.lowerBound ?? 0))
         var configuration = OSDConfiguration(
-            directory: data, monitors: try cluster.monitors, listen: door.listen, machine: HostName.current)
+            directory: data, monitors: try cluster.monitors, listen: listener.listen, machine: HostName.current)
         configuration.lastPort = ports?.upperBound
-        configuration.announced = door.announced
+        configuration.announced = listener.announced
         configuration.encryption = encryption
         if let clusterNetwork {
             let host = try HostAddresses.address(in: clusterNetwork, option: "--cluster-network")
@@ -489,8 +488,8 @@ struct NBDCommand: AsyncParsableCommand {
         }
         try encryption.apply(to: &configuration)
         let start = try daemon(configuration)
-        let door = try metrics.door(port: MetricsServer.gatewayPort)
-        try await ProcessRunner.run(metrics: door, announce: announce) { serving in serving(try await start()) }
+        let listener = try metrics.listener(port: MetricsServer.gatewayPort)
+        try await ProcessRunner.run(metrics: listener, announce: announce) { serving in serving(try await start()) }
     }
 
     private func daemon(

@@ -9,7 +9,7 @@ import Wire
 package enum Program {
     /// Runs the command that this process was started for.
     package static func run() async {
-        // Without root, Dispatch cannot raise the priority of its threads. It would say so in the system's log.
+        // Without root, Dispatch cannot raise the priority of its threads, and would log that to the system log.
         setenv("LIBDISPATCH_LOG", "NO", 0)
         var calling = Calling()
         do {
@@ -42,13 +42,13 @@ package enum Program {
 
     private static func failure(_ error: any Error) -> CommandError {
         if let error = error as? CommandError { return error }
-        // The parser lists the values that an option takes, each in a line.
+        // The parser lists the valid values of an option, one per line.
         let lines = NacreCommand.message(for: error).split(whereSeparator: \.isNewline)
         let values = lines.filter { $0.hasPrefix("  - ") }.map { $0.dropFirst(4) }
         let text =
             lines.filter { !$0.hasPrefix("  - ") }.joined(separator: "\n")
             + (values.isEmpty ? "" : " " + values.joined(separator: ", "))
-        // Missing arguments are reported by Ceph's commands themselves, everything else before them.
+        // In Ceph's programs, the command itself reports missing arguments. All other errors are usage errors.
         return CommandError(errno: EINVAL, text, isUsage: !text.hasPrefix("Missing expected"))
     }
 
@@ -87,8 +87,8 @@ package enum Program {
         }
     }
 
-    /// The items that a command of `rbd` would be about, each with its full name; nil for a command that names none.
-    package static func things(of typed: [String], environment: [String: String] = [:]) throws -> [String]? {
+    /// The full names of the targets of an `rbd` command; nil for a command that has none.
+    package static func targets(of typed: [String], environment: [String: String] = [:]) throws -> [String]? {
         var arguments = typed
         let calling = try Calling(.rbd, environment: { environment[$0] }, arguments: &arguments)
         return try Calling.$current.withValue(calling) {
@@ -96,17 +96,17 @@ package enum Program {
             return try CephSettings.$given.withValue(settings) {
                 let ordered = try CommandName(CommandTree.rbd).ordered(arguments)
                 let (command, rest) = Shortcut.find(below: CommandTree.rbd, ordered)
-                return try things(of: try command.parseAsRoot(rest))
+                return try targets(of: try command.parseAsRoot(rest))
             }
         }
     }
 
-    private static func things(of command: any ParsableCommand) throws -> [String]? {
+    private static func targets(of command: any ParsableCommand) throws -> [String]? {
         var named: [String]?
-        // What a command itself reports takes precedence over its parts.
+        // The targets that a command reports take precedence over those of its option groups.
         func look(at value: Any) throws {
             if let found = value as? any NamesTargets {
-                named = try (named ?? []) + found.things
+                named = try (named ?? []) + found.targets
             } else {
                 for child in Mirror(reflecting: value).children { try look(at: child.value) }
             }

@@ -151,7 +151,7 @@ struct S3Command: AsyncParsableCommand {
     }
 }
 
-/// How an S3 gateway serves.
+/// The options of an S3 gateway.
 struct S3Options: ParsableArguments {
     @Option(
         help: ArgumentHelp(
@@ -175,14 +175,14 @@ struct S3Options: ParsableArguments {
 }
 
 extension S3Configuration {
-    /// A gateway where a text says.
+    /// A gateway that listens on the address in `listen`.
     init(_ listen: String, _ waiting: PollingOptions) throws(CommandError) {
         self.init(listen: try Endpoint(reading: listen, defaultPort: S3Administration.port))
         polling = waiting.polling
     }
 }
 
-/// A key that is made, and what is said of it.
+/// The options for a new key, and for the examples printed with it.
 struct S3KeyOptions: ParsableArguments {
     @Option(help: ArgumentHelp("The access key. Default: a new one.", valueName: "key")) var accessKey: String?
     @Option(help: ArgumentHelp("The secret key. Default: a new one.", valueName: "key")) var secretKey: String?
@@ -191,7 +191,7 @@ struct S3KeyOptions: ParsableArguments {
 }
 
 extension ClientOptions {
-    /// Works on users of S3.
+    /// Connects to the cluster, and runs `body` to manage S3 users.
     fileprivate func s3(_ body: (S3Administration) async throws -> Void) async throws {
         let output = output
         try await withCluster { try await body(S3Administration(cluster: $0.cluster, output: output)) }

@@ -1,15 +1,14 @@
 import ArgumentParser
 import Commands
 
-/// Finds a command that was typed in its exact form. This avoids the parser, which would build a tree of all commands
-/// each time. That takes longer than most commands.
+/// Finds a command that was typed in its exact form. This bypasses the parser's tree of all commands, which takes
+/// longer to build than most commands take to run.
 enum Shortcut {
-    /// Families whose commands are not answered by monitors. To find these in the whole tree, every command would have
-    /// to be examined.
+    /// The command groups that monitors do not handle. Finding them in the whole tree would examine every command.
     private static let families: [any ParsableCommand.Type] = [CommandTree.rbd, CommandTree.rados]
 
-    /// The command for these arguments of a program with this name. Nil if something must be explained, such as help,
-    /// or if the command is elsewhere.
+    /// Parses the arguments of the program with this name. Nil if the full parser is needed: for help, for errors, or
+    /// for other command groups.
     static func command(_ arguments: [String], of program: String?) -> (any ParsableCommand)? {
         func family(_ name: String?) -> (any ParsableCommand.Type)? { families.first { $0._commandName == name } }
         let called = family(program)
@@ -19,7 +18,7 @@ enum Shortcut {
         return command(below: family, ordered)
     }
 
-    /// The command below another one, if the arguments begin with its words.
+    /// Parses the subcommand of `family` that the arguments begin with.
     static func command(below family: any ParsableCommand.Type, _ arguments: [String]) -> (any ParsableCommand)? {
         let (command, rest) = find(below: family, arguments)
         // A request for help returns another command.
@@ -29,7 +28,7 @@ enum Shortcut {
         return parsed
     }
 
-    /// The command that words lead to, and the arguments after these words.
+    /// The subcommand that the leading words name, and the remaining arguments.
     static func find(
         below family: any ParsableCommand.Type, _ arguments: [String]
     ) -> (command: any ParsableCommand.Type, rest: [String]) {

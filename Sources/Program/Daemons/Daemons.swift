@@ -12,20 +12,19 @@ import ObjectClass
 import RADOS
 import Wire
 
-/// A daemon that serves in this process.
+/// A daemon that runs in this process.
 public struct RunningDaemon: Sendable {
     /// Its kind and address, for the line that announces it: `mon 127.0.0.1:6789`.
     public let ready: String
-    /// Returns the reason when it has ended by itself; nil when the process can continue without it.
+    /// Returns the error when the daemon has failed; nil if the process can continue without it.
     package let failed: @Sendable () async -> CommandError?
-    /// Makes it read its files again, and log the result.
+    /// Makes the daemon reload its files and log the result.
     package let reload: @Sendable () async -> Void
     /// Its metrics for Prometheus.
     let metrics: MetricsSource?
     /// Stops it cleanly.
     let stop: @Sendable () async -> Void
 
-    /// A daemon that serves, with these properties.
     package init(
         ready: String, failed: @escaping @Sendable () async -> CommandError?,
         reload: @escaping @Sendable () async -> Void = {}, metrics: MetricsSource? = nil,
@@ -39,9 +38,9 @@ public struct RunningDaemon: Sendable {
     }
 }
 
-/// For how long a daemon's event loop polls for events before it sleeps. Waking up costs more than handling most
-/// events. So polling makes a single read a tenth faster, and a write somewhat less. In return, the daemon keeps the
-/// processor busy for this time after each event, if no other program needs it.
+/// How long a daemon's event loop polls for events before it sleeps. Waking up costs more than handling most events. So
+/// polling makes a single read a tenth faster, and a write somewhat less. In return, the daemon keeps the processor
+/// busy for this time after each event, if no other program needs it.
 public struct BusyPolling: Sendable {
     /// Long enough for an answer from another process. Polling for six times as long made no request measurably faster,
     /// and took a tenth more processor time for each.
@@ -74,8 +73,8 @@ private enum Environment {
 }
 
 extension RunningDaemon {
-    /// Starts a monitor, and creates a cluster in an empty directory.
-    /// `key` is the key that it shows to the monitors of a cluster that it joins.
+    /// Starts a monitor, and creates a cluster if the directory is empty. `key` authenticates it to the monitors of a
+    /// cluster that it joins.
     public static func monitor(
         _ configuration: MonitorConfiguration, key: KeyChoice = .none
     ) async throws(CommandError) -> RunningDaemon {
@@ -100,7 +99,7 @@ extension RunningDaemon {
         var configuration = configuration
         if !hasMaps(in: configuration.directory) { try MountPoints.check(configuration.directory) }
         configuration.logger = DaemonLog.logger("mon.\(configuration.name)")
-        configuration.inspectPool = { await PoolDeletion.objection(to: $0, monitors: $1, key: $2) }
+        configuration.inspectPool = { await PoolDeletion.veto(to: $0, monitors: $1, key: $2) }
         let monitor = MonitorDaemon(configuration)
         do {
             let serving = try await monitor.start()

@@ -4,12 +4,12 @@ import Logging
 
 /// Mounts the file system of an OSD's device.
 enum DiskMount {
-    /// After an error, the file system becomes read-only. The OSD then stops, and tells the monitors why.
+    /// After an error, the file system becomes read-only. The OSD then stops, and reports the reason to the monitors.
     private static let options = "noatime,nosuid,nodev,errors=remount-ro"
 
-    static func mount(_ device: String, at place: String) throws(CommandError) {
+    static func mount(_ device: String, at mountPoint: String) throws(CommandError) {
         try check(device)
-        let end = OtherProgram.run(["mount", "-t", "ext4", "-o", options, device, place])
+        let end = OtherProgram.run(["mount", "-t", "ext4", "-o", options, device, mountPoint])
         guard end?.status == 0 else {
             throw CommandError(errno: EIO, "\(device) cannot be mounted: \(end?.lastLine ?? "there is no mount")")
         }
@@ -23,7 +23,7 @@ enum DiskMount {
         switch end.status {
         case 0: return
         case 1...3: DaemonLog.logger("up").warning("e2fsck has repaired the file system on \(device)")
-        // It could not run. The device may be mounted in another namespace, and `mount` reports any other cause.
+        // e2fsck could not run. The device may be mounted in another namespace. `mount` reports any other cause.
         case 8: return
         default:
             throw CommandError(

@@ -2,10 +2,10 @@ import Commands
 import Glibc
 import Wire
 
-/// A block device that an OSD gets for itself. It becomes a file system, because metadata is stored in files.
+/// A block device dedicated to an OSD. It gets a file system, because metadata is stored in files.
 ///
-/// The last MiB of the device is not part of the file system. It contains the owner's id from the first write on. So if
-/// the creation was interrupted, the disk is not mistaken for one with somebody's data.
+/// The last MiB of the device is not part of the file system. The first write stores the owner's id there. So if
+/// formatting is interrupted, the disk is not mistaken for one with foreign data.
 struct EmptyDisk {
     let path: String
 
@@ -14,8 +14,8 @@ struct EmptyDisk {
     private static let smallest: UInt64 = 512 << 20
     private static let title = "nacre disk "
 
-    /// Refuses a disk that is in use or contains anything, and names what it is. Also refuses a disk that is too small
-    /// for this many OSDs.
+    /// Refuses a disk that is in use or not empty, and reports its contents. Also refuses a disk that is too small for
+    /// this many OSDs.
     func check(for osds: Int = 1) throws(CommandError) {
         let descriptor = open(path, O_RDONLY | O_EXCL | O_CLOEXEC)
         guard descriptor >= 0 else {
@@ -42,17 +42,17 @@ struct EmptyDisk {
         }
     }
 
-    /// Refuses a place with too little space for this many OSDs.
-    static func checkSpace(_ bytes: UInt64, for osds: Int, at place: String) throws(CommandError) {
+    /// Refuses a disk or directory with too little space for this many OSDs.
+    static func checkSpace(_ bytes: UInt64, for osds: Int, at location: String) throws(CommandError) {
         let least = UInt64(osds) * smallest
         guard bytes < least else { return }
         let takers = osds == 1 ? "an OSD takes" : "\(osds) OSDs take"
-        throw CommandError(errno: ENOSPC, "\(place) has \(bytes >> 20) MiB: \(takers) \(least >> 20) at least")
+        throw CommandError(errno: ENOSPC, "\(location) has \(bytes >> 20) MiB: \(takers) \(least >> 20) at least")
     }
 
     /// What `blkid` recognises on the disk; nil for nothing.
     private var signatures: String? {
-        guard let found = OtherProgram.run(["blkid", "-p", "-o", "export", path], hearsErrors: false) else {
+        guard let found = OtherProgram.run(["blkid", "-p", "-o", "export", path], includesStderr: false) else {
             return nil
         }
         // There are several signatures, and any of them may be the valid one.
@@ -69,11 +69,11 @@ struct EmptyDisk {
         return values["PTTYPE"].map { "a partition table (\($0))" }
     }
 
-    /// Looks for data that is not zero at the beginning, at the end, and in places between.
+    /// Looks for nonzero data at the beginning, at the end, and at sampled offsets in between.
     private func data(_ descriptor: Int32, _ size: UInt64) throws(CommandError) -> String? {
-        let part = 64 << 10, places = 64
-        var offsets = (0..<places).map { UInt64($0 * part) }
-        offsets += (1..<UInt64(places)).map { size / UInt64(places) * $0 & ~4095 }
+        let part = 64 << 10, samples = 64
+        var offsets = (0..<samples).map { UInt64($0 * part) }
+        offsets += (1..<UInt64(samples)).map { size / UInt64(samples) * $0 & ~4095 }
         offsets += (1...16).map { size - UInt64($0 * part) }
         var buffer = [UInt8](repeating: 0, count: part)
         for offset in offsets.sorted() {
@@ -86,7 +86,7 @@ struct EmptyDisk {
         return nil
     }
 
-    /// True once the disk belongs to this id. Anything else on it was created for it.
+    /// Whether the disk is marked with this id. If so, everything on it was created for this id.
     func belongs(to id: UniqueID) -> Bool {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { return false }
@@ -104,11 +104,11 @@ struct EmptyDisk {
         return pread(descriptor, &found, found.count, off_t(size - tail)) == found.count && found == text
     }
 
-    /// Creates a file system with this id, unless there is one. Only for a new disk can an earlier attempt have been
-    /// interrupted. If a disk has served, and now has another file system or none, somebody has changed it, so it is refused.
+    /// Creates a file system with this id, unless it exists. An earlier attempt can only have been interrupted on a new
+    /// disk. A used disk that now has another file system, or none, was changed from outside, and is refused.
     func make(_ id: UniqueID, isNew: Bool, for directory: String) throws(CommandError) {
         if belongs(to: id) {
-            let known = OtherProgram.run(["blkid", "-p", "-o", "export", path], hearsErrors: false)
+            let known = OtherProgram.run(["blkid", "-p", "-o", "export", path], includesStderr: false)
             if known?.text.split(whereSeparator: \.isNewline).contains("UUID=\(id)") == true { return }
             // The first block of the file system is written last. Until then, `blkid` finds nothing, and returns 2.
             // For a partition, it returns 0 and describes only the entry in the table.

@@ -6,7 +6,7 @@ import RADOS
 import Synchronization
 import Wire
 
-/// Reports to the monitors that this gateway serves, and its clients. It does this regularly, and when something changes.
+/// Reports this gateway and its clients to the monitors, periodically and after each change.
 package final class GatewayReporter: Sendable {
     private let cluster: Cluster
     private let place: GatewayReport
@@ -15,16 +15,16 @@ package final class GatewayReporter: Sendable {
     /// True once the monitors may know the gateway.
     private let isKnown = Atomic(false)
 
-    /// A server that only answers one query, such as those that libnbd starts for itself, need not be known.
+    /// The delay before the first report. Short-lived servers, such as those that libnbd starts, need not report.
     private static let start: Duration = .seconds(3)
-    /// Between two reports when nothing changes: people look at what is done with images.
+    /// The time between reports when nothing changes. It keeps the image statistics current for users.
     private static let period: Duration = .seconds(5)
-    /// Between two in any case.
+    /// The minimum time between reports.
     private static let pause: Duration = .seconds(1)
-    /// How long a report waits for its answer, and how long the last one does.
-    private static let (patience, farewell): (Duration, Duration) = (.seconds(10), .seconds(2))
+    /// The timeouts of a regular report and of the final one.
+    private static let (requestTimeout, finalTimeout): (Duration, Duration) = (.seconds(10), .seconds(2))
 
-    /// Starts reporting. `place` has its name and its addresses.
+    /// Starts reporting. `place` holds the gateway's name and addresses.
     init(_ cluster: Cluster, _ place: GatewayReport, _ use: GatewayUse) {
         (self.cluster, self.place, self.use) = (cluster, place, use)
         reporting.withLock { $0 = Task { await self.run() } }
@@ -33,31 +33,31 @@ package final class GatewayReporter: Sendable {
     private func run() async {
         do { try await Task.sleep(for: Self.start) } catch { return }
         async let _ = followCephClients()
-        let (bells, bell) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
+        let (wakeups, wakeup) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
         let timer = cluster.loop.scheduleRepeatedTask(initialDelay: .zero, delay: TimeAmount(Self.period)) { _ in
-            bell.yield()
+            wakeup.yield()
         }
         defer { timer.cancel() }
-        use.onChange { bell.yield() }
-        for await _ in bells {
+        use.onChange { wakeup.yield() }
+        for await _ in wakeups {
             var report = place
             await use.tell(&report)
             isKnown.store(true, ordering: .relaxed)
-            if await say(report, Self.patience) { use.told(report.takeovers.count) }
+            if await send(report, Self.requestTimeout) { use.told(report.takeovers.count) }
             do { try await Task.sleep(for: Self.pause) } catch { return }
         }
     }
 
-    /// Looks up what Ceph's clients do with images. This reads the names of images, which can take a minute while a group is
-    /// inactive, so no report waits for it.
+    /// Fetches the image activity of Ceph's clients. This reads image names, which can take a minute while a PG is
+    /// inactive, so reports do not wait for it.
     private func followCephClients() async {
         while (try? await Task.sleep(for: Self.period)) != nil {
             if let uses = try? await cluster.namedImageUses(for: place.name) { use.update(uses) }
         }
     }
 
-    private func say(_ report: GatewayReport, _ patience: Duration) async -> Bool {
-        let reply = try? await cluster.command(["gateway", "report"], input: report.encoded, timeout: patience)
+    private func send(_ report: GatewayReport, _ requestTimeout: Duration) async -> Bool {
+        let reply = try? await cluster.command(["gateway", "report"], input: report.encoded, timeout: requestTimeout)
         return reply?.errno == 0
     }
 
@@ -67,7 +67,7 @@ package final class GatewayReporter: Sendable {
         guard isKnown.load(ordering: .relaxed) else { return }
         var last = place
         last.isLeaving = true
-        _ = await say(last, Self.farewell)
+        _ = await send(last, Self.finalTimeout)
     }
 
     /// The name of a gateway: its host, followed by the port unless that is the default one, because a host may have several.

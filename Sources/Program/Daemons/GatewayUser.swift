@@ -4,8 +4,8 @@ import RADOS
 import RBD
 
 extension ImageUser {
-    /// The user of images on behalf of an NBD server's clients. These clients find the next run of the server at the
-    /// same address. They are gone when their machine was rebooted.
+    /// The image user that acts for an NBD server's clients. The clients reconnect to the server's next incarnation at
+    /// the same address, but do not survive a reboot of their machine.
     static func gateway(at addresses: [ListenAddress], isShared: Bool, isExclusive: Bool = false) -> ImageUser {
         let seat = ([HostName.current, boot] + addresses.map(\.description)).joined(separator: " ")
         var user = ImageUser(rule: isShared ? .shared : .alone, seat: seat)

@@ -25,7 +25,7 @@ public enum HostAddresses {
         }
     }
 
-    /// The addresses at which other hosts can reach this one, as text for people.
+    /// The addresses at which other hosts can reach this one, as text for messages.
     static var reachable: String {
         let others = all().filter { !Endpoint(host: $0, port: 0).isLoopback }
         return others.isEmpty ? "it has none but loopback" : others.joined(separator: ", ")
@@ -39,8 +39,8 @@ public enum HostAddresses {
             "here \(endpoint.host) is \(address), which no other host reaches. This host has \(reachable)")
     }
 
-    /// This host's address in the first of several networks, separated by commas, in which it has one. `option` is the
-    /// option that they came from.
+    /// This host's address in the first of the comma-separated networks in which it has one. `option` names the option
+    /// in error messages.
     public static func address(in networks: String, option: String) throws(CommandError) -> String {
         try address(in: networks, option: option, among: all())
     }

@@ -6,7 +6,7 @@ import Logging
 import Monitor
 import RADOS
 
-/// The monitor of a host that is one of several. It follows the other monitors, and gets a vote when there are enough.
+/// The monitor of a host in a multi-host cluster. It follows the other monitors, and gets a vote when there are enough.
 struct HostMonitor {
     /// The directory of `nacre up`.
     let directory: String
@@ -14,7 +14,7 @@ struct HostMonitor {
     let name: String?
     /// This host's address.
     let host: String
-    /// True if the user has asked for it, however many others there are.
+    /// True if the user has asked for a monitor, regardless of how many others exist.
     let isWanted: Bool
 
     /// Starts the monitor, and creates it first if the cluster needs one. Returns its name and its address; nil for a
@@ -45,8 +45,8 @@ struct HostMonitor {
         }
     }
 
-    /// Refuses to replace a monitor that the cluster still counts on. If its disk were mounted, it would come back with
-    /// the promises that it has made.
+    /// Refuses to replace a monitor that is still in the map. If its disk were mounted again, it would return with its
+    /// earlier promises.
     private func checkRemoved(_ known: String, _ others: [Endpoint], _ key: KeyChoice) async throws(CommandError) {
         guard !others.isEmpty else { return }
         let connection = try await ClusterConnection.open(monitors: others, key: key, timeoutSeconds: 10)
@@ -94,13 +94,13 @@ struct HostMonitor {
         MonitorConfiguration(directory: "\(directory)/\(Up.monitorPrefix)\(name)", name: name, listen: listen)
     }
 
-    /// Named after this host, with space for a number after the name.
+    /// The monitor's name, derived from the host name. It is short enough for a numeric suffix.
     private static var ownName: String {
         let full = HostName.current, short = full.prefix { $0 != "." }
         return String((short.allSatisfy(\.isNumber) ? full[...] : short).prefix(MonitorBounds.name - 4))
     }
 
-    /// If the monitor ends by itself, the OSDs of the host continue, as long as other monitors can vote.
+    /// If the monitor fails, the host's OSDs continue, as long as other monitors can vote.
     private func surviving(_ monitor: RunningDaemon) -> RunningDaemon {
         RunningDaemon(
             ready: monitor.ready,

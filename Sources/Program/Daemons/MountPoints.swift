@@ -3,15 +3,15 @@ import Commands
 import Glibc
 import Wire
 
-/// Distinguishes a new directory from one whose disk is not mounted. In the latter, a daemon would start again without
-/// the data that the cluster counts on.
+/// Distinguishes a new directory from one whose disk is not mounted. In the latter, a daemon would restart without the
+/// data that the cluster depends on.
 ///
-/// `/etc/fstab` lists the mount points. `nacre up` also leaves a file in the directory below the mounted disk, which is
-/// visible only while the disk is missing. That requires root.
+/// `/etc/fstab` lists the mount points. `nacre up` also leaves a marker file underneath the mount, which is visible
+/// only while the disk is missing. That requires root.
 package enum MountPoints {
-    /// The name of this file. Each line names a directory on the disk.
+    /// The name of the marker file. Each line names a directory on the disk.
     static let mark = "nacre-disk-is-missing"
-    /// How many directories such a file can name.
+    /// How many directories a marker file can name.
     private static let markedLimit = 64
 
     /// Refuses to create something in a directory whose disk is not mounted.
@@ -54,8 +54,8 @@ package enum MountPoints {
         }
     }
 
-    /// Records below the mounted disk of a directory that the disk must be there. This is done only if possible and
-    /// useful: a directory on the system's own disk needs no record, and only root can write one.
+    /// Writes the marker file underneath the mount that holds this directory. Does nothing if the directory is on the
+    /// root file system, or without root privileges.
     static func leaveMark(for directory: String) {
         let path = absolute(directory), mounted = mounted(text(of: "/proc/self/mountinfo"))
         guard let place = ancestors(of: path).first(where: { place in mounted.contains { $0.place == place } }),
@@ -109,7 +109,7 @@ package enum MountPoints {
         return String(decoding: result, as: UTF8.self)
     }
 
-    /// The path without links, as far as it exists.
+    /// The path with symlinks resolved, as far as it exists.
     private static func absolute(_ path: String) -> String {
         var rest: [Substring] = []
         var names = path.split(separator: "/")

@@ -22,7 +22,7 @@ public struct NBDConfiguration: Sendable {
     public var machines: [(path: String, export: String)] = []
     /// The serial numbers of these disks in their guests, by the paths of the sockets. The default is the end of the export's name.
     public var serials: [String: String] = [:]
-    /// Whether images are refused that other clients use.
+    /// Whether images that other clients use are refused.
     public var isExclusive = false
     /// Whether other hosts may reach it.
     public var allowRemote = false
@@ -34,12 +34,11 @@ public struct NBDConfiguration: Sendable {
     public var endsWhenUseless = false
     /// How its event loops wait.
     public var polling = BusyPolling.standard
-    /// The most event loops on which it serves images.
+    /// The maximum number of event loops that serve images.
     public var loops = min(System.coreCount, Self.mostLoops)
-    /// More would each have too little to do, and a connection to every OSD.
+    /// With more loops, each would be underused, and would still need a connection to every OSD.
     public static let mostLoops = 64
 
-    /// A server at these addresses.
     public init(listen: [ListenAddress], sockets: [InheritedSocket] = []) {
         self.listen = listen
         self.sockets = sockets
@@ -59,8 +58,8 @@ public struct NBDConfiguration: Sendable {
             addresses: addresses.map(\.description) + machines.map(\.path))
     }
 
-    /// Refuses addresses that other hosts can reach, unless all clients must prove their identity, or this is
-    /// explicitly allowed.
+    /// Refuses addresses that other hosts can reach, unless all clients must authenticate, or this is explicitly
+    /// allowed.
     fileprivate func check(_ logger: Logger) throws(CommandError) {
         warnOfSerials(logger)
         if let encryption, encryption.isRequired, encryption.knowsClients { return }
@@ -117,11 +116,11 @@ public struct NBDConfiguration: Sendable {
         metrics: MetricsSource? = nil, willStop: @escaping @Sendable () -> Void = {},
         stop: @escaping @Sendable () async -> Void
     ) async throws(CommandError) -> RunningDaemon {
-        var doors: [VirtioBlockServer] = []
+        var virtioServers: [VirtioBlockServer] = []
         let budget = ByteBudget()
         do throws(ListenFailure) {
             for (path, export) in machines {
-                doors.append(
+                virtioServers.append(
                     try directory.machineServer(
                         path: path, export: export, serial: serials[path], sharing: budget, on: loop
                     ) {
@@ -132,7 +131,7 @@ public struct NBDConfiguration: Sendable {
             var bound: [String] = []
             for socket in sockets { bound.append(uri(try await server.listen(on: socket))) }
             for address in listen { bound.append(uri(try await server.listen(on: address))) }
-            let (endsWhenUseless, all) = (endsWhenUseless && doors.isEmpty, doors)
+            let (endsWhenUseless, all) = (endsWhenUseless && virtioServers.isEmpty, virtioServers)
             return RunningDaemon(
                 ready: "nbd " + bound.joined(separator: " "),
                 failed: { await endsWhenUseless ? ServerTracker.end(of: server) : nil },
@@ -148,11 +147,11 @@ public struct NBDConfiguration: Sendable {
                 metrics: metrics,
                 stop: {
                     willStop()
-                    for door in all { await door.stop(within: RunningDaemon.farewell) }
+                    for virtioServer in all { await virtioServer.stop(within: RunningDaemon.shutdownTimeout) }
                     await stop()
                 })
         } catch {
-            for door in doors { await door.stop(within: .zero) }
+            for virtioServer in virtioServers { await virtioServer.stop(within: .zero) }
             await stop()
             throw CommandError(errno: EADDRINUSE, error.description)
         }
@@ -161,9 +160,9 @@ public struct NBDConfiguration: Sendable {
 
 extension RunningDaemon {
     /// How long a stopping NBD server waits for operations in progress.
-    static let farewell: Duration = .seconds(10)
+    static let shutdownTimeout: Duration = .seconds(10)
     /// How long an image waits for another event loop's connection to the cluster, before it is opened on the first loop.
-    private static let patience: Duration = .seconds(3)
+    private static let connectTimeout: Duration = .seconds(3)
 
     /// Starts an NBD server for the images of a cluster. `connected` receives the connection, which ends with the server.
     public static func nbd(
@@ -179,7 +178,7 @@ extension RunningDaemon {
         let loops = GatewayLoops(cluster, atMost: configuration.loops) {
             let another = try await Cluster.connect(
                 monitors: monitors, name: ClientName.own("nbd"), key: key.entry, keyAgain: key.again,
-                timeout: patience, logger: logger)
+                timeout: connectTimeout, logger: logger)
             polling.begin(on: another.loop)
             return another
         }
@@ -199,13 +198,14 @@ extension RunningDaemon {
             server, images, on: cluster.loop, logger, metrics: MetricsSource(cluster, images.use, of: monitors),
             willStop: willStop
         ) {
-            await server.stop(within: farewell)
+            await server.stop(within: shutdownTimeout)
             await reporter.end()
             await loops.shutdown()
         }
     }
 
-    /// Waits as long for monitors that are too few yet as for those that do not answer: after a power cut some hosts are quicker.
+    /// Connects to the cluster. Waits as long for a quorum as for unreachable monitors, because hosts boot at different
+    /// speeds after a power cut.
     static func connect(
         to monitors: [Endpoint], _ key: KeyChoice, _ logger: Logger, as kind: String = "nbd"
     ) async throws(CommandError) -> Cluster {
@@ -240,7 +240,7 @@ extension RunningDaemon {
         let directory = SoleExport(disk)
         let server = await directory.server(on: loop, options: configuration.options(logger))
         return try await configuration.serve(server, directory, on: loop, logger) {
-            await server.stop(within: farewell)
+            await server.stop(within: shutdownTimeout)
             try? await group.shutdownGracefully()
         }
     }

@@ -5,10 +5,10 @@ import Wire
 /// The directory of an OSD has the same number as the OSD in the cluster, so that administrators do not remove the
 /// wrong one. A new OSD gets its number after its directory exists, so the directory is renamed at the next start.
 package enum OSDDirectories {
-    /// Renames directories, and updates the records about them. `save` is called after each one, so that the next start
-    /// can finish an interrupted one.
+    /// Renames directories, and updates their records. `save` is called after each rename, so that the next start can
+    /// finish an interrupted one.
     ///
-    /// Directories that are links or on disks of their own are not renamed. `others` has the names of those that the user has given.
+    /// Symlinks and mount points are not renamed. `others` names the directories whose disks the user has specified.
     package static func rename(
         in directory: String, _ known: inout KnownDaemons, besides others: Set<String>,
         save: (KnownDaemons) throws(CommandError) -> Void
@@ -29,7 +29,7 @@ package enum OSDDirectories {
         }
     }
 
-    /// True when the directory has the new name, including one that it got before a start was interrupted.
+    /// True if the directory now has the new name, including when an interrupted start has already renamed it.
     private static func move(_ path: String, to other: String, of directory: String) -> Bool {
         var (above, own) = (stat(), stat())
         if access(path, F_OK) != 0 { return access(other + "/block", F_OK) == 0 }

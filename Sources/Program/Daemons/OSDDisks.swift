@@ -4,8 +4,8 @@ import Dispatch
 import Glibc
 import Wire
 
-/// The disks that the user has given to OSDs of `nacre up`. The file `disks` has a line for each. So every start finds
-/// them again, and a new OSD does not take the empty place of a missing one.
+/// The disks that the user has assigned to OSDs of `nacre up`. The file `disks` has a line for each. So every start
+/// finds them again, and no new OSD is created in the empty directory of a missing disk.
 ///
 /// | line | the OSD's directory is |
 /// |---|---|
@@ -14,8 +14,8 @@ import Wire
 /// | `osd.2 directory /srv/c` | a link to that directory |
 /// | `osd.3 directory disk.0/osd.3` | a link to that directory on a disk that several OSDs share |
 ///
-/// A shared disk has a line of its own, such as `disk.0 device UUID /dev/sdc`. It is brought to `disk.0` in the same way
-/// as other disks to the directory of their OSD.
+/// A shared disk has a line of its own, such as `disk.0 device UUID /dev/sdc`. It is mounted or linked at `disk.0`, as
+/// other disks are at the directory of their OSD.
 package struct OSDDisks: Sendable {
     package enum Kind: Hashable, Sendable {
         case device(UniqueID)
@@ -96,7 +96,7 @@ package struct OSDDisks: Sendable {
     /// The names of the OSDs that share a disk.
     package func osds(on shared: String) -> [String] { disks.filter { $0.value.shared == shared }.keys.sorted() }
 
-    /// Refuses another number of OSDs than a known disk has.
+    /// Refuses to change the number of OSDs on a known disk.
     private func check(_ number: Int?, against name: String, called path: String) throws(CommandError) {
         let count = max(1, osds(on: name).count)
         guard let number, number != count else { return }
@@ -106,7 +106,7 @@ package struct OSDDisks: Sendable {
         )
     }
 
-    // MARK: New ones
+    // MARK: New disks
 
     /// Checks the disks that the user names, and returns the new ones, each for `number` OSDs. Refuses all if one of them
     /// cannot be used. The disks of OSDs in `removed` may be named again.
@@ -119,13 +119,13 @@ package struct OSDDisks: Sendable {
             return osds.isEmpty ? !removed.contains(name) : !removed.isSuperset(of: osds)
         }
         for named in paths {
-            guard let place = realpath(named, nil) else {
+            guard let location = realpath(named, nil) else {
                 // If a known disk has died, this only affects its own OSD.
                 if disks.values.contains(where: { $0.path == named }) { continue }
                 throw CommandError(errno: errno, "there is no disk \(named): \(String(cString: strerror(errno)))")
             }
-            defer { free(place) }
-            let path = String(cString: place)
+            defer { free(location) }
+            let path = String(cString: location)
             if new.contains(where: { $0.path == path }) {
                 throw CommandError(errno: EINVAL, "the disk \(named) is named twice")
             }
@@ -151,11 +151,12 @@ package struct OSDDisks: Sendable {
     }
 
     /// The device of an OSD, which has one of these names.
-    private static func device(_ names: [String], _ id: UniqueID, for place: String) -> EmptyDisk? {
+    private static func device(_ names: [String], _ id: UniqueID, for location: String) -> EmptyDisk? {
         let devices = names.map { EmptyDisk(path: $0) }
         if let own = devices.first(where: { $0.belongs(to: id) }) { return own }
-        // The directory is created together with the disk's file system. If it does not exist, an empty disk was only named so far.
-        return access(place, F_OK) == 0 ? nil : devices.first { (try? $0.check()) != nil }
+        // The directory is created with the disk's file system. If it is missing, the disk is recorded but not yet
+        // formatted.
+        return access(location, F_OK) == 0 ? nil : devices.first { (try? $0.check()) != nil }
     }
 
     private func kind(of path: String, for osds: Int) throws(CommandError) -> Kind {
@@ -185,7 +186,7 @@ package struct OSDDisks: Sendable {
     }
 
     /// Records a disk for an OSD's directory, or for those of several OSDs that share it.
-    package mutating func give(_ disk: Disk, to osds: [String]) throws(CommandError) {
+    package mutating func assign(_ disk: Disk, to osds: [String]) throws(CommandError) {
         if osds.count == 1 {
             disks[osds[0]] = disk
         } else {
@@ -214,41 +215,41 @@ package struct OSDDisks: Sendable {
 
     // MARK: At every start
 
-    /// Makes the directory of an OSD refer to its disk. Takes as long as the disk needs.
-    package func bring(_ osd: String) async throws(CommandError) {
+    /// Mounts or links the OSD's disk at its directory. There is no timeout.
+    package func attach(_ osd: String) async throws(CommandError) {
         guard let disk = disks[osd] else { return }
-        if let shared = disk.shared { try await mounts.bring(shared, of: self) }
-        let place = "\(directory)/\(osd)"
+        if let shared = disk.shared { try await mounts.attach(shared, of: self) }
+        let location = "\(directory)/\(osd)"
         let result: Result<Void, CommandError> = await withUnsafeContinuation { continuation in
-            // This does not run on a thread that tasks share, because it may hang.
+            // This may hang, so it does not run on the cooperative thread pool.
             DispatchQueue.global().async { [directory] in
                 continuation.resume(
-                    returning: Result { () throws(CommandError) in try Self.bring(disk, to: place, of: directory) })
+                    returning: Result { () throws(CommandError) in try Self.attach(disk, to: location, of: directory) })
             }
         }
         try result.get()
     }
 
-    private static func bring(_ disk: Disk, to place: String, of directory: String) throws(CommandError) {
+    private static func attach(_ disk: Disk, to location: String, of directory: String) throws(CommandError) {
         guard case .device(let id) = disk.kind else {
             guard disk.kind == .directory || isMounted(disk.path) else {
                 throw CommandError(errno: ENODEV, "nothing is mounted at \(disk.path)")
             }
             if disk.shared != nil { try make("\(directory)/\(disk.path)") }
-            guard symlink(disk.path, place) == 0 || errno == EEXIST else {
-                throw CommandError(errno: errno, "cannot make \(place): \(String(cString: strerror(errno)))")
+            guard symlink(disk.path, location) == 0 || errno == EEXIST else {
+                throw CommandError(errno: errno, "cannot make \(location): \(String(cString: strerror(errno)))")
             }
             return
         }
-        if isMounted(place) { return }
-        // Udev knows the disk's present name.
-        guard let device = device([disk.path, "/dev/disk/by-uuid/\(id)"], id, for: place) else {
+        if isMounted(location) { return }
+        // Udev knows the disk's current name.
+        guard let device = device([disk.path, "/dev/disk/by-uuid/\(id)"], id, for: location) else {
             throw CommandError(errno: ENODEV, "its disk is not there: \(id), which was \(disk.path)")
         }
         // The directory is created after the file system.
-        try device.make(id, isNew: access(place, F_OK) != 0, for: directory)
-        try make(place)
-        try DiskMount.mount(device.path, at: place)
+        try device.make(id, isNew: access(location, F_OK) != 0, for: directory)
+        try make(location)
+        try DiskMount.mount(device.path, at: location)
     }
 
     private static func make(_ directory: String) throws(CommandError) {
@@ -264,15 +265,15 @@ package struct OSDDisks: Sendable {
     }
 }
 
-/// Brings each shared disk once: OSDs that start at the same time wait for the same mount.
+/// Mounts each shared disk once: OSDs that start at the same time wait for the same mount.
 private actor SharedMounts {
     private var mounts: [String: Task<Result<Void, CommandError>, Never>] = [:]
 
-    func bring(_ name: String, of disks: OSDDisks) async throws(CommandError) {
+    func attach(_ name: String, of disks: OSDDisks) async throws(CommandError) {
         let mount =
             mounts[name]
             ?? Task {
-                do throws(CommandError) { return .success(try await disks.bring(name)) } catch {
+                do throws(CommandError) { return .success(try await disks.attach(name)) } catch {
                     return .failure(error)
                 }
             }

@@ -7,8 +7,8 @@ import RBD
 import Storage
 import Wire
 
-/// An OSD as a client of its cluster, for those requests of Ceph's clients that concern a second object. It connects
-/// with the first such request.
+/// An OSD's own client of the cluster, for requests from Ceph's clients that involve a second object. It connects on
+/// the first such request.
 actor OSDLookups: CephLookups {
     private let name: String
     private let monitors: [Endpoint]
@@ -153,7 +153,7 @@ actor OSDLookups: CephLookups {
                 reader = ByteReader(
                     try await pool.perform([.assertVersion(status.version), list], on: name, in: scope).last ?? .empty)
             } catch {
-                // It has changed meanwhile.
+                // The object has changed in the meantime.
                 guard error.isAnswer, [Errno.range, Errno.overflow].contains(error.errno) else { throw error }
                 return .retry
             }

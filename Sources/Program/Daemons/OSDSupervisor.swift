@@ -3,21 +3,21 @@ import Commands
 import Logging
 import Wire
 
-/// The OSDs of one process. Each has copies of the others' data, so it continues without those that end.
+/// Supervises the OSDs of one process. They hold copies of each other's data, so the process survives some failures.
 package actor OSDSupervisor {
-    /// The directories of OSDs that serve or that are still expected to start.
+    /// The directories of OSDs that are running or still expected to start.
     private var left: Set<String>
-    /// The serving OSDs, by their directories.
+    /// The running OSDs, by directory.
     private var running: [String: RunningDaemon] = [:]
-    /// OSDs that have served and then ended by themselves. Only a restart of the process can bring them back.
+    /// OSDs that have failed after they started. Only a restart of the process can bring them back.
     private var ended: Set<OSDID> = []
     private let canSpare: @Sendable (Set<OSDID>) async -> Bool
     private let isNeeded: @Sendable () async -> Bool
     private let isRemoved: @Sendable (String) async -> Bool
 
-    /// For the OSDs in these directories, none of which has started yet. `canSpare` tells whether groups can serve
-    /// without the OSDs that have ended. `isNeeded` tells whether the process is useful without any OSD. `isRemoved`
-    /// tells whether the cluster has removed the OSD of a directory.
+    /// Supervises the OSDs in these directories, none of which has started yet. `canSpare` returns whether all PGs can
+    /// serve without the failed OSDs. `isNeeded` returns whether the process is useful without any OSD. `isRemoved`
+    /// returns whether the cluster has removed the OSD of a directory.
     package init(
         _ directories: [String], canSpare: @escaping @Sendable (Set<OSDID>) async -> Bool,
         isNeeded: @escaping @Sendable () async -> Bool = { false },
@@ -29,7 +29,7 @@ package actor OSDSupervisor {
         self.isRemoved = isRemoved
     }
 
-    /// Adds a serving OSD. The result is a daemon that fails only if this OSD was the last one, or groups cannot serve without it.
+    /// Adds a running OSD. The returned daemon fails only if this OSD was the last one, or PGs cannot serve without it.
     package func add(_ osd: RunningDaemon, _ id: OSDID, in directory: String) -> RunningDaemon {
         left.insert(directory)
         running[directory] = osd
@@ -42,10 +42,11 @@ package actor OSDSupervisor {
             stop: { await self.stop(directory) })
     }
 
-    /// If too few are left, the process ends, so that its supervisor restarts everything. Otherwise, clients would wait forever.
+    /// If too few OSDs are left, the process exits, so that the service manager restarts everything. Otherwise, clients
+    /// would wait forever.
     private func hasEnded(_ id: OSDID, in directory: String, _ error: CommandError) async -> CommandError? {
         ended.insert(id)
-        // Its sockets would keep the others waiting for it, while a refused connection proves to them that it is gone.
+        // Open sockets would keep its peers waiting. A refused connection shows them that it is gone.
         await stop(directory)
         let last: CommandError?
         if await isRemoved(directory) {
@@ -63,7 +64,7 @@ package actor OSDSupervisor {
         return nil
     }
 
-    /// An OSD cannot start. Returns the reason if none is left.
+    /// Handles an OSD that cannot start. Returns the error if no OSD is left.
     func cannotStart(_ directory: String, _ error: CommandError) async -> CommandError? {
         await isRemoved(directory) ? leave(directory, error) : goOn(without: directory, error)
     }
@@ -73,7 +74,7 @@ package actor OSDSupervisor {
         return left.isEmpty ? error : nil
     }
 
-    /// An OSD cannot start, or has ended by itself. Returns the reason if none is left.
+    /// Handles an OSD that cannot start or has failed. Returns the error if no OSD is left.
     package func goOn(without directory: String, _ error: CommandError) -> CommandError? {
         if let last = leave(directory, error) { return last }
         DaemonLog.logger("up").error(
@@ -84,7 +85,7 @@ package actor OSDSupervisor {
         return nil
     }
 
-    /// The serving OSDs no longer wait for the others. False when none is serving.
+    /// Stops waiting for OSDs that are still starting. Returns false if none is running.
     func goOnWithoutHanging() -> Bool {
         guard !running.isEmpty else { return false }
         for directory in left.filter({ running[$0] == nil }).sorted() {
@@ -98,6 +99,6 @@ package actor OSDSupervisor {
         return true
     }
 
-    /// The first caller stops it.
+    /// Only the first call stops the OSD.
     private func stop(_ directory: String) async { await running.removeValue(forKey: directory)?.stop() }
 }

@@ -19,12 +19,13 @@ public enum ProcessRunner {
         case renewal
     }
 
-    /// Runs the daemons that `start` starts. `announce` gets a line for each daemon that serves, and `last` when all
-    /// do. On SIGHUP, the daemons read their files again. On `LocalServices.renewal`, they stop, and this process continues as
-    /// the program that is installed now. Returns after SIGTERM or SIGINT, or when its terminal is
-    /// closed, as soon as everything is stopped. With `endsWhenReady`, it also returns once all daemons serve. Throws
-    /// the error that made a daemon fail. The process exits at the latest `endingSeconds` seconds after any of these.
-    /// `metrics` is the endpoint for Prometheus.
+    /// Runs the daemons that `start` starts. `announce` gets a line for each daemon that is ready, and `last` when all
+    /// are. On SIGHUP, the daemons reload their files. On `LocalServices.renewal`, they stop, and the process executes
+    /// the currently installed program.
+    ///
+    /// After SIGTERM or SIGINT, or when the terminal closes, this stops all daemons and returns. With `endsWhenReady`,
+    /// it does the same once all daemons are ready. If a daemon fails, this throws its error. In each case, the process
+    /// exits within `endingSeconds` seconds. `metrics` is the server for Prometheus.
     public static func run(
         last: String? = nil, endsWhenReady: Bool = false, endingSeconds: Int = 60, metrics: MetricsServer? = nil,
         announce: @Sendable (String) -> Void,
@@ -78,7 +79,7 @@ public enum ProcessRunner {
             case .allServing:
                 if let last { announce(last) }
                 if endsWhenReady { break loop }
-                ServiceManager.tell(.ready)
+                ServiceManager.notify(.ready)
                 Task { await giveBackMemory() }
             case .failed(let error):
                 failure = error
@@ -92,16 +93,15 @@ public enum ProcessRunner {
                 for daemon in running { await daemon.reload() }
             }
         }
-        ServiceManager.tell(.stopping)
+        ServiceManager.notify(.stopping)
         end(after: endingSeconds, status: failure?.errno ?? ETIMEDOUT)
         for daemon in running.reversed() { await daemon.stop() }
         if let failure { throw failure }
         if isRenewed { throw successor.begin() }
     }
 
-    /// Exits the process if it still exists then. A disk that does not answer prevents its daemon from stopping, and
-    /// RocksDB prevents the process from ending. The supervisor that must restart it would wait forever. Acknowledged
-    /// data is on the disks.
+    /// Forces the process to exit after a timeout. A hung disk prevents its daemon from stopping, and RocksDB then
+    /// prevents a normal exit, so the service manager would wait forever. Acknowledged data is already on disk.
     private static func end(after seconds: Int, status: Int32) {
         let end = DispatchTime.now() + .seconds(seconds)
         // The log may be on that disk, too.
@@ -130,7 +130,7 @@ public enum ProcessRunner {
     }
 
     /// Starting takes several times the memory that is needed afterwards: an OSD reads through its journal, and most of
-    /// the code never runs again. After that, groups peer and count their objects, which takes less.
+    /// the code never runs again. After that, PGs peer and count their objects, which takes less.
     private static func giveBackMemory() async {
         nacre_memory_give_back()
         try? await Task.sleep(for: .seconds(5))
@@ -161,18 +161,18 @@ private struct Terminal {
     }
 }
 
-/// The program that this process continues as: the one that is then at the path of this program.
+/// The program that replaces this process: the executable that is then installed at this program's path.
 private struct Successor {
     private let path: String?
     private let ignoresHangup: Bool
 
-    /// Must be created at the start, because the path is lost when another program takes its place.
+    /// Must be created at startup, because the path is lost when the executable is replaced.
     init(ignoresHangup: Bool) {
         path = LocalFile.target(ofLink: "/proc/self/exe")
         self.ignoresHangup = ignoresHangup
     }
 
-    /// Begins it, with the same arguments and environment. Returns only if that fails.
+    /// Executes the program with the same arguments and environment. Returns only on failure.
     func begin() -> CommandError {
         let failure = path.map { nacre_continue_as($0, CommandLine.unsafeArgv, ignoresHangup ? 1 : 0) } ?? ENOENT
         return CommandError(

@@ -9,18 +9,17 @@ import S3Gateway
 import SecureTransport
 import Wire
 
-/// Where and how an S3 gateway serves.
+/// The address and options of an S3 gateway.
 public struct S3Configuration: Sendable {
-    /// Where it listens.
+    /// The listen address.
     public var listen: Endpoint
-    /// Names of hosts before which the name of a bucket may stand.
+    /// The domains for virtual-hosted-style requests, in which the bucket name precedes the domain.
     public var domains: [String] = []
-    /// A directory with the certificate that it shows, as for NBD; nil for HTTP without encryption.
+    /// A directory with the server's certificate, as for NBD; nil for plain HTTP.
     public var certificates: String?
-    /// How it waits.
+    /// How its event loop waits.
     public var polling = BusyPolling.standard
 
-    /// A gateway at this address.
     public init(listen: Endpoint) { self.listen = listen }
 
     fileprivate func encryption() throws(CommandError) -> TLSContext? {
@@ -46,8 +45,8 @@ extension RunningDaemon {
     }
 }
 
-/// An S3 gateway, which starts again when other gateways have blocklisted it: they do so when it was cut off for so long
-/// that it seemed to have ended.
+/// An S3 gateway that restarts when other gateways have blocklisted it. They do so when it has been unreachable for so
+/// long that it appears dead.
 private actor S3Daemon {
     private var configuration: S3Configuration
     private let monitors: [Endpoint]
@@ -55,11 +54,11 @@ private actor S3Daemon {
     private let logger = DaemonLog.logger("s3")
     private var run: Run?
     private var restart: Task<Void, Never>?
-    /// Runs for which the cluster carries out nothing more.
+    /// The client instances that the cluster has blocklisted.
     private var ended: Set<UInt64> = []
     private var isStopped = false
 
-    /// What belongs to one connection with the cluster.
+    /// The state of one client instance, that is, of one connection to the cluster.
     private struct Run {
         var cluster: Cluster
         var store: S3Store
@@ -76,14 +75,14 @@ private actor S3Daemon {
         }
     }
 
-    /// The time between two attempts to start again.
+    /// The time between restart attempts.
     private static let pause: Duration = .seconds(1)
 
     init(_ configuration: S3Configuration, monitors: [Endpoint], _ key: KeyChoice) {
         (self.configuration, self.monitors, self.key) = (configuration, monitors, key)
     }
 
-    /// Begins to serve. Returns the address with the port that the system chose, which it keeps.
+    /// Starts serving. Returns the address with the port that the system chose. Restarts keep that port.
     func start() async throws(CommandError) -> Endpoint {
         let encryption = try configuration.encryption()
         let cluster = try await RunningDaemon.connect(to: monitors, key, logger, as: "s3")
@@ -101,7 +100,7 @@ private actor S3Daemon {
 
     private func serve(_ encryption: TLSContext?, _ cluster: Cluster) async throws(CommandError) -> (Run, Endpoint) {
         configuration.polling.begin(on: cluster.loop)
-        // They say whether reads prefer this host.
+        // The settings determine whether reads prefer this host.
         cluster.followClientSettings(for: self)
         let pools = try await S3Administration.pools(of: cluster)
         let number: UInt64
@@ -137,7 +136,7 @@ private actor S3Daemon {
         }
     }
 
-    /// The cluster carries out nothing more for this run.
+    /// Handles the blocklisting of a client instance.
     private func ended(_ number: UInt64) {
         ended.insert(number)
         guard !isStopped, restart == nil, run?.store.run == number else { return }
@@ -180,7 +179,7 @@ private actor S3Daemon {
         isStopped = true
         restart?.cancel()
         await restart?.value
-        await run?.stop(within: RunningDaemon.farewell)
+        await run?.stop(within: RunningDaemon.shutdownTimeout)
         run = nil
     }
 }

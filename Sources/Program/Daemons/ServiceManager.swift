@@ -6,7 +6,7 @@ import NBD
 /// systemd, as described in sd_notify(3) and sd_listen_fds(3).
 public enum ServiceManager {
     /// The notifications.
-    package enum News: String {
+    package enum Notification: String {
         /// Everything serves.
         case ready = "READY=1"
         /// The process is about to end.
@@ -41,14 +41,14 @@ public enum ServiceManager {
     private static func number(_ variable: String) -> Int32? { getenv(variable).flatMap { Int32(String(cString: $0)) } }
 
     /// Sends a notification to the socket that the environment names, if there is one.
-    static func tell(_ news: News) {
+    static func notify(_ notification: Notification) {
         guard let socket = getenv("NOTIFY_SOCKET") else { return }
-        tell(news, at: String(cString: socket))
+        notify(notification, at: String(cString: socket))
     }
 
-    /// Sends a notification to the socket with this path. A path that begins with `@` has no file. If the receiver does
-    /// not listen, this does not wait. If the receiver's queue is full, it waits for a few seconds.
-    package static func tell(_ news: News, at path: String) {
+    /// Sends a notification to the socket with this path. A leading `@` denotes an abstract socket. If the receiver
+    /// does not listen, this does not wait. If the receiver's queue is full, it waits for a few seconds.
+    package static func notify(_ notification: Notification, at path: String) {
         var address = sockaddr_un()
         address.sun_family = sa_family_t(AF_UNIX)
         var name = Array(path.utf8)
@@ -58,11 +58,11 @@ public enum ServiceManager {
         let descriptor = socket(AF_UNIX, Int32(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         guard descriptor >= 0 else { return }
         defer { close(descriptor) }
-        var patience = timeval(tv_sec: 5, tv_usec: 0)
-        setsockopt(descriptor, SOL_SOCKET, SO_SNDTIMEO, &patience, socklen_t(MemoryLayout<timeval>.size))
-        // The name of a socket without a file ends with the address.
+        var timeout = timeval(tv_sec: 5, tv_usec: 0)
+        setsockopt(descriptor, SOL_SOCKET, SO_SNDTIMEO, &timeout, socklen_t(MemoryLayout<timeval>.size))
+        // An abstract socket's name has no terminator: the address length delimits it.
         let length = socklen_t(MemoryLayout<sa_family_t>.size + name.count)
-        let text = Array(news.rawValue.utf8)
+        let text = Array(notification.rawValue.utf8)
         withUnsafePointer(to: &address) { pointer in
             pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
                 while sendto(descriptor, text, text.count, Int32(MSG_NOSIGNAL), $0, length) < 0, errno == EINTR {}

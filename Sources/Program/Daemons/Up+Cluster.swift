@@ -7,17 +7,17 @@ import Monitor
 import RADOS
 import Wire
 
-/// The cluster of this host, as its daemons need to know it.
+/// What the daemons of this host need to know about their cluster.
 struct Home: Sendable {
     /// The addresses of the monitors.
     var monitors: [Endpoint]
-    /// The key that new OSDs show to them.
+    /// The key with which new OSDs authenticate to the monitors.
     var key: KeyChoice
     /// The address of this host where its OSDs listen.
     var host: String
-    /// True if other hosts may have monitors, which start at their own time.
+    /// True if other hosts may have monitors, which start independently.
     var isOfSeveral = false
-    /// Called once this host serves.
+    /// Called once this host is ready.
     var settled: @Sendable () async throws(CommandError) -> Void = {}
 }
 
@@ -40,14 +40,14 @@ extension Up {
             member = try Membership(in: directory)
         }
         guard let member, !member.isAlone else { return try await begin(plan, serving) }
-        var home = try await goOn(as: member, plan, serving)
+        var home = try await rejoin(as: member, plan, serving)
         if guest == nil { guest = try Guest(unfinishedIn: directory) }
         if let guest {
             home.settled = { [home] () async throws(CommandError) in
                 do throws(CommandError) { try await guest.end(monitors: home.monitors, key: home.key) } catch {
                     DaemonLog.logger("up").warning("the token stays good for the rest of its hour: \(error)")
                 }
-                tellCommands()
+                printClientSetup()
             }
         }
         return home
@@ -77,7 +77,7 @@ extension Up {
                 + HostAddresses.all().joined(separator: ", "))
     }
 
-    // MARK: A cluster of this host
+    // MARK: A single-host cluster
 
     /// Starts the only monitor of a cluster that is new, or that was only for this host until now.
     private func begin(
@@ -116,7 +116,7 @@ extension Up {
         try member.save(in: directory)
         if makesKeys {
             home.settled = { [home] () async throws(CommandError) in
-                tellCommands()
+                printClientSetup()
                 say(try await Self.asking(home) { asked throws(CommandError) in try await asked.invitation() })
             }
         }
@@ -130,9 +130,9 @@ extension Up {
     }
 
     /// The key of the NBD server. It has its own key, so that the administrator's can be changed. If the directory has
-    /// none, as with an earlier release, or if it `isRefused`, the administrator's key is used to get one.
+    /// none, as with an earlier release, or if `isRefused` is true, the administrator's key is used to get one.
     func serverKey(_ home: Home, isRefused: Bool = false) async throws(CommandError) -> KeyChoice {
-        // The name can be as long as any that a host can have.
+        // The name has space for the longest host name.
         let name = Self.serverEntity
         let own = Membership.key(of: name, in: directory), administrator = Membership.key(in: directory)
         if own.entry != nil, !isRefused { return own }
@@ -145,7 +145,7 @@ extension Up {
                 try await asked.key(of: name, serverCapabilities)
             }
         } catch {
-            // A key that may not create others may still open disks.
+            // A key that may not create other keys may still open images.
             guard error.errno == EACCES else { throw error }
             return administrator
         }
@@ -158,7 +158,7 @@ extension Up {
             "no other host reaches the monitor at \(listen): if there are any, give --mon-listen ADDRESS")
     }
 
-    /// Enables authentication in a new cluster before any other host can reach it. This can be repeated.
+    /// Enables authentication in a new cluster before any other host can reach it. This is idempotent.
     private func makeKeys(_ monitorDirectory: String) async throws(CommandError) {
         let (monitor, place) = try await RunningDaemon.monitorServing(
             MonitorConfiguration(directory: monitorDirectory, listen: Endpoint(host: "127.0.0.1", port: 0)))
@@ -193,10 +193,10 @@ extension Up {
         return try result.get()
     }
 
-    // MARK: One of several hosts
+    // MARK: A multi-host cluster
 
     /// Starts with the existing membership, or with the one that the host has just got by joining.
-    private func goOn(
+    private func rejoin(
         as found: Membership, _ plan: Plan, _ serving: @Sendable (RunningDaemon) -> Void
     ) async throws(CommandError) -> Home {
         var member = found
@@ -227,9 +227,9 @@ extension Up {
             home.monitors.insert(place, at: plan.monitor == nil ? home.monitors.count : 0)
             member.known.monitor = name
             if monitorListen?.isLoopback != true { member.monitor = .at(place) }
-            try Membership.change(in: directory) { there in
-                there.known.monitor = name
-                if monitorListen?.isLoopback != true { there.monitor = .at(place) }
+            try Membership.change(in: directory) { stored in
+                stored.known.monitor = name
+                if monitorListen?.isLoopback != true { stored.monitor = .at(place) }
             }
         }
         return home
@@ -262,11 +262,11 @@ extension Up {
                 do throws(CommandError) { try Membership.change(in: directory) { $0.follow(monitors) } } catch {
                     DaemonLog.logger("up").warning("where the monitors are cannot be noted: \(error)")
                 }
-                do { try await Task.sleep(for: Self.notingPeriod) } catch { return }
+                do { try await Task.sleep(for: Self.refreshPeriod) } catch { return }
             }
         }
     }
 
     /// The time between two checks of the voting monitors.
-    private static let notingPeriod: Duration = .seconds(5)
+    private static let refreshPeriod: Duration = .seconds(5)
 }

@@ -8,7 +8,7 @@ import S3
 import Wire
 
 extension Up {
-    /// The machine's name, which can be as long as any that a host can have.
+    /// The host name, truncated to a length that fits any valid one.
     private static var machine: String { String(HostName.current.prefix(200)) }
 
     /// The entity of the NBD server.
@@ -19,8 +19,8 @@ extension Up {
         return name
     }
 
-    /// The capabilities of its key: to use images, and the pools of S3 where this host serves it, and to get the new keys of this host after
-    /// somebody has changed them.
+    /// The capabilities of the server's key: to use images, to use the S3 pools if this host serves S3, and to fetch
+    /// this host's keys after they have been rotated.
     var serverCapabilities: [String: String] {
         let pools = s3 == nil ? [] : [S3Store.indexPool, S3Store.dataPool]
         let grants = ["profile rbd"] + pools.map { "allow rwx pool=\($0)" }
@@ -40,7 +40,8 @@ extension Up {
                     try await renewKeys(cluster)
                     isAllowed = true
                 } catch {
-                    // A host of an earlier release has a key that is only for images. Monitors of that release know nothing else.
+                    // A host set up by an earlier release has a key only for images. Monitors of that release know no
+                    // other kind.
                     if error.errno == EACCES, !isAllowed { isAllowed = await allowRenewal(home) }
                 }
                 do { try await Task.sleep(for: Self.renewalPeriod) } catch { return }

@@ -7,36 +7,36 @@ import RADOS
 import Wire
 
 extension Up {
-    /// How long the start continues to wait for OSDs after the last one that made progress.
-    private static let endingSeconds: Duration = .seconds(10)
+    /// How long startup waits for the remaining OSDs after the last one made progress.
+    private static let startupTimeout: Duration = .seconds(10)
 
-    /// An event that the start waits for.
+    /// An event that startup waits for.
     private enum Progress: Sendable {
         case serves
-        /// An OSD cannot start. The reason is set if no other is left.
+        /// An OSD cannot start. The error is set if no other OSD is left.
         case ended(CommandError?)
-        /// Some time has passed since this many OSDs were waited for.
+        /// A timeout, which was armed while this many OSDs were still starting.
         case late(waiting: Int)
     }
 
     func startOSDs(
         _ plan: Plan, _ home: Home, _ serving: @escaping @Sendable (RunningDaemon) -> Void
     ) async throws(CommandError) {
-        let companions = OSDSupervisor(plan.names.map { directory + "/" + $0 }) {
+        let supervisor = OSDSupervisor(plan.names.map { directory + "/" + $0 }) {
             await canSpare($0, home)
         } isNeeded: {
             await isNeeded(home)
         } isRemoved: {
             await forget(removed: $0, home)
         }
-        for name in plan.removed { Task { await startAgain(name, plan, home, companions, serving) } }
+        for name in plan.removed { Task { await startAgain(name, plan, home, supervisor, serving) } }
         if plan.names.isEmpty { return }
         let (progress, sink) = AsyncStream.makeStream(of: Progress.self)
         // New OSDs start in sequence, so that they get the same numbers as their directories.
         let new = plan.names.filter { plan.isNew($0, in: directory) }
         for row in plan.names.filter({ !new.contains($0) }).map({ [$0] }) + [new] {
             Task {
-                for name in row { sink.yield(await startOSD(name, plan, home, companions, serving)) }
+                for name in row { sink.yield(await startOSD(name, plan, home, supervisor, serving)) }
             }
         }
         var waiting = plan.names.count
@@ -50,34 +50,34 @@ extension Up {
                 }
                 waiting -= 1
             case .late(let before):
-                // A setup ends when it is ready, and would leave its new disks half done.
+                // A setup exits once it is ready, which would leave its new disks half initialised.
                 guard !isSetup || plan.newDisks.isEmpty else { continue }
-                guard before == waiting, await companions.goOnWithoutHanging() else { continue }
+                guard before == waiting, await supervisor.goOnWithoutHanging() else { continue }
                 waiting = 0
             }
             if waiting == 0 { break }
             Task { [waiting] in
-                try? await Task.sleep(for: Self.endingSeconds)
+                try? await Task.sleep(for: Self.startupTimeout)
                 sink.yield(.late(waiting: waiting))
             }
         }
     }
 
     private func startOSD(
-        _ name: String, _ plan: Plan, _ home: Home, _ companions: OSDSupervisor,
+        _ name: String, _ plan: Plan, _ home: Home, _ supervisor: OSDSupervisor,
         _ serving: @Sendable (RunningDaemon) -> Void
     ) async -> Progress {
-        let place = "\(directory)/\(name)"
+        let path = "\(directory)/\(name)"
         var configuration = OSDConfiguration(
-            directory: place, monitors: home.monitors, listen: Endpoint(host: home.host, port: 0),
+            directory: path, monitors: home.monitors, listen: Endpoint(host: home.host, port: 0),
             machine: HostName.current)
         configuration.capacity = capacity
         configuration.journalSize = journalSize
         configuration.key = home.key.entry
         do throws(CommandError) {
-            try await plan.disks.bring(name)
-            if let known = plan.known.stores[name], access(place + "/block", F_OK) != 0 {
-                throw CommandError(errno: ENODEV, "the store of \(known.osd) is missing in \(place): mount its disk")
+            try await plan.disks.attach(name)
+            if let known = plan.known.stores[name], access(path + "/block", F_OK) != 0 {
+                throw CommandError(errno: ENODEV, "the store of \(known.osd) is missing in \(path): mount its disk")
             }
             if let disk = plan.disks.sharedDisk(of: name) {
                 configuration.disk = disk
@@ -85,11 +85,11 @@ extension Up {
             }
             configuration.neighbours = neighbours(of: name, plan)
             let osd = try await RunningDaemon.osdServing(configuration, polling: polling)
-            note { $0.known.stores[name] = KnownDaemons.Store(id: osd.store, osd: osd.id) }
-            serving(await companions.add(osd.daemon, osd.id, in: place))
+            record { $0.known.stores[name] = KnownDaemons.Store(id: osd.store, osd: osd.id) }
+            serving(await supervisor.add(osd.daemon, osd.id, in: path))
             return .serves
         } catch {
-            return .ended(await companions.cannotStart(place, error))
+            return .ended(await supervisor.cannotStart(path, error))
         }
     }
 
@@ -104,8 +104,8 @@ extension Up {
         return plan.names.count { device($0) ?? (plan.disks.disks[$0] == nil ? common : nil) == own }
     }
 
-    /// The capacity of each OSD on a shared disk. The space that some of them have already taken is part of it, so all
-    /// get the same.
+    /// The capacity of each OSD on a shared disk. Space that they have already allocated counts too, so all get the
+    /// same.
     private func share(of disk: String, _ plan: Plan) -> ByteCount? {
         var space = statvfs()
         guard statvfs("\(directory)/\(disk)", &space) == 0 else { return nil }
@@ -117,7 +117,7 @@ extension Up {
         return ByteCount((UInt64(space.f_bavail) * UInt64(space.f_frsize) + taken) / UInt64(osds.count))
     }
 
-    private func note(_ change: (inout Membership) -> Void) {
+    private func record(_ change: (inout Membership) -> Void) {
         do throws(CommandError) { try Membership.change(in: directory, change) } catch {
             DaemonLog.logger("up").warning("it cannot be noted which OSDs this host has: \(error)")
         }
@@ -127,27 +127,27 @@ extension Up {
 
     /// A removed OSD is not started, unless the monitors know it again: they may have used an older copy of the maps for a while.
     private func startAgain(
-        _ name: String, _ plan: Plan, _ home: Home, _ companions: OSDSupervisor,
+        _ name: String, _ plan: Plan, _ home: Home, _ supervisor: OSDSupervisor,
         _ serving: @Sendable (RunningDaemon) -> Void
     ) async {
         guard let store = plan.known.stores[name], let map = await map(home), map.osds[store.osd]?.uuid == store.id
         else { return }
-        _ = await startOSD(name, plan, home, companions, serving)
+        _ = await startOSD(name, plan, home, supervisor, serving)
     }
 
-    /// Whether the cluster has removed the OSD of a directory. If so, later starts omit it, and create no other in its place.
-    private func forget(removed place: String, _ home: Home) async -> Bool {
-        let name = String(place.dropFirst(directory.count + 1))
+    /// Whether the cluster has removed the OSD of a directory. If so, later starts skip it, and do not replace it.
+    private func forget(removed path: String, _ home: Home) async -> Bool {
+        let name = String(path.dropFirst(directory.count + 1))
         guard let store = try? Membership(in: directory)?.known.stores[name], let map = await map(home),
             map.osds[store.osd]?.uuid != store.id
         else { return false }
-        note { member in
+        record { member in
             guard member.known.stores[name]?.isRemoved == false else { return }
             member.known.stores[name]?.isRemoved = true
             member.osds = member.osds.map { max(0, $0 - 1) }
         }
         DaemonLog.logger("up").notice(
-            "\(store.osd) was removed from the cluster, which does not need \(place) any more")
+            "\(store.osd) was removed from the cluster, which does not need \(path) any more")
         return true
     }
 
@@ -163,10 +163,10 @@ extension Up {
         return map
     }
 
-    /// Without a map, nothing is known that would prevent the process from continuing.
+    /// Without a map, the process assumes that it can continue.
     private func canSpare(_ osds: Set<OSDID>, _ home: Home) async -> Bool { await map(home)?.canSpare(osds) ?? true }
 
-    /// Whether this host is useful without any OSD: other hosts have OSDs and count on its monitor, and its virtual
+    /// Whether this host is useful without any OSD: other hosts have OSDs and depend on its monitor, and its virtual
     /// machines get their disks from its gateway.
     private func isNeeded(_ home: Home) async -> Bool {
         guard home.isOfSeveral else { return false }

@@ -7,7 +7,7 @@ extension Up {
     /// The time between two attempts to serve S3.
     private static let s3Period: Duration = .seconds(5)
 
-    /// Serves S3. Where that is not possible, this is logged and tried again: everything else on this host goes on without it.
+    /// Starts the S3 gateway. A failure is logged and retried, and does not affect the other daemons of this host.
     func startS3(
         _ s3: S3Configuration, _ home: Home, _ serving: @escaping @Sendable (RunningDaemon) -> Void
     ) async {
@@ -27,7 +27,7 @@ extension Up {
         }
     }
 
-    /// Why S3 cannot be served; nil once it is.
+    /// Tries once to start the S3 gateway. Returns the error, or nil on success.
     private func tryS3(
         _ s3: S3Configuration, _ home: Home, _ serving: @Sendable (RunningDaemon) -> Void, isRefused: Bool = false
     ) async -> CommandError? {
@@ -41,7 +41,7 @@ extension Up {
         }
     }
 
-    /// Makes the pools of S3, and lets the key of this host use them. That key may do neither itself.
+    /// Creates the S3 pools, and grants this host's key access to them. That key cannot do either itself.
     private func prepareS3(_ home: Home) async throws(CommandError) {
         let administrator = Membership.key(in: directory)
         guard administrator.entry != nil else { return }
@@ -61,7 +61,7 @@ extension Up {
             await connection.close()
             try result.get()
         } catch {
-            // Where this host's key of the administrator is an old one, another host may have done it.
+            // This host's administrator key may be outdated, but another host may have prepared the pools.
             guard error.errno == EACCES else { throw error }
         }
     }

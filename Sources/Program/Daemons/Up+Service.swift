@@ -3,15 +3,15 @@ import Commands
 import Glibc
 import Logging
 
-/// `nacre up` as a service that does not run as root. Everything that requires root is done before: once at the setup
-/// of the host, and at each start for its disks.
+/// `nacre up` as a service that does not run as root. The steps that require root run beforehand: once when the host is
+/// set up, and at each start for its disks.
 extension Up {
     /// The directory with all data of the service.
     public static let serviceDirectory = "/var/lib/nacre"
 
-    /// Its settings `ProtectHome` and `PrivateTmp` hide these directories from the service.
+    /// The service's settings `ProtectHome` and `PrivateTmp` hide these directories from it.
     private static let hiddenFromService = ["/home", "/root", "/run/user", "/tmp", "/var/tmp"]
-    /// How long a missing disk is waited for, during the first minutes after a boot.
+    /// How long to wait for a missing disk during the first minutes after a boot.
     private static let lateDiskTimeout: Duration = .seconds(30)
     private static let bootSeconds = 300
 
@@ -29,7 +29,7 @@ extension Up {
             for (name, disk) in disks.disks {
                 guard case .device = disk.kind else { continue }
                 group.addTask {
-                    do throws(CommandError) { try await bring(name, of: disks, until: deadline) } catch {
+                    do throws(CommandError) { try await attach(name, of: disks, until: deadline) } catch {
                         DaemonLog.logger("up").error("\(directory)/\(name): \(error.description)")
                     }
                 }
@@ -37,12 +37,12 @@ extension Up {
         }
     }
 
-    /// systemd does not wait for a disk that only a controller, multipath or LVM brings later.
-    private static func bring(
+    /// Retries until the deadline: systemd does not wait for disks that a controller, multipath or LVM provides late.
+    private static func attach(
         _ name: String, of disks: OSDDisks, until deadline: ContinuousClock.Instant
     ) async throws(CommandError) {
         while true {
-            do throws(CommandError) { return try await disks.bring(name) } catch {
+            do throws(CommandError) { return try await disks.attach(name) } catch {
                 guard error.errno == ENODEV, .now < deadline else { throw error }
             }
             do { try await Task.sleep(for: .milliseconds(500)) } catch { throw CommandError(error) }
@@ -53,16 +53,15 @@ extension Up {
     func checkVisibleToService(_ disks: [OSDDisks.Disk]) throws(CommandError) {
         guard isSetup, Self.absolute(directory) == Self.serviceDirectory else { return }
         for disk in disks {
-            for place in Self.hiddenFromService where (disk.path + "/").hasPrefix(place + "/") {
+            for location in Self.hiddenFromService where (disk.path + "/").hasPrefix(location + "/") {
                 throw CommandError(
                     errno: EINVAL,
-                    "the service cannot see \(disk.path): choose a directory outside \(place), such as in /srv")
+                    "the service cannot see \(disk.path): choose a directory outside \(location), such as in /srv")
             }
         }
     }
 
-    /// Refuses a directory that another process uses, before anything is changed. The directory then belongs to this
-    /// process until it ends.
+    /// Locks the directory until this process exits. Throws if another process uses it, before anything is changed.
     func claim() throws(CommandError) {
         let descriptor = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard descriptor >= 0, flock(descriptor, LOCK_EX | LOCK_NB) != 0 else { return }
@@ -77,7 +76,7 @@ extension Up {
     }
 
     /// Prints how commands find the cluster. After a setup of the host, they find it automatically.
-    func tellCommands() {
+    func printClientSetup() {
         guard !isSetup else { return }
         let path = Self.absolute(directory)
         say(
@@ -110,8 +109,8 @@ extension Up {
     }
 
     private static func absolute(_ path: String) -> String {
-        let place = realpath(path, nil)
-        defer { free(place) }
-        return place.map { String(cString: $0) } ?? path
+        let location = realpath(path, nil)
+        defer { free(location) }
+        return location.map { String(cString: $0) } ?? path
     }
 }

@@ -8,8 +8,8 @@ import OSD
 import RADOS
 import Wire
 
-/// The parts of a cluster on one host, in one process: a monitor, or the address of one elsewhere, OSDs and an NBD
-/// server, in one directory.
+/// Runs the daemons of one host in one process and one directory: a monitor (or the address of a remote one), OSDs and
+/// an NBD server.
 ///
 /// | path | contents |
 /// |---|---|
@@ -19,11 +19,11 @@ import Wire
 /// | `disks` | see `OSDDisks` |
 /// | `nbd.sock` | the socket of the NBD server, if the cluster has several hosts |
 ///
-/// `cluster.conf` also lists the daemons that there were, see `KnownDaemons`. Missing ones are not created again.
+/// `cluster.conf` also lists the daemons of earlier starts, see `KnownDaemons`. Missing ones are not recreated.
 public struct Up: Sendable {
-    /// The directory with everything, which is created if it does not exist.
+    /// The data directory, which is created if it does not exist.
     public var directory: String
-    /// The smallest number of OSDs. With nil, there are as many as before; at first 3, or 1 on a host that joins others.
+    /// The minimum number of OSDs. Nil keeps the previous number; initially 3, or 1 on a host that joins others.
     public var osds: Int?
     /// Disks for new OSDs: empty block devices, or empty directories.
     public var disks: [String] = []
@@ -33,25 +33,24 @@ public struct Up: Sendable {
     public var capacity: ByteCount?
     /// The size of the journal of each new OSD; nil for the default.
     public var journalSize: ByteCount?
-    /// The address of the monitor. With nil, it is the same as before. At first, it is a loopback address, or, for a
-    /// host that joins others, the address where they can reach it.
+    /// The address of the monitor. Nil keeps the previous one. Initially it is a loopback address, or, on a host that
+    /// joins others, an address that they can reach.
     public var monitorListen: Endpoint?
-    /// The addresses of monitors on other hosts, for a host that cannot find any at the known addresses, because all of
-    /// these may have changed.
+    /// The addresses of monitors on other hosts. Needed if all known monitor addresses have changed.
     public var others: [Endpoint] = []
     /// False for a host that must not have a monitor.
     public var hasMonitor = true
     /// The options of the NBD server.
     public var nbd: NBDConfiguration
-    /// How S3 is served; nil when it is not.
+    /// The configuration of the S3 gateway; nil for none.
     public var s3: S3Configuration?
-    /// What the NBD server and new OSDs show, where keys are needed and the directory has none.
+    /// The key of the NBD server and of new OSDs, if authentication is required and the directory has no key.
     public var key = KeyChoice.none
     /// The token with which this host joins an existing cluster; nil for a host that has its own cluster or has joined already.
     public var token: String?
-    /// True when this run only prepares the host for its service.
+    /// True if this process only prepares the host for its service.
     public var isSetup = false
-    /// Called with lines for people.
+    /// Receives messages for the user.
     public var say: @Sendable (String) -> Void = { _ in }
     /// How the event loops of OSDs wait.
     public var polling: BusyPolling
@@ -68,10 +67,9 @@ public struct Up: Sendable {
 
     /// The default number of OSDs for a cluster of one host.
     static let usualOSDs = 3
-    /// The highest number of OSDs in one process.
+    /// The maximum number of OSDs in one process.
     public static let osdLimit = 64
 
-    /// A configuration with these values.
     public init(
         directory: String, osds: Int?, capacity: ByteCount?, monitorListen: Endpoint?, nbd: NBDConfiguration,
         polling: BusyPolling = .standard
@@ -84,9 +82,9 @@ public struct Up: Sendable {
         self.polling = polling
     }
 
-    /// Starts everything, and passes each daemon to `serving` as soon as it serves. If an OSD cannot start, this is
-    /// logged, and the others continue. The same applies if its start hangs, perhaps because of its disk. If it serves
-    /// later, it is passed on after this function has returned.
+    /// Starts all daemons, and passes each to `serving` as soon as it is ready. If an OSD cannot start, or hangs
+    /// (perhaps on its disk), this is logged, and the others continue. An OSD that becomes ready late is passed on
+    /// after this function has returned.
     public func start(_ serving: @escaping @Sendable (RunningDaemon) -> Void) async throws(CommandError) {
         let plan = try prepare()
         let home = try await findHome(plan, serving)
@@ -95,7 +93,7 @@ public struct Up: Sendable {
         serving(server)
         let isUsable = if let map = try? await cluster?.map() { !hasTooFewOSDs(map, home) } else { true }
         if let s3 {
-            // Pools that cannot serve yet do not keep everything else waiting.
+            // If the pools cannot serve yet, startup does not wait for S3.
             let starting = Task { await startS3(s3, home, serving) }
             if isUsable { await starting.value }
         }
@@ -108,7 +106,7 @@ public struct Up: Sendable {
         }
     }
 
-    /// If other hosts have monitors, enough of them may start only after this host.
+    /// If other hosts have monitors, a quorum may form only after this host has started.
     private func startNBD(_ home: Home) async throws(CommandError) -> (RunningDaemon, Cluster?) {
         var nbd = nbd
         if home.isOfSeveral, nbd.hasNoSocket { nbd.listen.append(.unix(path: "\(directory)/\(Self.socket)")) }
@@ -131,13 +129,13 @@ public struct Up: Sendable {
         }
     }
 
-    /// What a start has found in the directory, and what it will create there.
+    /// What startup has found in the directory, and what it will create there.
     struct Plan {
         /// The names of the OSDs' directories, existing ones first.
         var names: [String]
         /// How many OSDs there should be.
         var osds: Int
-        /// The disks that belong to single OSDs, and the OSDs whose disks are new.
+        /// The disks assigned to OSDs. `newDisks` names the OSDs whose disks are new.
         var disks: OSDDisks
         var newDisks: Set<String> = []
         /// The name of this host's monitor; nil if there is none yet.
@@ -226,7 +224,7 @@ public struct Up: Sendable {
         let free = (0...).lazy.filter { [taken = found + removed] in !taken.contains($0) }
         let new = Array(free.prefix(max(onDisks, osds - found.count))).map { "osd.\($0)" }
         for (index, disk) in named.enumerated() {
-            try disks.give(disk, to: Array(new[(index * perDisk)..<((index + 1) * perDisk)]))
+            try disks.assign(disk, to: Array(new[(index * perDisk)..<((index + 1) * perDisk)]))
         }
         return Plan(
             names: found.map { "osd.\($0)" } + new, osds: found.count + new.count, disks: disks,

@@ -1,6 +1,6 @@
 import Console
 
-/// The one executable.
+/// The entry point of the only executable.
 @main
 enum Main {
     static func main() async { await Program.run() }

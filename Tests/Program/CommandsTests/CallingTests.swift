@@ -2,7 +2,7 @@ import Commands
 import Synchronization
 import Testing
 
-/// What the environment means to a command, and how it answers by the name that it was called by.
+/// How commands use the environment, and how the program's name affects their output.
 @Suite struct CallingTests {
     private func calling(
         _ program: ProgramName, _ environment: [String: String], _ typed: [String] = ["ls"]
@@ -12,7 +12,7 @@ import Testing
         return (calling, arguments)
     }
 
-    @Test func programsOfCephObeyItsVariables() throws {
+    @Test func cephProgramsHonourCephVariables() throws {
         let environment = ["CEPH_ARGS": " -m far:1 --id x  --pool p2 --keyring=/k", "CEPH_CONF": "/f"]
         for program in [ProgramName.rbd, .ceph, .rados] {
             let (calling, arguments) = try calling(program, environment)
@@ -27,7 +27,7 @@ import Testing
         #expect(throws: CommandError.self) { try calling(.rbd, ["CEPH_ARGS": "-m"]) }
     }
 
-    @Test func variablesOfNacreComeFirst() throws {
+    @Test func nacreVariablesTakePrecedence() throws {
         var environment = [
             "CEPH_ARGS": "-m far:1 -k /k", "CEPH_CONF": "/f", "NACRE_CONF": "/n", "NACRE_KEYRING": "/own",
         ]
@@ -38,7 +38,7 @@ import Testing
         #expect(byAddress.cluster.monitors == "near:1" && byAddress.cluster.file == nil)
     }
 
-    @Test func errorsAreToldAsTheProgramDoes() {
+    @Test func errorFormatDependsOnProgramName() {
         #expect(ProgramName(path: "/usr/local/bin/rbd") == .rbd && ProgramName(path: "osd") == .nacre)
         let missing = CommandError(errno: 2, "image 'rbd/a' does not exist")
         #expect(ProgramName.nacre.line(missing) == "nacre: image 'rbd/a' does not exist\n")
@@ -49,13 +49,13 @@ import Testing
         #expect(ProgramName.allCases.map { $0.status(of: wrong) } == [22, 22, 1, 1])
     }
 
-    @Test func messagesStayAwayFromResultsOfCephsPrograms() {
-        let heard = Mutex<[String]>([])
-        @Sendable func result(_ text: String) { heard.withLock { $0.append("result: " + text) } }
-        @Sendable func message(_ text: String) { heard.withLock { $0.append("message: " + text) } }
+    @Test func cephProgramsSeparateMessagesFromResults() {
+        let written = Mutex<[String]>([])
+        @Sendable func result(_ text: String) { written.withLock { $0.append("result: " + text) } }
+        @Sendable func message(_ text: String) { written.withLock { $0.append("message: " + text) } }
         Output(format: .json, isPretty: false, write: result, tell: message).say("done")
         Output(format: .plain, isPretty: false, write: result).say("done")
         Output(format: .json, isPretty: false, write: result).say("done")
-        #expect(heard.withLock { $0 } == ["message: done\n", "result: done\n"])
+        #expect(written.withLock { $0 } == ["message: done\n", "result: done\n"])
     }
 }

@@ -2,7 +2,7 @@ import Commands
 import RBD
 import Testing
 
-/// Ceph's settings among what was typed.
+/// Ceph's settings on the command line.
 @Suite struct CephSettingsTests {
     @Test(arguments: [
         ("rbd --rbd-concurrent-management-ops 20 export a b", "rbd export a b"),
@@ -12,15 +12,15 @@ import Testing
         ("rbd clone a@s b --rbd-default-clone-format 2", "rbd clone a@s b"),
         ("rbd -p vms --no-progress rm --image a", "rbd -p vms --no-progress rm --image a"),
         ("rbd ls -- --debug-ms 0", "rbd ls -- --debug-ms 0"),
-        // A daemon must not seem to keep to it.
+        // A daemon must not appear to honour the setting.
         ("osd --data d --log-file F", "osd --data d --log-file F"), ("osd tree --log-file F", "osd tree"),
-    ]) func settingsAreTakenOut(typed: String, left: String) throws {
+    ]) func settingsAreRemovedFromArguments(typed: String, left: String) throws {
         var arguments = typed.split(separator: " ").map(String.init)
         _ = try CephSettings(from: &arguments)
         #expect(arguments.joined(separator: " ") == left)
     }
 
-    @Test func whatMeansSomethingCounts() throws {
+    @Test func supportedSettingsTakeEffect() throws {
         var arguments = ["--rbd-default-pool", "vms", "--rbd_default_data_pool=fast", "--rbd-default-order", "20"]
         try CephSettings.$given.withValue(CephSettings(from: &arguments)) {
             #expect(try ImageSpec(spec: "a").description == "vms/a" && ImageSpec(spec: "rbd/a").description == "rbd/a")
@@ -32,7 +32,7 @@ import Testing
     }
 
     @Test(arguments: ["rbd ls --debug-ms", "rbd rm a --rbd-default-pool"])
-    func whatWouldBeSomethingElseIsRefused(typed: String) {
+    func settingWithoutValueIsRejected(typed: String) {
         var arguments = typed.split(separator: " ").map(String.init)
         #expect(throws: CommandError.self) { try CephSettings(from: &arguments) }
     }

@@ -15,15 +15,15 @@ import Wire
         ("# c \\\nx y = a=b [c]", "a=b [c]"), ("x y = a\"b\"", "a\"b\""),
         ("z = 1\nx y = $cluster.$name.${id}x.$type.$none.$z.$x_y", "lab.client.a.ax.client.$none.1.$x_y"),
     ])
-    func valuesAreReadAsCephDoes(text: String, expected: String) throws { #expect(try value(text) == expected) }
+    func valuesAreParsedAsInCeph(text: String, expected: String) throws { #expect(try value(text) == expected) }
 
     @Test(arguments: ["x y: 1", "[global", "[global] x y = 1", "x y = \"a", "x y = \"a\" b", "= 1", "x y = “a”"])
-    func aLineThatCannotBeReadIsNamed(line: String) {
+    func syntaxErrorReportsLineNumber(line: String) {
         let error = #expect(throws: CommandError.self) { try value("[global]\n\(line)\n") }
         #expect(error?.description.hasPrefix("line 2: ") == true)
     }
 
-    @Test func textIsReadHoweverItWasSaved() {
+    @Test func encodingsAndLineEndingsAreNormalized() {
         let little = "\u{feff}ü\r\nb\r\n".utf16.flatMap { [UInt8($0 & 0xff), UInt8($0 >> 8)] }
         for bytes in [Bytes("ü\nb\n"), Bytes("\u{feff}ü\r\nb\r\n"), Bytes("ü\rb\r"), Bytes(little)] {
             #expect(String(saved: bytes) == "ü\nb\n")

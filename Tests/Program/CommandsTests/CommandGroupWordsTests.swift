@@ -2,9 +2,9 @@ import Commands
 import RBD
 import Testing
 
-/// What the commands around images take.
+/// The arguments of image commands.
 @Suite struct FamilyWordsTests {
-    @Test func timesAreReadAsDateDoes() throws {
+    @Test func timesAreParsedLikeDateCommand() throws {
         #expect(try DateExpression.parse("1970-01-02 00:00 UTC", for: "--x").seconds == 86_400)
         #expect(try DateExpression.parse("now", for: "--x") <= Images.systemTime())
         for text in ["", "someday", "--help", "1960-01-01", "2000-01-01\n2001-01-01"] {
@@ -13,7 +13,7 @@ import Testing
         }
     }
 
-    @Test func imagesInTheTrashAreNamedByIDs() throws {
+    @Test func trashedImagesAreNamedByID() throws {
         let id = try TrashedImage(spec: "vms/lab/1a2b", pool: nil, namespace: nil, id: nil)
         #expect(id.place == PoolSpec(pool: "vms", namespace: "lab") && id.id == "1a2b")
         #expect(try TrashedImage(spec: nil, pool: "vms", namespace: nil, id: "1a2b").place.description == "vms")

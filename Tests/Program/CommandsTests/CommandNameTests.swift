@@ -1,7 +1,7 @@
 import Commands
 import Testing
 
-/// How what was typed becomes what the parser takes.
+/// How a command line is reordered for the parser.
 @Suite struct CommandNameTests {
     private let root = CommandName(["nacre"]) {
         [
@@ -58,16 +58,16 @@ import Testing
         ("--yes-i-really-mean-it osd purge 1", "osd purge --yes-i-really-mean-it 1"),
         ("-s", "status"), ("-s -f json", "status -f json"), ("rbd -s 1G create a", "rbd create -s 1G a"),
         ("rbd --thick-provision create a", "rbd create --thick-provision a"),
-        // A command that is the first word of another.
+        // A command whose name is also the first word of another command.
         ("rbd trash purge vms", "rbd trash purge vms"), ("rbd trash purge", "rbd trash purge"),
         ("rbd -p vms trash purge schedule add 1d", "rbd trash purge-schedule add -p vms 1d"),
-        // A command below which there are none has all that follows for itself.
+        // A command without subcommands gets all remaining arguments.
         ("up --data rbd frob", "up --data rbd frob"), ("health detail", "health detail"),
-        // What runs without a word has options only.
+        // A default subcommand takes only options.
         ("osd --data tree --mon m", "osd --data tree --mon m"), ("osd --data=d", "osd --data=d"),
         ("rbd help snap create", "help rbd snap create"), ("help osd", "help osd"), ("rbd --help", "rbd --help"),
         ("", ""), ("rbd", "rbd"), ("rbd -- x", "rbd -- x"), ("-- rbd ls", "rbd ls"), ("--version", "--version"),
-    ]) func wordsComeFirst(typed: String, ordered: String) throws {
+    ]) func commandWordsMoveBeforeOptions(typed: String, ordered: String) throws {
         #expect(try root.ordered(words(typed)) == words(ordered))
     }
 
@@ -79,19 +79,19 @@ import Testing
         ("pg 1.0 qery", 22, "unknown command 'pg qery', the nearest is 'pg query'"),
         ("rbd snap lss", 1, "unknown command 'rbd snap lss', the nearest is 'rbd snap ls'"),
         ("rbd -p rbd frobnicate", 1, "unknown command 'rbd frobnicate'"),
-    ]) func whatIsNoCommandIsCalledSo(typed: String, status: Int32, line: String) {
+    ]) func unknownCommandSuggestsNearest(typed: String, status: Int32, line: String) {
         let error = #expect(throws: CommandError.self) { try root.ordered(words(typed)) }
         #expect(error?.errno == status && error?.description.contains(line) == true, "\(error?.description ?? "")")
     }
 
-    /// As a script gives it that has lost its quotes.
-    @Test(.timeLimit(.minutes(1))) func aLongWordIsRefusedAtOnce() {
+    /// A script with a quoting mistake can pass such a word.
+    @Test(.timeLimit(.minutes(1))) func veryLongWordIsRejectedQuickly() {
         let error = #expect(throws: CommandError.self) { try root.ordered([String(repeating: "x", count: 100_000)]) }
         #expect(error?.errno == 22)
     }
 
-    /// Called as `rbd` by a link there is no other family, and no `nacre` to speak of.
-    @Test func aLinkKnowsItsFamily() {
+    /// When called as `rbd` through a link, errors mention neither other command groups nor `nacre`.
+    @Test func symlinkOffersOnlyItsOwnCommands() {
         let rbd = root.below()[3]
         let error = #expect(throws: CommandError.self) { try CommandName([]) { [rbd] }.ordered(["rbd", "df"]) }
         #expect(error?.description.hasSuffix(": see `rbd --help`") == true, "\(error?.description ?? "")")

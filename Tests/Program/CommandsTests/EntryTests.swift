@@ -2,16 +2,16 @@ import MonitorCommands
 import Commands
 import Testing
 
-/// The list that the command line and the monitor's table are made of.
+/// The command list from which the command line and the monitor's table are built.
 @Suite struct EntryTests {
-    @Test func everyCommandStandsThereOnce() {
+    @Test func everyCommandIsListedOnce() {
         let words = ClusterCommands.all.map { $0.entry.words }
         #expect(Set(words).count == words.count)
         #expect(words.contains("osd pool application enable") && words.contains("status"))
     }
 
-    /// What monitors of earlier releases understand.
-    @Test func otherWordsAskTheSame() throws {
+    /// Aliases send the commands that monitors of earlier releases understand.
+    @Test func aliasesSendTheSameCommand() throws {
         #expect(type(of: try typed("osd pool application enable p rbd")).entry.asked == "osd pool set")
         #expect(type(of: try typed("osd pause")).entry.asked == "osd set")
         #expect(try typed("osd df tree").arguments == ["output_method": "tree"])

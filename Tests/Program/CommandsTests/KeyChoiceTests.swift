@@ -7,7 +7,7 @@ import Wire
 @Suite struct KeyChoiceTests {
     private static let key = "AQA+Cilrn5EVGRAAi1j0bFzRSpZl08OMHjh+rA=="
 
-    /// A directory with files of these names and texts, for as long as the body takes.
+    /// Runs `body` with a temporary directory that contains `files`, which maps names to contents.
     private func directory(_ files: [String: String], mode: mode_t = 0o600, _ body: (String) throws -> Void) throws {
         var template = Array("/tmp/nacre-keys-XXXXXX".utf8CString)
         let path = try #require(mkdtemp(&template).map { String(cString: $0) })
@@ -30,7 +30,7 @@ import Wire
         return words
     }
 
-    @Test func keyringsAreFoundInTheUsualPlaces() throws {
+    @Test func keyringsAreFoundInDefaultLocations() throws {
         let files = [
             "nacre.client.admin.keyring": "[client.admin]\nkey = \(Self.key)\n",
             "far.keyring": "[client.x]\nkey = \(Self.key)\n",
@@ -42,14 +42,14 @@ import Wire
             #expect(far.entry?.secret?.text == Self.key && far.warning == nil)
             let named = KeyChoice(words { ($0.id, $0.keyring) = ("x", "\(path)/far.keyring") }, directory: "/nowhere")
             #expect(named.entry != nil)
-            // What the environment says counts where nothing was typed.
+            // The environment supplies the values that the command line omits.
             let environment = words { ($0.id, $0.keyring) = ("y", "\(path)/far.keyring") }
             #expect(
                 KeyChoice(words { $0.id = "x" }.or(environment), directory: "/nowhere").entry?.name.text == "client.x")
         }
     }
 
-    @Test func whoeverHasNoKeyGoesOnAndKnowsWhy() {
+    @Test func missingKeyIsExplainedAndNotFatal() {
         #expect(KeyChoice(words { $0.keyring = "/nowhere/x" }).problem == "there is no file /nowhere/x")
         #expect(
             KeyChoice(.init(), directory: "/nowhere").problem?.hasPrefix("there is no key of client.admin in") == true)
@@ -58,8 +58,8 @@ import Wire
         #expect(KeyChoice(words { $0.key = Self.key }).entry?.secret?.text == Self.key)
     }
 
-    /// One that is refused may have been changed since.
-    @Test func aKeyIsFoundAgainInItsFile() throws {
+    /// A rejected key may have been replaced in its file since it was read.
+    @Test func keyIsReloadedFromItsFile() throws {
         try directory(["r": "[client.admin]\nkey = \(Self.key)\n"]) { path in
             let choice = KeyChoice(words { $0.keyring = "\(path)/r" })
             let other = Self.key.replacing("rA==", with: "rQ==")
@@ -72,7 +72,7 @@ import Wire
         #expect(KeyChoice(words { $0.key = Self.key }).again == nil)
     }
 
-    @Test func aFileThatOthersCanReadIsWarnedOf() throws {
+    @Test func worldReadableKeyFileCausesWarning() throws {
         try directory(["k": Self.key + "\n", "r": "[client.admin]\nkey = \(Self.key)"], mode: 0o644) { path in
             for choice in [
                 KeyChoice(words { $0.keyfile = "\(path)/k" }), KeyChoice(words { $0.keyring = "\(path)/r" }),

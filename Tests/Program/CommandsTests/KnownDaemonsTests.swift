@@ -3,11 +3,11 @@ import Commands
 import Testing
 import Wire
 
-/// What a host has had of its cluster, as `cluster.conf` keeps it.
+/// The daemons that a host has run, as recorded in `cluster.conf`.
 @Suite struct KnownDaemonsTests {
     private let id = "01234567-89ab-cdef-0123-456789abcdef"
 
-    @Test func aLineSaysWhatThereWas() throws {
+    @Test func lineRoundTrips() throws {
         let line = "mon.host2, osd.0 \(id) 4, osd.1 \(id) 7 removed"
         let known = KnownDaemons(line)
         #expect(known.monitor == "host2")
@@ -16,7 +16,7 @@ import Wire
         #expect(known.text == line)
     }
 
-    @Test func whatALaterReleaseAddsIsLeftOut() {
+    @Test func unknownEntriesAreIgnored() {
         let known = KnownDaemons("gateway x, osd.0 \(id) 4 slow, osd.1 nothing 5")
         #expect(known.stores.keys.sorted() == ["osd.0"])
         #expect(known.monitor == nil && KnownDaemons("").isEmpty)

@@ -1,9 +1,9 @@
 import Commands
 import Testing
 
-/// Files of disks, as QEMU 7.2 writes them.
+/// Disk file names, as QEMU 7.2 reports them.
 @Suite struct MachineDiskTests {
-    @Test func exportsAreTold() {
+    @Test func nbdURIsAreParsed() {
         for (file, gateway, export) in [
             ("nbd://127.0.0.1:10809/rbd/vm1", "127.0.0.1:10809", "rbd/vm1"),
             ("nbd://127.0.0.1:10809", "127.0.0.1:10809", ""),
@@ -18,7 +18,7 @@ import Testing
         }
     }
 
-    @Test func whatLiesBelowFiltersIsTold() {
+    @Test func fileBelowFiltersIsFound() {
         let limits = #""throttle-group": "slow", "driver": "throttle""#
         let local = #"{"server.path": "/run/nbd.sock", "driver": "nbd", "export": "rbd/vm1", "server.type": "unix"}"#
         let distant = #"{"server.host": "::1", "server.port": "10809", "driver": "nbd", "server.type": "inet"}"#

@@ -5,7 +5,7 @@ import Foundation
 import Testing
 import Wire
 
-/// What a host of `nacre up` remembers of its cluster.
+/// What `nacre up` records about the cluster of its host.
 @Suite final class MembershipTests {
     private let directory = FileManager.default.temporaryDirectory.appending(path: "nacre-host-\(UUID().uuidString)")
         .path
@@ -14,7 +14,7 @@ import Wire
 
     deinit { try? FileManager.default.removeItem(atPath: directory) }
 
-    @Test func itIsFoundAsItWasKept() throws {
+    @Test func membershipRoundTrips() throws {
         #expect(try Membership(in: directory) == nil)
         let place = Endpoint(host: "fd00::1", port: 6789)
         for monitor in [Membership.Monitor.wanted, .at(place), .none] {
@@ -28,8 +28,8 @@ import Wire
         #expect(try FileManager.default.contentsOfDirectory(atPath: directory) == ["cluster.conf"])
     }
 
-    /// As the release before wrote it on hosts that joined.
-    @Test func aHostThatHasOnlyMonitorsWantsOneOfItsOwn() throws {
+    /// The previous release wrote this form on hosts that joined.
+    @Test func fileWithOnlyMonitorAddressesRequestsLocalMonitor() throws {
         try "[global]\nmon_host = 10.0.0.1:6789\n".write(
             toFile: "\(directory)/cluster.conf", atomically: false, encoding: .utf8)
         let member = try #require(try Membership(in: directory))
@@ -37,8 +37,8 @@ import Wire
         #expect(member.monitor == .wanted)
     }
 
-    /// A cluster of one host is one of several from the next host on.
-    @Test func whoIsAloneHasJoinedNobody() throws {
+    /// A single-host cluster becomes a multi-host cluster when the second host joins.
+    @Test func loopbackMonitorMeansSingleHost() throws {
         var member = Membership(monitors: [Endpoint(host: "127.0.0.1", port: 6789)], cluster: nil)
         member.osds = 1
         try member.save(in: directory)
@@ -46,7 +46,7 @@ import Wire
         #expect(!Membership(monitors: [Endpoint(host: "10.0.0.1", port: 6789)], cluster: nil).isAlone)
     }
 
-    @Test func keysStandSideBySide() throws {
+    @Test func keyringKeepsLatestKeyOfEachEntity() throws {
         func entry(_ name: String, _ byte: UInt8) throws -> Keyring.Entry {
             Keyring.Entry(
                 name: try #require(EntityName(name)), secret: Secret(Bytes(repeating: byte, count: 32)))

@@ -2,7 +2,7 @@ import Commands
 import Foundation
 import Testing
 
-/// Which cluster a command asks.
+/// How a command selects its cluster.
 @Suite final class MonitorAddressesTests {
     private let directory = FileManager.default.temporaryDirectory.appending(path: "nacre-conf-\(UUID().uuidString)")
 
@@ -24,18 +24,18 @@ import Testing
         ).map(\.description).joined(separator: " ")
     }
 
-    @Test func whatIsSaidCountsInOrder() throws {
+    @Test func optionsApplyInOrderOfPrecedence() throws {
         let conf = try write(
             "# of the lab\nfsid = 1\n[global]\n  mon host = 127.0.0.1:7001, [::1]:7002 ; two\n[client.other]\nmon_host = x:1\n",
             to: "lab.conf")
         #expect(try chosen() == "127.0.0.1:6789")
         #expect(try chosen(file: conf) == "127.0.0.1:7001 [::1]:7002")
         #expect(try chosen(cluster: "lab") == "127.0.0.1:7001 [::1]:7002")
-        // A file that is named counts, whatever the cluster is called.
+        // An explicit file is used regardless of the cluster name.
         for name in ["lab", "ceph", "rook-ceph"] {
             #expect(try chosen(file: conf, cluster: name) == "127.0.0.1:7001 [::1]:7002")
         }
-        // So is any cluster called that nobody gave a name.
+        // "ceph" is the name of any unnamed cluster.
         #expect(try chosen(cluster: "ceph") == "127.0.0.1:6789" && chosen(given: "a", cluster: "ceph") == "a:6789")
         #expect(try chosen(given: "a;b:1 c,d", file: conf) == "a:6789 b:1 c:6789 d:6789")
     }
@@ -49,17 +49,17 @@ import Testing
         ("[v2:[::1]:3300/0,v1:[::1]:6789/0],[::2]:1", "[::1]:6789 [::2]:1"), ("10.0.0.1:6789/0", "10.0.0.1:6789"),
         ("v2:7000", "v2:7000"),
     ])
-    func addressesMayHaveCephsForms(text: String, expected: String) throws {
+    func cephAddressFormatsAreAccepted(text: String, expected: String) throws {
         #expect(try chosen(given: text) == expected)
     }
 
-    @Test func oldFilesHaveASectionForEachMonitor() throws {
+    @Test func legacyMonitorSectionsAreRead() throws {
         let old = try write("[mon.b]\nmon addr = b:2\n[mon.a]\nmon addr = a:1\n", to: "old.conf")
         #expect(try chosen(file: old) == "a:1 b:2")
     }
 
-    /// The cluster of a host has a file that counts when nothing is said.
-    @Test func theUsualFileCountsWhereNothingIsSaid() throws {
+    /// The host's own cluster has a default file.
+    @Test func defaultFileIsUsedWithoutOptions() throws {
         _ = try write("mon_host = 10.0.0.1\n", to: "nacre.conf")
         #expect(try chosen() == "10.0.0.1:6789")
         #expect(try chosen(cluster: "nacre") == "10.0.0.1:6789")
@@ -71,8 +71,8 @@ import Testing
         #expect(try chosen() == "127.0.0.1:6789")
     }
 
-    /// Another cluster would be asked than the one that was meant.
-    @Test func anUnknownClusterIsRefused() throws {
+    /// Otherwise, the command would go to the wrong cluster.
+    @Test func unknownClusterIsRejected() throws {
         let empty = try write("[osd]\nmon_host = 127.0.0.1\n", to: "empty.conf")
         let strange = try write("mon_host = v3:127.0.0.1:3300/0\n", to: "strange.conf")
         func refusal(_ body: () throws -> String) -> CommandError? { #expect(throws: CommandError.self) { try body() } }

@@ -2,9 +2,9 @@ import Commands
 import RBD
 import Testing
 
-/// Images and pools as scripts for `rbd` and `ceph` ask for them.
+/// Creating images and pools with the arguments that scripts pass to `rbd` and `ceph`.
 @Suite struct NewThingsTests {
-    @Test func imagesAreAskedForAsInRBD() throws {
+    @Test func imageOptionsAreParsedAsInRBD() throws {
         let image = try NewImage(
             size: "30Gi", order: 16, features: ["layering,exclusive-lock", "deep-flatten"], stripeUnit: "64K",
             stripeCount: 1)
@@ -13,7 +13,7 @@ import Testing
         #expect(try NewImage(size: "1", objectSize: "4M", order: 22).options.order == 22)
     }
 
-    @Test func whatImagesCannotBeIsRefused() {
+    @Test func invalidImageOptionsAreRejected() {
         func refusal(_ body: () throws -> NewImage) -> String {
             let error = #expect(throws: CommandError.self) { try body() }
             #expect(error?.errno == 22)
@@ -32,7 +32,7 @@ import Testing
         #expect(refusal { try NewImage(size: "1", stripeUnit: "64K") }.contains("striped"))
     }
 
-    @Test func anImageIsNamedBySpecOrByOptions() throws {
+    @Test func imageIsNamedBySpecOrByOptions() throws {
         #expect(try ImageSpec(spec: "vms/a@b").description == "vms/a@b")
         #expect(try ImageSpec(spec: "a", pool: "vms", namespace: "").description == "vms/a")
         #expect(try ImageSpec(spec: nil, pool: "vms", image: "a", snapshot: "b").description == "vms/a@b")
@@ -42,7 +42,7 @@ import Testing
         #expect(try ImageSpec(spec: "a", namespace: "n").description == "rbd/n/a")
     }
 
-    @Test func poolsAreAskedForAsInCeph() throws {
+    @Test func poolArgumentsAreParsedAsInCeph() throws {
         func asked(_ words: String) throws -> [String: String] {
             try typed("osd pool create p \(words)").arguments.filter { $0.key != "pool" }
         }
@@ -59,7 +59,7 @@ import Testing
     @Test(arguments: [
         ("32 16", "pgp_num"), ("32 32 erasure", "erasure"), ("99999999999", "99999999999"),
         ("32 32 replicated fast x", "'x'"), ("32 --pg-num 32", "twice"), ("fast --rule fast", "twice"),
-    ]) func otherPoolsAreRefused(words: String, reason: String) throws {
+    ]) func invalidPoolArgumentsAreRejected(words: String, reason: String) throws {
         let command = try typed("osd pool create p \(words)")
         let error = #expect(throws: (any Error).self) { try command.arguments }
         #expect(error.map { "\($0)".contains(reason) } == true)

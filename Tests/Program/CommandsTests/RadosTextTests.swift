@@ -5,10 +5,10 @@ import Protocol
 import Testing
 import Wire
 
-/// What `nacre rados` shows and leaves behind.
+/// The output and the benchmark records of `nacre rados`.
 @Suite struct RadosTextTests {
-    /// The form is that of `hexdump -C`, which is the oracle.
-    @Test(.needs(.hexdump)) func dumpsAreThoseOfHexdump() throws {
+    /// `hexdump -C` is the oracle for the format.
+    @Test(.needs(.hexdump)) func dumpsMatchHexdump() throws {
         let cases: [[UInt8]] = [
             [], Array("hello".utf8), Array(0..<16), Array(0..<255) + [255, 0, 65], [UInt8](repeating: 0, count: 100),
             Array("x".utf8) + [UInt8](repeating: 7, count: 63) + Array("end".utf8),
@@ -25,7 +25,7 @@ import Wire
             try process.run()
             let shown = String(decoding: pipe.fileHandleForReading.readDataToEndOfFile(), as: UTF8.self)
             process.waitUntilExit()
-            // hexdump says nothing of nothing.
+            // hexdump prints nothing for empty input.
             #expect(HexDump.lines(Bytes(bytes)) == (bytes.isEmpty ? "00000000\n" : shown))
         }
     }
@@ -35,7 +35,7 @@ import Wire
         #expect(text.contains(":20.012345") && (text.hasSuffix("+0000") || text.count == 31))
     }
 
-    @Test func aBenchRecordSaysWhereBlocksAre() throws {
+    @Test func benchRecordLocatesBlocks() throws {
         let record = ObjectBench.Record(prefix: "p", blockSize: 4096, objectSize: 16384, blocks: 9)
         #expect(try ObjectBench.Record(decoding: record.encoded) == record)
         #expect(record.place(of: 0) == (ObjectName("p_object0"), 0))
@@ -52,7 +52,7 @@ import Wire
         #expect(throws: WireError.self) { try ObjectBench.Record(decoding: Bytes("junk")) }
     }
 
-    @Test func benchesThatCannotBeAreRefused() {
+    @Test func invalidBenchPlansAreRejected() {
         func plan(
             seconds: UInt32 = 1, concurrency: Int = 16, blockSize: Int = 4096, objectSize: Int = 4096, run: String = "r"
         ) throws {

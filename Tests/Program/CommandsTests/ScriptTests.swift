@@ -4,7 +4,7 @@ import Synchronization
 import Testing
 import Wire
 
-/// What `ceph` and `rados` take beside the words of a command, and how their answers are shown.
+/// The global options of `ceph` and `rados`, and their output formats.
 @Suite struct ScriptWordsTests {
     @Test(arguments: [
         ("--verbose health", ["health"]),
@@ -14,16 +14,16 @@ import Wire
             ["daemon", "/run/ceph/ceph-osd.3.asok", "perf", "dump"]
         ),
     ])
-    func switchesOfTheProgramItselfAreTakenOut(_ typed: String, _ words: [String]) {
+    func globalOptionsAreNormalized(_ typed: String, _ words: [String]) {
         #expect(CephArguments.normal(typed.split(separator: " ").map(String.init)) == words)
     }
 
-    @Test func linesAreCommandsWhereNoneIsTyped() {
+    @Test func missingCommandIsDetected() {
         #expect(CephArguments.hasNoCommand([]) && CephArguments.hasNoCommand(["-c", "lab.conf", "--format=json"]))
         #expect(!CephArguments.hasNoCommand(["-s"]) && !CephArguments.hasNoCommand(["-c", "lab.conf", "health"]))
     }
 
-    @Test func linesAreSplitAsAShellDoes() throws {
+    @Test func linesAreSplitWithShellQuoting() throws {
         #expect(
             try CephArguments.split(#" osd pool  create 'a b' "c'd" "" "#) == [
                 "osd", "pool", "create", "a b", "c'd", "",
@@ -41,13 +41,13 @@ import Wire
         #expect(throws: CommandError.self) { try Administration.options(["--osd_max_backfills"]) }
     }
 
-    @Test func daemonsAreKnownByTheirSockets() {
+    @Test func daemonNameIsDerivedFromSocketPath() {
         #expect(Administration.daemon("/var/run/ceph/ceph-osd.3.asok") == "osd.3")
         #expect(Administration.daemon("mon.a") == "mon.a")
     }
 
-    /// `rados` has one status for all that goes wrong.
-    @Test func statusesAreThoseOfTheProgram() {
+    /// `rados` has one exit status for all errors.
+    @Test func exitStatusDependsOnProgramName() {
         let error = CommandError(errno: 2, "no such pool")
         #expect(ProgramName.rados.status(of: error) == 1 && ProgramName.ceph.status(of: error) == 2)
         #expect(ProgramName.rados.line(CommandError(errno: 1, "bad")) == "rados: bad\n")
@@ -57,7 +57,7 @@ import Wire
         (Output.Format.plain, "two\n"), (.json, "{\"bs\":[2],\"a\":1}\n"),
         (.xml, "<stats><a>1</a><bs><b>2</b></bs></stats>\n"),
     ])
-    func anAnswerHasThreeForms(_ format: Output.Format, _ expected: String) {
+    func reportRendersAsTextJSONAndXML(_ format: Output.Format, _ expected: String) {
         let shown = Mutex("")
         let output = Output(format: format, isPretty: false) { text in shown.withLock { $0 += text } }
         let answer = CephReport(["bs": [2], "a": 1] as JSONFields, text: "two")

@@ -4,32 +4,32 @@ import RBD
 import Testing
 import Wire
 
-/// What `nacre slow` says when it has no request to show.
+/// What `nacre slow` prints when it has no request to show.
 @Suite struct SlowRequestSilenceTests {
     private let ceph = "client.4123 10.0.0.5:0/3041"
     private let own = "nbd@opal:17"
     private let osds = [OSDID(0), OSDID(1), OSDID(2)]
 
     private func reason(_ users: [(String, Bool)], _ gap: SlowRequestSilence.Gap?) throws -> String {
-        let users = users.map { name, hasSaid in
-            (user: Watcher(client: 1, cookie: 1, name: name, timeoutMilliseconds: 1), hasSaid: hasSaid)
+        let users = users.map { name, hasReported in
+            (user: Watcher(client: 1, cookie: 1, name: name, timeoutMilliseconds: 1), hasReported: hasReported)
         }
         return SlowRequestSilence.reason(try ImageSpec(spec: "rbd/disk"), users, gap: gap)
     }
 
-    @Test func allWhoCouldKnowHaveToSaySo() throws {
+    @Test func missingReportsAreExplained() throws {
         let nothing = "no request to 'rbd/disk' took long"
         #expect(try reason([(own, true), (ceph, false)], nil) == nothing)
         #expect(try reason([(own, true)], .level) == nothing)
         #expect(try reason([], .level).contains("is open nowhere"))
         #expect(try reason([(own, false)], nil) == "\(own) did not say: old releases do not know")
         for gap in [.level, .monitors("why"), .osds(1, of: 3)] as [SlowRequestSilence.Gap] {
-            let said = try reason([(own, true), (ceph, true)], gap)
-            #expect(said.hasPrefix("\(ceph) did not say: Ceph's clients do not know, and "))
+            let text = try reason([(own, true), (ceph, true)], gap)
+            #expect(text.hasPrefix("\(ceph) did not say: Ceph's clients do not know, and "))
         }
     }
 
-    @Test func osdsKnowIfAllReportAtTheSecondLevel() {
+    @Test func coverageNeedsAllOSDsAndSecondLevel() {
         #expect(SlowRequestSilence.Gap(.second, osds, reported: Set(osds)) == nil)
         #expect(SlowRequestSilence.Gap(.first, osds, reported: Set(osds)) == .level)
         #expect(SlowRequestSilence.Gap(.second, osds, reported: [OSDID(1)]) == .osds(2, of: 3))

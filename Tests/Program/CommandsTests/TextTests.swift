@@ -6,8 +6,8 @@ import Synchronization
 import Testing
 import Wire
 
-/// A monitor that gives one answer and remembers what it was asked.
-private final class OneAnswer: CommandAnswering {
+/// A fake monitor that returns a fixed reply and records the commands that it receives.
+private final class FakeMon: CommandAnswering {
     let reply: CommandReply
     let asked = Mutex<[String]>([])
 
@@ -24,7 +24,7 @@ private final class OneAnswer: CommandAnswering {
     }
 }
 
-/// What people and programs read, for what a monitor answers.
+/// The text and JSON output for a monitor's replies.
 @Suite struct TextTests {
     private final class Screen: Sendable {
         let text = Mutex("")
@@ -51,9 +51,9 @@ private final class OneAnswer: CommandAnswering {
         "recovering_objects_per_sec":3,"recovering_bytes_per_sec":12582912,"recovery_seconds_left":75}}
         """
 
-    @Test func statusReadsAsAdministratorsKnowIt() async throws {
+    @Test func statusHasCephLayout() async throws {
         let screen = Screen()
-        try await Administration(monitor: OneAnswer(Self.status), output: screen.output()).type("status")
+        try await Administration(monitor: FakeMon(Self.status), output: screen.output()).type("status")
         #expect(
             screen.shown == """
                   cluster:
@@ -85,14 +85,14 @@ private final class OneAnswer: CommandAnswering {
                 """)
     }
 
-    @Test func healthHasADetail() async throws {
+    @Test func healthDetailListsChecks() async throws {
         let whole = try ClusterStatus(json: Bytes(Self.status))
         let json = String(whole.health.json())
         let short = Screen()
-        try await Administration(monitor: OneAnswer(json), output: short.output()).type("health")
+        try await Administration(monitor: FakeMon(json), output: short.output()).type("health")
         #expect(short.shown == "HEALTH_WARN 1 osds down\n")
         let long = Screen()
-        try await Administration(monitor: OneAnswer(json), output: long.output()).type("health detail")
+        try await Administration(monitor: FakeMon(json), output: long.output()).type("health detail")
         #expect(
             long.shown == """
                 HEALTH_WARN 1 osds down
@@ -105,20 +105,20 @@ private final class OneAnswer: CommandAnswering {
     }
 
     /// Scripts compare the line with HEALTH_OK.
-    @Test func whatIsOnlyToBeKnownIsLeftToTheDetail() async throws {
+    @Test func informationalChecksAppearOnlyInDetail() async throws {
         let json = """
             {"status":"HEALTH_OK","checks":{"AUTH_NONE":{"severity":"HEALTH_OK",
             "summary":{"message":"authentication is none","count":1},"detail":[]}}}
             """
         let screen = Screen()
-        try await Administration(monitor: OneAnswer(json), output: screen.output()).type("health")
+        try await Administration(monitor: FakeMon(json), output: screen.output()).type("health")
         #expect(screen.shown == "HEALTH_OK\n")
-        try await Administration(monitor: OneAnswer(json), output: screen.output()).type("health detail")
+        try await Administration(monitor: FakeMon(json), output: screen.output()).type("health detail")
         #expect(screen.shown.contains("[INF] AUTH_NONE"))
     }
 
-    /// Letters of two columns, of one, and marks of none.
-    @Test func columnsLineUpUnderWideLetters() async throws {
+    /// Covers characters that are two columns wide, one column wide, and combining marks without width.
+    @Test func columnsAlignWithWideCharacters() async throws {
         func node(_ id: Int, _ name: String) -> String {
             """
             {"id":\(id),"name":"\(name)","type":"osd","type_id":0,"crush_weight":1,"depth":0,"exists":1,"status":"up",
@@ -128,7 +128,7 @@ private final class OneAnswer: CommandAnswering {
         let names = ["東京", "ｶﾅ", "ne\u{301}e", "한국🚀", "plain"]
         let json = "{\"nodes\":[\(names.enumerated().map { node($0, $1) }.joined(separator: ","))],\"stray\":[]}"
         let screen = Screen()
-        try await Administration(monitor: OneAnswer(json), output: screen.output()).type("osd tree")
+        try await Administration(monitor: FakeMon(json), output: screen.output()).type("osd tree")
         #expect(
             screen.shown == """
                 ID  CLASS   WEIGHT  TYPE NAME  STATUS  REWEIGHT  PRI-AFF
@@ -141,7 +141,7 @@ private final class OneAnswer: CommandAnswering {
                 """)
     }
 
-    @Test func theTreeIsIndented() async throws {
+    @Test func osdTreeIsIndented() async throws {
         let json = """
             {"nodes":[{"id":-1,"name":"default","type":"root","type_id":11,"crush_weight":0.0293,"depth":0,"children":[-2]},
             {"id":-2,"name":"pearl","type":"host","type_id":1,"crush_weight":0.0293,"depth":1,"children":[0]},
@@ -150,7 +150,7 @@ private final class OneAnswer: CommandAnswering {
             "crush_weight":0,"depth":0,"exists":0,"status":"down","reweight":0,"primary_affinity":1}]}
             """
         let screen = Screen()
-        try await Administration(monitor: OneAnswer(json), output: screen.output()).type("osd tree")
+        try await Administration(monitor: FakeMon(json), output: screen.output()).type("osd tree")
         let lines = screen.shown.split(separator: "\n")
         #expect(
             lines[0].split(separator: " ") == [
@@ -164,7 +164,7 @@ private final class OneAnswer: CommandAnswering {
 
     }
 
-    @Test func usageHasTheColumnsThatAdministratorsKnow() async throws {
+    @Test func osdUsageHasCephColumns() async throws {
         let json = """
             {"nodes":[{"id":0,"device_class":"hdd","name":"osd.0","type":"osd","type_id":0,"crush_weight":1,"depth":0,
             "reweight":1,"kb":1048576,"kb_used":262144,"kb_avail":786432,"utilization":25,"var":1,"pgs":12,"ideal_pgs":11.5,
@@ -172,7 +172,7 @@ private final class OneAnswer: CommandAnswering {
             "average_utilization":25,"min_var":1,"max_var":1,"dev":0,"lowest_pgs":0,"highest_pgs":0.5}}
             """
         let screen = Screen()
-        try await Administration(monitor: OneAnswer(json), output: screen.output()).type("osd df")
+        try await Administration(monitor: FakeMon(json), output: screen.output()).type("osd df")
         let lines = screen.shown.split(separator: "\n")
         #expect(
             lines[0].split(separator: " ") == [
@@ -189,7 +189,7 @@ private final class OneAnswer: CommandAnswering {
         #expect(lines[3] == "MIN/MAX VAR: 1.00/1.00  STDDEV: 0.00  PGS FROM IDEAL: -0.00/+0.50")
     }
 
-    @Test func aPlanIsShownAsTheCommandsThatMakeIt() async throws {
+    @Test func balancePlanIsShownAsCommands() async throws {
         let json = """
             {"epoch":7,"dry_run":true,"pools":[{"pool":1,"pool_name":"rbd","before":{"lowest":-3.5,"highest":2},
             "after":{"lowest":-0.5,"highest":1}},{"pool":2,"pool_name":"odd","reason":"pool 'odd': it cannot be"}],
@@ -198,7 +198,7 @@ private final class OneAnswer: CommandAnswering {
             {"from":2,"to":4}]},{"pgid":"1.20","mappings":[]}]}
             """
         let screen = Screen()
-        let monitor = OneAnswer(json)
+        let monitor = FakeMon(json)
         try await Administration(monitor: monitor, output: screen.output()).balance(
             pools: ["rbd", "odd"], isDryRun: true, limit: 5)
         #expect(monitor.asked.withLock { $0 } == ["osd balance dry-run=true max-moves=5 pools=rbd odd"])
@@ -215,8 +215,8 @@ private final class OneAnswer: CommandAnswering {
                 """)
     }
 
-    @Test func theHierarchyIsChangedByName() async throws {
-        let monitor = OneAnswer("", message: "done")
+    @Test func crushCommandsSendNamedArguments() async throws {
+        let monitor = FakeMon("", message: "done")
         let screen = Screen()
         let administration = Administration(monitor: monitor, output: screen.output())
         for line in [
@@ -248,12 +248,12 @@ private final class OneAnswer: CommandAnswering {
         #expect(screen.shown == String(repeating: "done\n", count: 14))
     }
 
-    @Test func filesAreWrittenReadAndRefusedBySize() async throws {
+    @Test func mapFilesAreWrittenReadAndValidated() async throws {
         let directory = FileManager.default.temporaryDirectory.appending(path: "nacre-commands-\(UUID().uuidString)")
         try FileManager.default.createDirectory(at: directory, withIntermediateDirectories: false)
         defer { try? FileManager.default.removeItem(at: directory) }
         let path = directory.appending(path: "map").path
-        let administration = Administration(monitor: OneAnswer("bytes"), output: Screen().output())
+        let administration = Administration(monitor: FakeMon("bytes"), output: Screen().output())
         try await administration.type("osd getcrushmap -o \(path)")
         #expect(try String(contentsOfFile: path, encoding: .utf8) == "bytes")
         try await administration.type("osd setcrushmap -i \(path)")
@@ -273,20 +273,20 @@ private final class OneAnswer: CommandAnswering {
         #expect(garbage?.errno == 22 && garbage?.description.contains("getmap") == true)
     }
 
-    @Test func jsonIsPassedOnAndLaidOut() async throws {
+    @Test func jsonIsPassedThroughOrPrettyPrinted() async throws {
         let plain = Screen()
-        try await Administration(monitor: OneAnswer("[0,1,2]"), output: plain.output()).type("osd ls")
+        try await Administration(monitor: FakeMon("[0,1,2]"), output: plain.output()).type("osd ls")
         #expect(plain.shown == "0\n1\n2\n")
         let json = Screen()
-        try await Administration(monitor: OneAnswer("[0,1,2]"), output: json.output(.json)).type("osd ls")
+        try await Administration(monitor: FakeMon("[0,1,2]"), output: json.output(.json)).type("osd ls")
         #expect(json.shown == "[0,1,2]\n")
         let pretty = Screen()
-        try await Administration(monitor: OneAnswer("[0]"), output: pretty.output(.json, isPretty: true)).type("osd ls")
+        try await Administration(monitor: FakeMon("[0]"), output: pretty.output(.json, isPretty: true)).type("osd ls")
         #expect(pretty.shown == "[\n    0\n]\n")
     }
 
-    /// Scripts look for `"key": value`. What stands in a string stays, and what is empty stays on its line.
-    @Test func prettyJSONReadsAsThatOfCeph() {
+    /// Scripts look for `"key": value`. Strings are unchanged, and empty collections stay on one line.
+    @Test func prettyJSONMatchesCeph() {
         struct Row: Codable { var a = #"{"b\":1,"#, b: [Int] = [], c = [1, 2] }
         #expect(
             String([Row()].json(pretty: true)) == #"""
@@ -303,9 +303,9 @@ private final class OneAnswer: CommandAnswering {
                 """#)
     }
 
-    @Test func refusalsKeepTheirErrnoAndLine() async throws {
+    @Test func monitorErrorsKeepErrnoAndMessage() async throws {
         let screen = Screen()
-        let monitor = OneAnswer("", errno: 2, message: "pool 'x' does not exist")
+        let monitor = FakeMon("", errno: 2, message: "pool 'x' does not exist")
         let administration = Administration(monitor: monitor, output: screen.output())
         let error = await #expect(throws: CommandError.self) {
             try await administration.type("osd pool set x size 3")
@@ -315,14 +315,14 @@ private final class OneAnswer: CommandAnswering {
         #expect(screen.shown.isEmpty)
     }
 
-    @Test func anAnswerOfAnotherVersionIsAnError() async throws {
-        let administration = Administration(monitor: OneAnswer("{}"), output: Screen().output())
+    @Test func undecodableReplyIsAnError() async throws {
+        let administration = Administration(monitor: FakeMon("{}"), output: Screen().output())
         let error = await #expect(throws: CommandError.self) { try await administration.type("status") }
         #expect(error?.errno == 71)
     }
 
-    @Test func poolsAreAskedForWithEverything() async throws {
-        let monitor = OneAnswer("", message: "pool 'p' created")
+    @Test func poolCommandsSendAllArguments() async throws {
+        let monitor = FakeMon("", message: "pool 'p' created")
         let screen = Screen()
         let administration = Administration(monitor: monitor, output: screen.output())
         try await administration.type(

@@ -3,7 +3,7 @@ import MonitorCommands
 import Commands
 import Testing
 
-/// The files that a line names for a command, and the line without them.
+/// Splits a command line into its input and output files and the remaining words.
 private func files(_ line: String) -> (files: CommandFiles, line: String) {
     var (paths, words, rest) = ([String: String](), [String](), line.split(separator: " ").map(String.init)[...])
     while let word = rest.popFirst() {
@@ -12,7 +12,7 @@ private func files(_ line: String) -> (files: CommandFiles, line: String) {
     return (CommandFiles(input: paths["-i"], output: paths["-o"]), words.joined(separator: " "))
 }
 
-/// The command that a line names, with what follows its words.
+/// Parses a command line into a command.
 func typed(_ line: String) throws -> any ClusterCommand {
     let known = ClusterCommands.all.filter { (line + " ").hasPrefix($0.entry.words + " ") }
     let command = try #require(known.max { $0.entry.words.count < $1.entry.words.count }, "\(line)")
@@ -21,7 +21,7 @@ func typed(_ line: String) throws -> any ClusterCommand {
 }
 
 extension Administration {
-    /// Does what a line says that somebody types.
+    /// Runs a command line as if a user had typed it.
     func type(_ line: String) async throws {
         let (files, line) = files(line)
         try await run(typed(line), files: files)

@@ -6,20 +6,20 @@ import Synchronization
 import Testing
 import Wire
 
-/// A host with a process for each daemon, in a cluster of three, without any process or monitor.
-private final class PaperHost: HostServices, CommandAnswering {
+/// A fake host with one service per daemon, in a cluster of three hosts. It runs no process and no monitor.
+private final class FakeHost: HostServices, CommandAnswering {
     struct State {
         var services: [HostService]
-        /// What was done, a word for each restart and each end of the turn.
+        /// The actions so far: one entry for each restart and each release of the maintenance lock.
         var done: [String] = []
         /// The epochs in which this host's OSDs have come up.
         var starts: [Int32: Int] = [0: 5, 1: 5]
-        /// Why the turn is not given, for one request each.
+        /// The reasons why the maintenance lock is not granted, one list per request.
         var waiting: [[String]] = []
         var leader = "pearl"
-        /// How many more requests an old leader answers. It is another monitor after that.
+        /// How many more requests a leader of an old release answers. After that, another monitor leads.
         var oldAnswers = 0
-        /// How many more times the end of the turn meets an election.
+        /// How many more attempts to release the lock fail because of an election.
         var elections = 0
         var refusal: String?
         var broken: String?
@@ -102,31 +102,31 @@ private final class PaperHost: HostServices, CommandAnswering {
         }
     }
 
-    private var turn: OwnMaintenanceLock {
+    private var maintenanceLock: OwnMaintenanceLock {
         OwnMaintenanceLock(host: "pearl", purpose: "upgrade", asked: Administration(monitor: self, output: output)) {
             await Task.yield()
         }
     }
 
-    func upgrade() async throws { try await HostUpgrade(self, turn, output: output).run() }
-    func show() throws { try HostUpgrade(self, turn, output: output).show() }
+    func upgrade() async throws { try await HostUpgrade(self, maintenanceLock, output: output).run() }
+    func show() throws { try HostUpgrade(self, maintenanceLock, output: output).show() }
     func run(_ command: String...) async throws -> Int32 {
-        try await LockedCommand(self, turn, output: output).run(command)
+        try await LockedCommand(self, maintenanceLock, output: output).run(command)
     }
 
     var done: [String] { state.withLock { $0.done } }
-    var said: [String] { shown.withLock { $0 } }
+    var printed: [String] { shown.withLock { $0 } }
 }
 
 /// `nacre upgrade` and `nacre turn`.
 @Suite struct UpgradeTests {
     private static let all = ["nacre-mon.service", "nacre-osd@0.service", "nacre-osd@1.service", "nacre-nbd.service"]
 
-    @Test func theGatewayIsLastAndNothingIsDoneTwice() async throws {
-        let host = PaperHost()
+    @Test func gatewayRestartsLastAndUpgradeIsIdempotent() async throws {
+        let host = FakeHost()
         try host.show()
         #expect(
-            host.said == [
+            host.printed == [
                 "restart nacre-mon.service, which has mon.pearl", "restart nacre-osd@0.service, which has osd.0",
                 "restart nacre-osd@1.service, which has osd.1", "restart nacre-nbd.service",
             ])
@@ -135,18 +135,18 @@ private final class PaperHost: HostServices, CommandAnswering {
         #expect(host.done == Self.all + ["end"])
         try await host.upgrade()
         #expect(host.done == Self.all + ["end"])
-        #expect(host.said.last == "all daemons of this host run \(Release.name)")
+        #expect(host.printed.last == "all daemons of this host run \(Release.name)")
     }
 
-    @Test func theEndOfTheTurnWaitsForAnElection() async throws {
-        let host = PaperHost { $0.elections = 2 }
+    @Test func lockReleaseWaitsForElection() async throws {
+        let host = FakeHost { $0.elections = 2 }
         try await host.upgrade()
         #expect(host.done == Self.all + ["end"])
-        #expect(host.said.contains("waits: no monitor leads"))
+        #expect(host.printed.contains("waits: no monitor leads"))
     }
 
-    @Test func aFailureLeavesTheRest() async throws {
-        let host = PaperHost { $0.broken = "nacre-osd@0.service" }
+    @Test func failedRestartLeavesOtherDaemonsUntouched() async throws {
+        let host = FakeHost { $0.broken = "nacre-osd@0.service" }
         let error = await #expect(throws: CommandError.self) { try await host.upgrade() }
         #expect(
             error?.description == "nacre-osd@0.service does not start. All other daemons of this host are as they were")
@@ -155,49 +155,49 @@ private final class PaperHost: HostServices, CommandAnswering {
         #expect(try host.running().filter(\.isOld).map(\.name) == ["nacre-nbd.service", "nacre-osd@1.service"])
     }
 
-    @Test func itSaysOnceWhatItWaitsFor() async throws {
-        let host = PaperHost { $0.waiting = [["osd.7 is down"], ["osd.7 is down"], ["host opal has the turn"]] }
+    @Test func eachWaitReasonIsPrintedOnce() async throws {
+        let host = FakeHost { $0.waiting = [["osd.7 is down"], ["osd.7 is down"], ["host opal has the turn"]] }
         try await host.upgrade()
         #expect(
-            host.said.prefix(3) == [
+            host.printed.prefix(3) == [
                 "waits: osd.7 is down", "waits: host opal has the turn", "restarts nacre-mon.service",
             ])
         #expect(host.done == Self.all + ["end"])
     }
 
-    @Test func disksDoNotWaitUnlessSomebodyAgrees() async throws {
-        let host = PaperHost { $0.refusal = "pg 1.3 is active and would have 1 OSDs, it needs 2" }
+    @Test func osdIsNotStoppedIfPGsWouldBlock() async throws {
+        let host = FakeHost { $0.refusal = "pg 1.3 is active and would have 1 OSDs, it needs 2" }
         let error = await #expect(throws: CommandError.self) { try await host.upgrade() }
         #expect(
             error?.errno == EBUSY && error?.description.hasPrefix("nacre-osd@0.service is not stopped: pg 1.3") == true)
         #expect(host.done == ["nacre-mon.service"])
     }
 
-    /// Monitors of release 0.1 give no turns, so that the host whose monitor leads begins.
-    @Test func theFirstUpgradeBeginsWithTheLeader() async throws {
-        let leading = PaperHost { $0.oldAnswers = 1 }
+    /// Monitors of release 0.1 have no maintenance lock, so the leader's host is upgraded first.
+    @Test func upgradeWithoutLockSupportStartsWithLeader() async throws {
+        let leading = FakeHost { $0.oldAnswers = 1 }
         try await leading.upgrade()
         #expect(leading.done == Self.all + ["end"])
-        let other = PaperHost {
+        let other = FakeHost {
             $0.oldAnswers = 3
             $0.leader = "opal"
         }
         try await other.upgrade()
         #expect(
-            other.said.first
+            other.printed.first
                 == "waits: mon.opal leads with an older program, which gives no turns: its host is upgraded first")
         #expect(other.done == Self.all + ["end"])
     }
 
-    @Test func aCommandRunsInTheTurnOfItsHost() async throws {
-        let host = PaperHost()
+    @Test func commandRunsUnderMaintenanceLock() async throws {
+        let host = FakeHost()
         #expect(try await host.run("sh", "-c", "exit 3") == 3)
         #expect(host.done == ["end"])
         let error = await #expect(throws: CommandError.self) { _ = try await host.run("/no/such/program") }
         #expect(error?.errno == ENOENT)
     }
 
-    @Test func daemonsAreKnownByTheirCommandLine() {
+    @Test func daemonsAreRecognizedByCommandLine() {
         func call(_ line: String) -> DaemonCall? { DaemonCall(line.split(separator: " ").map(String.init)) }
         #expect(call("/usr/bin/nacre up --data /var/lib/nacre --nbd-listen none")?.kind == .host)
         #expect(call("nacre osd run --mon a --data=osd.1")?.directory == "osd.1")

@@ -3,31 +3,31 @@ import Conditions
 import Console
 import Testing
 
-/// Which thing a command is about, whatever way it is named. There are things of the same names in other places: each form has to lead to
-/// the one that `rbd help COMMAND` and Ceph's documentation mean.
+/// A command finds the same target however it is named. Names can repeat across pools and namespaces, so each form must
+/// resolve as `rbd help COMMAND` and Ceph's documentation describe.
 @Suite struct NamingTests {
-    /// What a command is about.
+    /// The kind of target that a command takes.
     enum Subject {
         case nothing
-        /// With the other words that the command needs.
+        /// The value holds the other arguments that the command needs.
         case image(String = "")
         case snapshot(String = "")
-        /// A snapshot has to be named.
+        /// A snapshot is required.
         case onlySnapshot
-        /// An image of the trash, by its id.
+        /// An image in the trash, by its id.
         case id
         case place
         /// A pool, namespace, image or group.
         case scheduled(String = "")
-        /// All places, where none is named.
+        /// A pool or namespace, or all of them if none is named.
         case placeOrAll(String = "")
         case pool
-        /// A pool that is the first word, in no other way.
+        /// A pool that can only be given as the first argument.
         case poolWord(String)
         case group(String = "")
         /// An image or snapshot, and a new image.
         case copy
-        /// An image or group that gets another name where it is.
+        /// An image or group that is renamed in place.
         case renaming(option: String)
         case member
         /// A file, and a new image.
@@ -76,21 +76,22 @@ import Testing
         "task add migration abort": .image(),
     ]
 
-    /// Ways to name the image `a` in the namespace `ns` of the pool `p2`, `NAME` being the option for its name.
+    /// Ways to name the image `a` in the namespace `ns` of the pool `p2`. `NAME` stands for the option that takes the
+    /// name.
     private static let named = [
         "p2/ns/a", "a -p p2 --namespace ns", "--pool=p2 --namespace=ns NAME a",
-        // Of the spec and the options each says what the other does not, and the spec counts more.
+        // The spec and the options complement each other, and the spec takes precedence.
         "p2/a --namespace ns", "NAME p2/a --namespace ns", "p2/ns/a --pool rbd --namespace other",
     ]
 
     private func expect(
-        _ command: String, _ form: String, are things: [String], environment: [String: String] = [:],
+        _ command: String, _ form: String, are targets: [String], environment: [String: String] = [:],
         _ location: SourceLocation = #_sourceLocation
     ) {
         let line = "\(command) \(form)"
         do {
-            let found = try Program.things(of: words(line), environment: environment)
-            #expect(found == things, "rbd \(line)", sourceLocation: location)
+            let found = try Program.targets(of: words(line), environment: environment)
+            #expect(found == targets, "rbd \(line)", sourceLocation: location)
         } catch {
             Issue.record("rbd \(line): \(error)", sourceLocation: location)
         }
@@ -102,16 +103,16 @@ import Testing
 
     private func refuse(_ command: String, _ form: String, _ location: SourceLocation = #_sourceLocation) {
         #expect(throws: (any Error).self, "rbd \(command) \(form)", sourceLocation: location) {
-            try Program.things(of: words("\(command) \(form)"))
+            try Program.targets(of: words("\(command) \(form)"))
         }
     }
 
-    @Test func noCommandIsForgotten() {
+    @Test func everyCommandIsCovered() {
         #expect(Set(Program.imageCommands) == Set(Self.subjects.keys))
         #expect(Program.imageCommands.count == Self.subjects.count, "two commands have one name")
     }
 
-    @Test(.whenOptimised, arguments: subjects.keys.sorted()) func theThingThatIsNamedIsMeant(by command: String) throws
+    @Test(.whenOptimised, arguments: subjects.keys.sorted()) func namesResolveToTargets(by command: String) throws
     {
         let subject = try #require(Self.subjects[command])
         let line = command.replacing("purge-schedule", with: "purge schedule")
@@ -177,21 +178,21 @@ import Testing
         refuse(line, "a@s --snap t \(rest)")
     }
 
-    /// One thing in a pool; `suffix` is what its options say of a snapshot.
+    /// Checks a command with one target in a pool. `suffix` is the snapshot that its options name.
     private func check(_ line: String, _ rest: String, _ option: String, _ suffix: String = "") {
         let target = "p2/ns/a\(suffix)"
         for form in Self.named.map({ $0.replacing("NAME", with: option) }) {
-            // Words stand behind the spec.
+            // Other arguments follow the spec.
             expect(line, "\(form) \(rest)", are: [target])
         }
         expect("-p p2 --namespace ns \(line)", "a \(rest)", are: [target])
         expect(line, "a \(rest)", are: ["rbd/a\(suffix)"])
-        // Scripts give options without a value where they have none.
+        // Scripts pass an empty value for an option that they have no value for.
         expect("--rbd-default-pool p2 \(line)", "a --pool '' --namespace ns \(rest)", are: [target])
         let environment = ["CEPH_ARGS": "--pool p2 --namespace ns --id x"]
         expect(line, "a \(rest)", are: [target], environment: environment)
         expect(line, "a --pool rbd \(rest)", are: ["rbd/ns/a\(suffix)"], environment: environment)
-        // With other words behind it, the command says later that there is one too many.
+        // If other arguments follow, the command reports the extra one only later.
         if rest.isEmpty, option != "--group" { refuse(line, "\(option) a b") }
     }
 
@@ -212,7 +213,7 @@ import Testing
             for new in ["p2/n/b", "--dest-pool p2 --dest-namespace n --dest b", "p2/b --dest-namespace n"] {
                 expect(line, "\(source) \(new)", are: [old, "p2/n/b"])
             }
-            // The new one is not where the old one is, unless that is said.
+            // The destination does not inherit the pool and namespace of the source.
             expect(line, "\(source) b", are: [old, "rbd/b"])
             expect(line, "\(source) --dest b", are: [old, "rbd/b"])
         }

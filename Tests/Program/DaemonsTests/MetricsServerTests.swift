@@ -7,7 +7,7 @@ import RBD
 import Testing
 import Wire
 
-/// What gateways tell, and the door where it is found.
+/// The metrics and names of gateways, and the address of the metrics server.
 @Suite struct MetricsDoorTests {
     private func statistics(reads: UInt64, writes: UInt64) -> ImageStatistics {
         var statistics = ImageStatistics()
@@ -16,8 +16,8 @@ import Wire
         return statistics
     }
 
-    /// A combination of labels that comes twice would spoil the whole text.
-    @Test func anImageHasOneLineHoweverOftenItIsOpen() throws {
+    /// A duplicate set of labels would make the whole response invalid.
+    @Test func imageOpenedTwiceHasOneSeries() throws {
         let text = String(
             ImageMetrics.text([
                 (try ImageSpec(parsing: "rbd/vm1"), statistics(reads: 1, writes: 2)),
@@ -30,7 +30,7 @@ import Wire
         #expect(text.split(separator: "\n").count { $0.contains("image=\"vm1\"") } == 8)
     }
 
-    @Test func gatewaysAreCalledByTheirHostAndWhereTheyListen() {
+    @Test func gatewayNameHasHostAndListenAddress() {
         let usual = ListenAddress.tcp(host: "127.0.0.1", port: 10809), other = ListenAddress.tcp(host: "::1", port: 7)
         let path = ListenAddress.unix(path: "/run/a.sock")
         #expect(GatewayReporter.name(host: "opal", [usual, path]) == "opal")
@@ -39,7 +39,7 @@ import Wire
         #expect(GatewayReporter.name(host: "opal", []) == "opal")
     }
 
-    @Test func placesAreRead() throws {
+    @Test func listenAddressesAreParsed() throws {
         #expect(try MetricsServer.Place(nil, port: 9283) == .asSet(port: 9283))
         #expect(try MetricsServer.Place("none", port: 9283) == .nowhere)
         #expect(try MetricsServer.Place("10.0.0.1", port: 9283) == .at(Endpoint(host: "10.0.0.1", port: 9283)))

@@ -1,7 +1,7 @@
 import Daemons
 import Testing
 
-/// A directory whose disk is not mounted is not a new one.
+/// A directory whose disk is not mounted must not be treated as new.
 @Suite struct MountPointsTests {
     private let fstab = """
         # <file system> <mount point> <type> <options>
@@ -14,14 +14,14 @@ import Testing
         """
     private let root = "25 1 254:0 / / rw,relatime shared:1 - ext4 /dev/vda rw\n"
 
-    @Test func aDiskThatIsNotMountedIsNamed() {
+    @Test func unmountedDiskIsReported() {
         for path in ["/srv/nacre", "/srv/nacre/osd.1"] {
             #expect(MountPoints.missing(for: path, fstab: fstab, mounts: root) == "/srv/nacre")
         }
         #expect(MountPoints.missing(for: "/mnt/my disk/a", fstab: fstab, mounts: root) == "/mnt/my disk")
     }
 
-    @Test func whatIsMountedOrHasNoDiskIsNew() {
+    @Test func mountedOrUnlistedPathIsAccepted() {
         let mounts = root + "36 25 98:0 / /srv/nacre rw,noatime shared:7 master:1 - ext4 /dev/sdb rw\n"
         #expect(MountPoints.missing(for: "/srv/nacre/osd.1", fstab: fstab, mounts: mounts) == nil)
         for path in ["/srv/nacre2", "/srv", "/old/a", "/", "/none"] {

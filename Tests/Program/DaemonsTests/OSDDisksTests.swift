@@ -4,78 +4,78 @@ import Foundation
 import Glibc
 import Testing
 
-/// Directories that are given to OSDs as disks, one each or several.
+/// Directories that serve as disks, for one OSD or for several.
 @Suite struct OSDDisksTests {
-    private let place = FileManager.default.temporaryDirectory.appendingPathComponent("nacre-\(UUID().uuidString)").path
-    private var home: String { "\(place)/home" }
+    private let root = FileManager.default.temporaryDirectory.appendingPathComponent("nacre-\(UUID().uuidString)").path
+    private var home: String { "\(root)/home" }
 
-    /// The home of the OSDs, and empty directories for them. Their paths have no links.
+    /// Creates the data directory, and empty directories as disks. Returns their paths with symlinks resolved.
     private func make(_ names: String...) throws -> [String] {
         for name in ["home"] + names {
-            try FileManager.default.createDirectory(atPath: "\(place)/\(name)", withIntermediateDirectories: true)
+            try FileManager.default.createDirectory(atPath: "\(root)/\(name)", withIntermediateDirectories: true)
         }
         return try names.map { name in
-            let path = try #require(realpath("\(place)/\(name)", nil))
+            let path = try #require(realpath("\(root)/\(name)", nil))
             defer { free(path) }
             return String(cString: path)
         }
     }
 
-    private func remove() { try? FileManager.default.removeItem(atPath: place) }
+    private func remove() { try? FileManager.default.removeItem(atPath: root) }
 
-    @Test func severalOSDsAreDirectoriesOfTheirDisk() async throws {
+    @Test func sharedDiskHasDirectoryPerOSD() async throws {
         defer { remove() }
         let paths = try make("fast", "slow")
         var disks = try OSDDisks(in: home)
         let new = try disks.examine([paths[0]], for: 2)
-        try disks.give(new[0], to: ["osd.0", "osd.1"])
-        try disks.give(try disks.examine([paths[1]])[0], to: ["osd.2"])
+        try disks.assign(new[0], to: ["osd.0", "osd.1"])
+        try disks.assign(try disks.examine([paths[1]])[0], to: ["osd.2"])
         // The next start reads what this one has written.
         let found = try OSDDisks(in: home)
         #expect(found.disks == disks.disks && found.osds(on: "disk.0") == ["osd.0", "osd.1"])
         await withTaskGroup { group in
             for osd in ["osd.0", "osd.1", "osd.2"] {
-                group.addTask { await #expect(throws: Never.self) { try await found.bring(osd) } }
+                group.addTask { await #expect(throws: Never.self) { try await found.attach(osd) } }
             }
         }
-        try await found.bring("osd.1")
+        try await found.attach("osd.1")
         for (osd, path) in [("osd.0", "fast/osd.0"), ("osd.1", "fast/osd.1"), ("osd.2", "slow")] {
             let file = "\(home)/\(osd)/file"
             #expect(FileManager.default.createFile(atPath: file, contents: nil))
-            #expect(access("\(place)/\(path)/file", F_OK) == 0)
+            #expect(access("\(root)/\(path)/file", F_OK) == 0)
         }
         #expect(try found.examine(paths).isEmpty, "they are known")
     }
 
-    /// The process ended after the disks were recorded.
-    @Test func anInterruptedStartIsRepeated() async throws {
+    /// The process exited after the disks were recorded.
+    @Test func interruptedStartCanBeRepeated() async throws {
         defer { remove() }
         let paths = try make("fast")
         var disks = try OSDDisks(in: home)
-        try disks.give(try disks.examine(paths, for: 3)[0], to: ["osd.0", "osd.1", "osd.2"])
-        try await disks.bring("osd.0")
+        try disks.assign(try disks.examine(paths, for: 3)[0], to: ["osd.0", "osd.1", "osd.2"])
+        try await disks.attach("osd.0")
         let again = try OSDDisks(in: home)
         #expect(try again.examine(paths, for: 3).isEmpty)
-        for osd in ["osd.0", "osd.1", "osd.2"] { try await again.bring(osd) }
+        for osd in ["osd.0", "osd.1", "osd.2"] { try await again.attach(osd) }
         #expect(try FileManager.default.contentsOfDirectory(atPath: paths[0]).sorted() == ["osd.0", "osd.1", "osd.2"])
     }
 
-    /// The disk to which it refers may be missing only for now.
-    @Test func aDanglingLinkKeepsItsName() throws {
+    /// The link's target may be missing only temporarily.
+    @Test func danglingLinkKeepsItsName() throws {
         defer { remove() }
         let paths = try make("fast")
-        #expect(symlink("\(place)/missing", "\(home)/disk.0") == 0)
+        #expect(symlink("\(root)/missing", "\(home)/disk.0") == 0)
         var disks = try OSDDisks(in: home)
-        try disks.give(try disks.examine(paths, for: 2)[0], to: ["osd.0", "osd.1"])
+        try disks.assign(try disks.examine(paths, for: 2)[0], to: ["osd.0", "osd.1"])
         #expect(disks.osds(on: "disk.1") == ["osd.0", "osd.1"])
     }
 
-    @Test func theNumberOfOSDsStays() throws {
+    @Test func osdCountOfDiskCannotChange() throws {
         defer { remove() }
         let paths = try make("fast", "slow")
         var disks = try OSDDisks(in: home)
-        try disks.give(try disks.examine([paths[0]], for: 2)[0], to: ["osd.0", "osd.1"])
-        try disks.give(try disks.examine([paths[1]])[0], to: ["osd.2"])
+        try disks.assign(try disks.examine([paths[0]], for: 2)[0], to: ["osd.0", "osd.1"])
+        try disks.assign(try disks.examine([paths[1]])[0], to: ["osd.2"])
         for (path, number, count) in [(paths[0], 4, "2 OSDs"), (paths[1], 2, "1 OSD")] {
             let error = #expect(throws: CommandError.self) { _ = try disks.examine([path], for: number) }
             #expect(error?.description.contains("\(path) has \(count) already, not \(number)") == true)
@@ -90,14 +90,14 @@ import Testing
         #expect(error?.errno == ENOSPC && error?.description.contains("OSDs take") == true)
     }
 
-    @Test func aDiskIsForgottenWithItsLastOSD() throws {
+    @Test func diskIsForgottenWithItsLastOSD() throws {
         defer { remove() }
         let paths = try make("fast")
         var disks = try OSDDisks(in: home)
-        try disks.give(try disks.examine(paths, for: 2)[0], to: ["osd.0", "osd.1"])
+        try disks.assign(try disks.examine(paths, for: 2)[0], to: ["osd.0", "osd.1"])
         try disks.forget("osd.0")
         #expect(disks.osds(on: "disk.0") == ["osd.1"])
-        // A disk whose OSDs were all removed can be given again.
+        // A disk whose OSDs were all removed can be reused.
         #expect(try disks.examine(paths, leavingOut: ["osd.1"]).count == 1)
         try disks.forget("osd.1")
         #expect(disks.disks.isEmpty)

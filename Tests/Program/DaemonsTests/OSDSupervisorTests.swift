@@ -3,32 +3,32 @@ import Daemons
 import Testing
 import Wire
 
-/// When the OSDs of `nacre up` go on without one of them, and when the process ends.
+/// When `nacre up` continues without one of its OSDs, and when it exits.
 @Suite struct CompanionsTests {
     private let directories = ["osd.0", "osd.1", "osd.2"]
 
     private func failure(_ number: Int) -> CommandError { CommandError(errno: 5, "osd.\(number): a write failed") }
 
-    /// One that serves, and has ended as soon as somebody asks.
-    private func serve(_ number: Int, among companions: OSDSupervisor) async -> RunningDaemon {
+    /// Adds a running OSD that reports a failure as soon as `failed` is called.
+    private func serve(_ number: Int, among supervisor: OSDSupervisor) async -> RunningDaemon {
         let error = failure(number)
         let osd = RunningDaemon(ready: directories[number], failed: { error }, stop: {})
-        return await companions.add(osd, OSDID(Int32(number)), in: directories[number])
+        return await supervisor.add(osd, OSDID(Int32(number)), in: directories[number])
     }
 
-    /// Nobody starts them again but a new process: one that lived on with too few would have its clients wait for ever.
-    @Test func theProcessEndsWhenTooFewAreLeftOfThoseThatServed() async {
-        let companions = OSDSupervisor(directories) { $0.count < 2 }
-        let first = await serve(0, among: companions)
-        let second = await serve(1, among: companions)
-        _ = await serve(2, among: companions)
+    /// Only a new process restarts OSDs. If this one continued with too few, its clients would wait forever.
+    @Test func processExitsWhenTooFewOSDsRemain() async {
+        let supervisor = OSDSupervisor(directories) { $0.count < 2 }
+        let first = await serve(0, among: supervisor)
+        let second = await serve(1, among: supervisor)
+        _ = await serve(2, among: supervisor)
         #expect(await first.failed() == nil)
         let end = await second.failed()
         #expect(end?.errno == 5 && end?.description.hasPrefix(failure(1).description) == true)
     }
 
-    /// Whoever is to start the process again waits for its end.
-    @Test func aDaemonThatDoesNotStopDoesNotKeepTheProcess() async {
+    /// The service manager restarts the process only after it has exited.
+    @Test func hungDaemonDoesNotPreventExit() async {
         await #expect(processExitsWith: .exitCode(5)) {
             try await ProcessRunner.run(endingSeconds: 1, announce: { _ in }) { serving in
                 let hanging = RunningDaemon(
@@ -39,28 +39,28 @@ import Wire
         }
     }
 
-    /// Another start would find them as they are.
-    @Test func thoseThatCannotStartAreLeftOutUntilNobodyIsLeft() async {
-        let companions = OSDSupervisor(directories) { _ in false }
-        #expect(await companions.goOn(without: directories[0], failure(0)) == nil)
-        #expect(await companions.goOn(without: directories[1], failure(1)) == nil)
-        #expect(await companions.goOn(without: directories[2], failure(2)) == failure(2))
+    /// A restart would not help these OSDs.
+    @Test func startFailuresAreToleratedUntilNoOSDRemains() async {
+        let supervisor = OSDSupervisor(directories) { _ in false }
+        #expect(await supervisor.goOn(without: directories[0], failure(0)) == nil)
+        #expect(await supervisor.goOn(without: directories[1], failure(1)) == nil)
+        #expect(await supervisor.goOn(without: directories[2], failure(2)) == failure(2))
     }
 
-    /// The machines of a host have their disks from its gateway, whose data lies on other hosts, too.
-    @Test func aHostThatOthersNeedGoesOnWithoutItsOnlyOSD() async {
+    /// The host's virtual machines need its gateway, whose data is also stored on other hosts.
+    @Test func neededHostSurvivesLossOfItsOnlyOSD() async {
         for isNeeded in [true, false] {
-            let companions = OSDSupervisor([directories[0]], canSpare: { _ in true }, isNeeded: { isNeeded })
-            let only = await serve(0, among: companions)
+            let supervisor = OSDSupervisor([directories[0]], canSpare: { _ in true }, isNeeded: { isNeeded })
+            let only = await serve(0, among: supervisor)
             #expect(await only.failed() == (isNeeded ? nil : failure(0)))
         }
     }
 
-    /// It is not missed, however few are left.
-    @Test func whatWasRemovedFromTheClusterEndsNothing() async {
-        let companions = OSDSupervisor(directories, canSpare: { $0.isEmpty }, isRemoved: { $0 == "osd.1" })
-        _ = await serve(0, among: companions)
-        let removed = await serve(1, among: companions)
+    /// A removed OSD does not count as a loss, however few are left.
+    @Test func removedOSDDoesNotEndProcess() async {
+        let supervisor = OSDSupervisor(directories, canSpare: { $0.isEmpty }, isRemoved: { $0 == "osd.1" })
+        _ = await serve(0, among: supervisor)
+        let removed = await serve(1, among: supervisor)
         #expect(await removed.failed() == nil)
     }
 }

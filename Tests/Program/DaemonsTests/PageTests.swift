@@ -2,24 +2,24 @@ import Daemons
 import Testing
 import Wire
 
-/// Who may see the page.
+/// Access control for the status page.
 @Suite struct PageTests {
-    private func objection(_ host: String?, isLocal: Bool = true) -> String? {
-        MetricsRequest(path: "/", isLocal: isLocal, host: host).objection(on: "Pearl")
+    private func denial(_ host: String?, isLocal: Bool = true) -> String? {
+        MetricsRequest(path: "/", isLocal: isLocal, host: host).denial(on: "Pearl")
     }
 
-    @Test func thePageIsForThisHostByItsOwnNames() {
+    @Test func pageRequiresLocalPeerAndLocalHostName() {
         for host in ["localhost", "127.0.0.1:9283", "[::1]:9283", "pearl:8080", "LOCALHOST:1"] {
-            #expect(objection(host) == nil, "\(host)")
+            #expect(denial(host) == nil, "\(host)")
         }
-        // A page from elsewhere that leads its name here.
+        // DNS rebinding: a foreign page makes its own name resolve to this host.
         for host in [nil, "", "evil.example:9283", "127.0.0.1.evil.example", "pearl.evil.example", "[::2]"] {
-            #expect(objection(host) != nil, "\(host ?? "nothing")")
+            #expect(denial(host) != nil, "\(host ?? "nothing")")
         }
-        #expect(objection("localhost", isLocal: false)?.contains("ssh -L") == true)
+        #expect(denial("localhost", isLocal: false)?.contains("ssh -L") == true)
     }
 
-    @Test func keysAreShownAsNameAndPassword() throws {
+    @Test func keyIsParsedFromBasicAuthentication() throws {
         func key(_ authorization: String?) -> String? {
             let request = MetricsRequest(path: "/", isLocal: true, host: "localhost", authorization: authorization)
             return request.key?.name.text

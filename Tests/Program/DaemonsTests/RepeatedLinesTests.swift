@@ -1,9 +1,9 @@
 import Daemons
 import Testing
 
-/// A reason that lasts does not fill the log.
+/// A persistent problem does not flood the log.
 @Suite struct RepeatedLinesTests {
-    @Test func aReasonGetsOneLineAMinute() {
+    @Test func repeatedLineIsLoggedOncePerMinute() {
         var lines = RepeatedLines()
         #expect(lines.filter("refused 127.0.0.1:50001: of another cluster", at: 100) != nil)
         for second in 101...159 {
@@ -16,7 +16,7 @@ import Testing
         #expect(lines.filter("refused 127.0.0.1:9: of another cluster", at: 161) == nil)
     }
 
-    @Test func otherLinesAreWrittenHoweverManyThereAre() {
+    @Test func distinctLinesAreNeverSuppressed() {
         var lines = RepeatedLines()
         for epoch in 0..<RepeatedLines.limit * 2 {
             #expect(lines.filter("osd.1 is up in epoch \(epoch)", at: 5) != nil)

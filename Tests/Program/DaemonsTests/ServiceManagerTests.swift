@@ -2,10 +2,10 @@ import Daemons
 import Glibc
 import Testing
 
-/// What systemd is told, as its socket hears it.
+/// The notifications that systemd receives on its socket.
 @Suite struct ServiceManagerTests {
-    /// Listens at a path, lets `body` talk to it, and gives the first line heard.
-    private func heard(at path: String, _ body: (String) -> Void) throws -> String {
+    /// Binds a socket to `path`, runs `body`, and returns the first message received.
+    private func received(at path: String, _ body: (String) -> Void) throws -> String {
         var address = sockaddr_un()
         address.sun_family = sa_family_t(AF_UNIX)
         var name = Array(path.utf8)
@@ -27,17 +27,17 @@ import Testing
         return String(decoding: buffer[..<max(0, count)], as: UTF8.self)
     }
 
-    @Test func newsReachTheSocket() throws {
+    @Test func notificationsReachTheSocket() throws {
         let name = "nacre-\(getpid())-\(UInt32.random(in: 0 ... .max))"
         for path in ["/tmp/\(name)", "@\(name)"] {
-            #expect(try heard(at: path) { ServiceManager.tell(.ready, at: $0) } == "READY=1")
-            #expect(try heard(at: path) { ServiceManager.tell(.stopping, at: $0) } == "STOPPING=1")
+            #expect(try received(at: path) { ServiceManager.notify(.ready, at: $0) } == "READY=1")
+            #expect(try received(at: path) { ServiceManager.notify(.stopping, at: $0) } == "STOPPING=1")
         }
     }
 
-    @Test func nobodyIsWaitedFor() {
-        ServiceManager.tell(.ready, at: "/nowhere/at/all")
-        ServiceManager.tell(.ready, at: "")
-        ServiceManager.tell(.ready, at: String(repeating: "x", count: 200))
+    @Test func missingSocketDoesNotBlock() {
+        ServiceManager.notify(.ready, at: "/nowhere/at/all")
+        ServiceManager.notify(.ready, at: "")
+        ServiceManager.notify(.ready, at: String(repeating: "x", count: 200))
     }
 }

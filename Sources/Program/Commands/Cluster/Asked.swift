@@ -1,7 +1,7 @@
 import ArgumentParser
 import MonitorCommands
 
-/// A command that a monitor answers, as a part of the command line.
+/// Adapts a monitor command to the argument parser.
 struct Asked<Command: ClusterCommand>: AsyncParsableCommand {
     static var configuration: CommandConfiguration {
         let entry = Command.entry
@@ -34,10 +34,10 @@ struct Asked<Command: ClusterCommand>: AsyncParsableCommand {
 }
 
 extension ClusterCommands {
-    /// Words that have commands below them.
+    /// The word sequences that have subcommands.
     fileprivate static let families = Set(all.map { $0.entry.family })
 
-    /// The commands whose words before the last one are these.
+    /// The direct subcommands of `family`.
     package static func below(_ family: String) -> [any ParsableCommand.Type] {
         func asked<Command: ClusterCommand>(_ command: Command.Type) -> any ParsableCommand.Type { Asked<Command>.self }
         return all.filter { $0.entry.family == family }.map { asked($0) }

@@ -36,14 +36,14 @@ struct BalanceCommand: AsyncParsableCommand {
 
 /// `nacre osd balance`, which can also work without a cluster.
 extension Administration {
-    /// Balances the groups over the OSDs, or shows how this would be done.
+    /// Balances the PGs over the OSDs, or shows how this would be done.
     public func balance(pools: [String], isDryRun: Bool, limit: Int?) async throws(CommandError) {
         var arguments = ["pools": pools.joined(separator: " "), "dry-run": isDryRun ? "true" : "false"]
         arguments["max-moves"] = limit.map(String.init)
         output.show(try await report("osd balance", arguments) as BalanceReport, plain: Self.text)
     }
 
-    /// Shows how the groups of the map in a file would be balanced, without a cluster.
+    /// Shows how the PGs of the map in a file would be balanced, without a cluster.
     public static func balance(
         map path: String, pools names: [String], limit: Int?, output: Output
     ) throws(CommandError) {
@@ -63,7 +63,7 @@ extension Administration {
         output.show(BalanceReport(plan, map, pools: pools, epoch: map.epoch, isDryRun: true), plain: Self.text)
     }
 
-    /// The pools with their spread, what prevents a smaller one, and the changes as the commands that make them.
+    /// Formats the spread of each pool, the constraints that prevent a smaller one, and the changes as commands.
     static func text(_ report: BalanceReport) -> String {
         func spread(_ spread: BalanceReport.Spread?) -> String {
             guard let spread else { return "-" }

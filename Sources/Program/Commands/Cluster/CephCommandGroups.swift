@@ -1,11 +1,11 @@
 import ArgumentParser
 import MonitorCommands
 
-/// Words that come before other words, and are no command by themselves.
+/// A command group: leading words that are not a command by themselves.
 protocol CommandGroupWords: Sendable {
     static var words: String { get }
     static var help: String { get }
-    /// Families within it.
+    /// Its nested command groups.
     static var families: [any ParsableCommand.Type] { get }
     /// False if only scripts for Ceph use it.
     static var isShown: Bool { get }
@@ -16,7 +16,7 @@ extension CommandGroupWords {
     static var isShown: Bool { false }
 }
 
-/// The commands after such words, all of which monitors answer.
+/// A command group whose subcommands are all handled by the monitors.
 struct Family<Name: CommandGroupWords>: AsyncParsableCommand {
     static var configuration: CommandConfiguration {
         CommandConfiguration(
@@ -25,7 +25,7 @@ struct Family<Name: CommandGroupWords>: AsyncParsableCommand {
     }
 }
 
-/// The families that scripts for Ceph use.
+/// The command groups that scripts for Ceph use.
 enum CephCommandGroups {
     static let all: [any ParsableCommand.Type] = [
         Family<Gateways>.self, Family<Keys>.self, Family<Nodes>.self, Family<Manager>.self, Family<Balancer>.self,

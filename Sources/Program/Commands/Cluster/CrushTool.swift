@@ -17,11 +17,11 @@ struct CrushTool: Sendable {
 
     /// A change to the map.
     enum Change: Hashable, Sendable {
-        /// Adds a device with a weight and a name, at the place given by `--loc`.
+        /// Adds a device with a weight and a name, at the location given by `--loc`.
         case addItem(Int32, weight: String, name: String)
-        /// Adds a bucket of a type, at the place given by `--loc` if there is one.
+        /// Adds a bucket of a type, at the location given by `--loc` if there is one.
         case addBucket(String, type: String)
-        /// Moves an item to the place given by `--loc`.
+        /// Moves an item to the location given by `--loc`.
         case move(String)
         /// Removes a device, or an empty bucket.
         case removeItem(String)
@@ -29,7 +29,7 @@ struct CrushTool: Sendable {
         case reweightItem(String, weight: String)
         /// Sets the weight of every bucket to the sum of its items.
         case reweight
-        /// Adds a rule below a root, for buckets of a type. With `indep`, positions keep their place.
+        /// Adds a rule below a root, for buckets of a type. With `indep`, positions in the result are stable.
         case createRule(String, root: String, type: String, indep: Bool)
         /// Removes a rule.
         case removeRule(String)
@@ -41,7 +41,7 @@ struct CrushTool: Sendable {
     var tunables: [(name: String, value: UInt32)] = []
     /// The changes, in order.
     var changes: [Change] = []
-    /// The place for changes, as types and names of buckets.
+    /// The CRUSH location for changes, as types and names of buckets.
     var location: [(type: String, name: String)] = []
     /// The class of devices that a new rule takes.
     var deviceClass: String?
@@ -56,7 +56,7 @@ struct CrushTool: Sendable {
     private let write: @Sendable (String) -> Void
     private let complain: @Sendable (String) -> Void
 
-    /// The tool for a map. `write` and `complain` get text with its line ends.
+    /// `write` and `complain` receive text that includes its newlines.
     init(
         source: Source, write: @escaping @Sendable (String) -> Void, complain: @escaping @Sendable (String) -> Void
     ) {

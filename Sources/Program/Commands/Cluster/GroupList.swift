@@ -3,12 +3,12 @@ import Glibc
 import Protocol
 import Wire
 
-/// Groups with their objects, as `nacre pg ls` shows them.
+/// PGs with their objects, as `nacre pg ls` shows them.
 extension Administration {
-    /// All groups as the monitor knows them.
+    /// All PGs as the monitor knows them.
     func groups() async throws(CommandError) -> PGDump { try await report("pg dump") }
 
-    /// Shows groups with their contents. This can be limited to one pool or to some states.
+    /// Shows PGs with their contents. This can be limited to one pool or to some states.
     func groupList(
         pool: Name? = nil, states: [String], on osd: String? = nil, isPrimary: Bool = false
     ) async throws(CommandError) {
@@ -41,7 +41,7 @@ extension Administration {
         output.show(dump) { $0.listing }
     }
 
-    /// Ceph has states that groups here are never in.
+    /// Also accepts states that only Ceph's PGs can be in.
     private static func isState(_ word: String) -> Bool {
         let others: Set<String> = [
             "activating", "backfill_unfound", "creating", "failed_repair", "forced_backfill", "forced_recovery",
@@ -60,7 +60,7 @@ extension Administration {
 }
 
 extension Administration {
-    /// Shows the groups of a pool that have inconsistent objects, as JSON.
+    /// Shows the PGs of a pool that have inconsistent objects, as JSON.
     func listInconsistentGroups(of rados: RadosAdministration) async throws(CommandError) {
         // This reports a missing pool in the same way as all commands of `rados`.
         let pool = try await rados.openPool().id

@@ -2,7 +2,7 @@ import MonitorCommands
 import Protocol
 import Wire
 
-/// The answer to `pg list-inconsistent`, in the fields of `rados list-inconsistent-obj`.
+/// The output of `pg list-inconsistent`, in the fields of `rados list-inconsistent-obj`.
 struct InconsistencyReport: Report {
     struct Object: Codable {
         var name: String
@@ -24,7 +24,7 @@ struct InconsistencyReport: Report {
 
     struct Inconsistent: Codable {
         var object: Object
-        /// The differences between copies that are each consistent in themselves.
+        /// The differences between copies that are each internally consistent.
         var errors: [String]
         /// The errors of any copy.
         var unionShardErrors: [String]
@@ -35,7 +35,7 @@ struct InconsistencyReport: Report {
         var shards: [Shard]
     }
 
-    /// The map's epoch when it was asked.
+    /// The map's epoch at the time of the query.
     var epoch: UInt32
     var inconsistents: [Inconsistent]
 
@@ -88,7 +88,7 @@ struct InconsistencyReport: Report {
     }
 }
 
-/// The answer to `pg list-unfound`.
+/// The output of `pg list-unfound`.
 struct UnfoundReport: Report {
     struct Object: Codable {
         var name: String
@@ -101,11 +101,11 @@ struct UnfoundReport: Report {
         var haveOsd: Int32?
         /// True when the primary has the needed version, but cannot read it.
         var damaged: Bool
-        /// The OSDs that may still have it, and that cannot be asked now.
+        /// The OSDs that may still have it, but cannot be queried now.
         var mightHave: [Int32]
     }
 
-    /// The map's epoch when it was asked.
+    /// The map's epoch at the time of the query.
     var epoch: UInt32
     var numUnfound: Int
     var objects: [Object]
@@ -146,7 +146,7 @@ struct UnfoundOutcome: Report {
     var reverted = 0
     /// How many objects remain unfound, because the primary does not have the newest older version.
     var kept = 0
-    /// How many objects must still be given up.
+    /// How many unfound objects remain to be handled.
     var left = 0
     /// Why this cannot continue; absent when nothing prevents it.
     var refusal: String?
@@ -190,7 +190,7 @@ struct UnfoundOutcome: Report {
     }
 }
 
-/// The answer to `pg query`.
+/// The output of `pg query`.
 struct PGQuery: Report {
     struct Info: Codable {
         var lastUpdate: String

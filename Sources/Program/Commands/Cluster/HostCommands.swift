@@ -52,7 +52,7 @@ struct HostCommand: AsyncParsableCommand {
             }
         }
 
-        /// Whether everything that these OSDs have is complete elsewhere.
+        /// Whether all data of these OSDs is complete elsewhere.
         private static func areNeedless(_ osds: [Int32], _ monitor: Administration) async throws(CommandError) -> Bool {
             guard !osds.isEmpty else { return true }
             do throws(CommandError) {
@@ -87,7 +87,7 @@ struct HostCommand: AsyncParsableCommand {
                 do {
                     try await asking.administrate { isUnfinished = try await steps.next($0, key: key()) }
                 } catch let error as CommandError {
-                    guard steps.isPassing(error) else { throw error }
+                    guard steps.isTransient(error) else { throw error }
                 }
                 if isUnfinished { try await Task.sleep(for: .seconds(1)) }
             }
@@ -101,16 +101,16 @@ struct HostRemovalSteps: Sendable {
     private let isForced: Bool
     private let output: Output
     private let end: ContinuousClock.Instant
-    private var said: Set<String> = []
+    private var printed: Set<String> = []
     private var isBegun = false
 
-    /// For how long the other hosts are waited for.
-    private static let patience: Duration = .seconds(120)
+    /// How long to wait for the other hosts.
+    private static let timeout: Duration = .seconds(120)
 
     /// The removal of a host. `isForced` gives up data that only this host has. `key` is the key for the connection.
     init(host: String, isForced: Bool, key: KeyChoice, output: Output) throws(CommandError) {
         (self.host, self.isForced, self.output) = (host, isForced, output)
-        end = .now + Self.patience
+        end = .now + Self.timeout
         guard let entry = key.entry, entry.name == .administrator else { return }
         guard let file = key.file, KeyFiles.canReplace(file) else {
             throw CommandError(
@@ -119,7 +119,8 @@ struct HostRemovalSteps: Sendable {
         }
     }
 
-    /// Does the next step; false when there is none left. `key` is the key that the monitors were shown.
+    /// Performs the next step, and returns false if none is left. `key` is the key with which the connection has
+    /// authenticated.
     mutating func next(_ asked: Administration, key: KeyChoice) async throws(CommandError) -> Bool {
         var arguments = ["host": host]
         if isForced { arguments["yes-i-really-mean-it"] = "true" }
@@ -131,7 +132,7 @@ struct HostRemovalSteps: Sendable {
                 "client.admin has a new key. Hosts of `nacre up` take it by themselves; it has to be copied to where else it is used"
                     + (key.file.map { ", from \($0)" } ?? ""))
         }
-        for line in report.waiting where said.insert(line).inserted { output.say("waits for \(line)") }
+        for line in report.waiting where printed.insert(line).inserted { output.say("waits for \(line)") }
         guard report.waiting.isEmpty else {
             guard .now < end else { throw unfinished(report.waiting.joined(separator: ", ")) }
             return true
@@ -146,7 +147,7 @@ struct HostRemovalSteps: Sendable {
     }
 
     /// Whether to try again after this error: the monitors may be electing a new leader, because one of them has gone.
-    func isPassing(_ error: CommandError) -> Bool {
+    func isTransient(_ error: CommandError) -> Bool {
         isBegun && [ETIMEDOUT, EACCES, EAGAIN].contains(error.errno) && .now < end
     }
 
@@ -158,8 +159,8 @@ struct HostRemovalSteps: Sendable {
 }
 
 extension ClusterConnection {
-    /// Returns those of a host's stored keys that were changed. When there are none, the monitors know that the host
-    /// has all present keys.
+    /// Returns the new versions of those stored keys of a host that have changed. An empty result also confirms to the
+    /// monitors that the host's keys are current.
     public static func changedKeys(
         of host: String, _ kept: [Keyring.Entry], through cluster: Cluster
     ) async throws(CommandError) -> [Keyring.Entry] {

@@ -6,7 +6,7 @@ import Protocol
 import RADOS
 import Wire
 
-/// Actions on placement groups that their primaries answer: `nacre pg scrub` and the like.
+/// Commands that are sent to the primary of a placement group, such as `nacre pg scrub`.
 struct PGActions: Sendable {
     private let connection: ClusterConnection
     let output: Output
@@ -14,13 +14,13 @@ struct PGActions: Sendable {
     /// How long a primary may take to answer.
     private static let answerSeconds: Int64 = 15
 
-    /// Commands that ask through `connection` and show in `output`.
+    /// Sends commands through `connection`, and prints the results to `output`.
     init(connection: ClusterConnection, output: Output) {
         self.connection = connection
         self.output = output
     }
 
-    /// The actions that a group can be ordered to do.
+    /// The kinds of scrub that can be requested for a PG.
     enum Order: String, Sendable {
         /// Compare its copies' objects and metadata.
         case scrub
@@ -38,34 +38,34 @@ struct PGActions: Sendable {
         }
     }
 
-    /// Has a group scrubbed or repaired as soon as its OSDs have time for it.
+    /// Schedules a scrub or repair of a PG. It starts as soon as the OSDs have capacity for it.
     func order(_ order: Order, _ name: String) async throws(CommandError) {
         let group = try await resolve(name)
         _ = try await ask(group, order.command)
         output.say("pg \(group.id) is told to \(order.rawValue) by its primary osd.\(group.primary)")
     }
 
-    /// The same for all groups of a pool, or all groups that an OSD leads; `all` for every OSD.
+    /// The same for all PGs of a pool, or all PGs whose primary is an OSD. The name `all` selects every OSD.
     func orderAll(_ order: Order, of name: String, isPool: Bool) async throws(CommandError) {
         let dump = try await Administration(monitor: connection, output: output).groups()
         let pools: [Pool]
         do throws(RADOSError) { pools = try await connection.cluster.pools() } catch { throw CommandError(error) }
-        let isMeant: (PGDump.Group) -> Bool
+        let isSelected: (PGDump.Group) -> Bool
         if isPool {
             guard let pool = pools.first(where: { $0.name == Name(name) }) else {
                 throw CommandError(errno: ENOENT, "pool '\(name)' does not exist: `osd pool ls` names those that do")
             }
-            isMeant = { $0.pgid.hasPrefix("\(pool.id).") }
+            isSelected = { $0.pgid.hasPrefix("\(pool.id).") }
         } else if ["all", "any", "*"].contains(name) {
-            isMeant = { _ in true }
+            isSelected = { _ in true }
         } else {
             guard let osd = Int32(name.hasPrefix("osd.") ? String(name.dropFirst(4)) : name) else {
                 throw CommandError(errno: EINVAL, "'\(name)' is no OSD: give a number or osd.NUMBER", isUsage: true)
             }
-            isMeant = { $0.actingPrimary == osd }
+            isSelected = { $0.actingPrimary == osd }
         }
         var count = 0
-        for state in dump.pgStats where isMeant(state) && state.actingPrimary >= 0 {
+        for state in dump.pgStats where isSelected(state) && state.actingPrimary >= 0 {
             guard let id = PGID(state.pgid), let pool = pools.first(where: { $0.id == id.pool }) else { continue }
             let group = Group(id: id, pool: pool.name, primary: state.actingPrimary, epoch: dump.epoch)
             _ = try await ask(group, order.command)
@@ -82,7 +82,7 @@ struct PGActions: Sendable {
         }
     }
 
-    /// Shows the state of a group, as its primary knows it.
+    /// Shows the state of a PG, as its primary knows it.
     func query(_ name: String) async throws(CommandError) {
         let group = try await resolve(name)
         let answer = try await ask(group, .query)
@@ -94,7 +94,7 @@ struct PGActions: Sendable {
         }
     }
 
-    /// Lists the inconsistent objects of a group, with the errors of each copy.
+    /// Lists the inconsistent objects of a PG, with the errors of each copy.
     func listInconsistent(_ name: String) async throws(CommandError) {
         let group = try await resolve(name)
         var found: [InconsistentObject] = []
@@ -113,7 +113,7 @@ struct PGActions: Sendable {
         output.show(report) { $0.inconsistents.isEmpty ? "No inconsistent objects in pg \(group.id)\n" : $0.text }
     }
 
-    /// Lists the unfound objects of a group, with the OSDs that may still have them.
+    /// Lists the unfound objects of a PG, with the OSDs that may still have them.
     func listUnfound(_ name: String) async throws(CommandError) {
         let group = try await resolve(name)
         var found: [UnfoundObject] = []
@@ -147,11 +147,11 @@ struct PGActions: Sendable {
         }
     }
 
-    /// How many times objects that are in use, or being searched for again, are retried, every half a second. Reading
-    /// bad sectors takes long.
+    /// How often to retry, every half second, for objects that are in use or being searched for again. Reading bad
+    /// sectors is slow.
     private static let attempts = 240
 
-    /// Gives up the unfound objects of a group, step by step. Throws when an OSD that is down may still have them.
+    /// Marks the unfound objects of a PG as lost, in batches. Throws if an OSD that is down may still have them.
     func giveUpUnfound(_ name: String, _ remedy: Remedy) async throws(CommandError) {
         let group = try await resolve(name)
         var done = UnfoundOutcome(pgid: group.id.description)
@@ -189,7 +189,7 @@ struct PGActions: Sendable {
         var epoch: UInt32
     }
 
-    /// The group with this name, which must have a primary.
+    /// The PG with this name, which must have a primary.
     private func resolve(_ name: String) async throws(CommandError) -> Group {
         guard let id = PGID(name) else {
             throw CommandError(

@@ -134,36 +134,36 @@ struct PlacementGroupCommand: AsyncParsableCommand {
 extension PGActions.Remedy: ExpressibleByArgument {}
 
 extension ClientOptions {
-    /// Sends requests to the primaries of groups.
+    /// Sends requests to the primaries of PGs.
     func actOnGroups(_ body: (PGActions) async throws -> Void) async throws {
         let output = output
         try await withCluster { try await body(PGActions(connection: $0, output: output)) }
     }
 }
 
-/// Actions on all groups that an OSD leads, or that a pool has.
-struct ScrubOrder<Kind: ScrubKind, Place: ScrubPlace>: AsyncParsableCommand {
+/// Scrubs or repairs all PGs of a pool, or all PGs whose primary is an OSD.
+struct ScrubOrder<Kind: ScrubKind, Scope: ScrubScope>: AsyncParsableCommand {
     static var configuration: CommandConfiguration {
         CommandConfiguration(
             commandName: Kind.order.rawValue,
             abstract:
-                "Do what `pg \(Kind.order.rawValue)` does for all groups of \(Place.isPool ? "a pool" : "an OSD").")
+                "Do what `pg \(Kind.order.rawValue)` does for all groups of \(Scope.isPool ? "a pool" : "an OSD").")
     }
 
-    @Argument(help: ArgumentHelp(Place.isPool ? "The pools' names." : "A number, osd.N, or all.")) var names: [String]
+    @Argument(help: ArgumentHelp(Scope.isPool ? "The pools' names." : "A number, osd.N, or all.")) var names: [String]
     @OptionGroup var asking: ClientOptions
 
     func run() async throws {
         try await asking.actOnGroups { actions in
-            for name in names { try await actions.orderAll(Kind.order, of: name, isPool: Place.isPool) }
+            for name in names { try await actions.orderAll(Kind.order, of: name, isPool: Scope.isPool) }
         }
     }
 }
 
 protocol ScrubKind: Sendable { static var order: PGActions.Order { get } }
-protocol ScrubPlace: Sendable { static var isPool: Bool { get } }
+protocol ScrubScope: Sendable { static var isPool: Bool { get } }
 enum Shallow: ScrubKind { static let order = PGActions.Order.scrub }
 enum Deep: ScrubKind { static let order = PGActions.Order.deepScrub }
 enum Repairing: ScrubKind { static let order = PGActions.Order.repair }
-enum OfOSD: ScrubPlace { static let isPool = false }
-enum OfPool: ScrubPlace { static let isPool = true }
+enum OfOSD: ScrubScope { static let isPool = false }
+enum OfPool: ScrubScope { static let isPool = true }

@@ -11,31 +11,31 @@ package enum PoolDeletion {
     /// How long the check may take. Commands wait 30 seconds for their answer.
     private static let timeout: Duration = .seconds(20)
 
-    /// Why the pool must stay: images need it, or nobody can tell. Nil if it may go.
-    package static func objection(to pool: Name, monitors: [Endpoint], key: Keyring.Entry?) async -> CommandFailure? {
+    /// Why the pool must not be deleted: images need it, or the check has failed. Nil if it may be deleted.
+    package static func veto(to pool: Name, monitors: [Endpoint], key: Keyring.Entry?) async -> CommandFailure? {
         let cluster: Cluster
         do throws(RADOSError) {
             cluster = try await Cluster.connect(monitors: monitors, name: ClientName.own("mon"), key: key)
         } catch {
             return unknown(pool, CommandError(error))
         }
-        let objection = await objection(to: pool, in: cluster)
+        let veto = await veto(to: pool, in: cluster)
         await cluster.shutdown()
-        return objection
+        return veto
     }
 
-    /// Monitors of earlier releases do not check, so our command does.
+    /// Monitors of earlier releases do not check, so the client does.
     static func check(
         _ words: String, _ arguments: [String: String], _ monitor: any CommandAnswering
     ) async throws(CommandError) {
         guard let pool = PoolInspection.pool(words, arguments), let connection = monitor as? ClusterConnection,
-            try await connection.map().level < .third, let objection = await objection(to: pool, in: connection.cluster)
+            try await connection.map().level < .third, let veto = await veto(to: pool, in: connection.cluster)
         else { return }
-        throw CommandError(errno: objection.errno, objection.message)
+        throw CommandError(errno: veto.errno, veto.message)
     }
 
-    private static func objection(to pool: Name, in cluster: Cluster) async -> CommandFailure? {
-        // Requests to a group that does not serve cannot be cancelled.
+    private static func veto(to pool: Name, in cluster: Cluster) async -> CommandFailure? {
+        // Requests to an inactive PG cannot be cancelled.
         let (results, result) = AsyncStream.makeStream(of: CommandFailure?.self)
         let timer = Task {
             try await Task.sleep(for: timeout)

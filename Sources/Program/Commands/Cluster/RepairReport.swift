@@ -13,9 +13,9 @@ struct RepairReport: Report, Hashable, Sendable {
 
     /// The findings with their remedies; at most `StoreTools.listedFindings`.
     var steps: [Step] = []
-    /// Objects that must come from other members, by group (`?` if they belong to no group of the store).
+    /// Objects that must come from other members, by PG (`?` if they belong to no PG of the store).
     var objectsToFetch: [String: [String]] = [:]
-    /// Whether the damage is of a kind that only recreating the OSD mends.
+    /// Whether the damage can only be repaired by recreating the OSD.
     var mustRecreate = false
     /// How many findings there are.
     var findings = 0

@@ -13,7 +13,7 @@ extension TransferSummary: Report {}
 struct StoreSummary: Report, Hashable, Sendable {
     /// The OSD's name.
     var osd: String
-    /// The ids of the cluster and of the store.
+    /// The id of the cluster.
     var cluster: String
     /// The id of the store.
     var store: String
@@ -37,7 +37,7 @@ struct StoreTools {
     private let output: Output
     private let progress: ProgressLine?
 
-    /// Tools that show results on `output`, and the progress of long operations on `progress`.
+    /// Prints results to `output`, and the progress of long operations to `progress`.
     init(output: Output, progress: ProgressLine?) {
         self.output = output
         self.progress = progress
@@ -77,8 +77,8 @@ struct StoreTools {
         }
     }
 
-    /// Writes groups of the store, all or `only` one, to the file `path` or to standard output (`-`). The file appears
-    /// when it is complete.
+    /// Exports the store's PGs, or the one that `only` names, to the file `path` or to standard output (`-`). The file
+    /// appears only when it is complete.
     func export(directory: String, only: String?, to path: String) throws(CommandError) {
         let group = try only.map { text throws(CommandError) in try Self.group(text) }
         let file = try ExportFile(path)
@@ -96,8 +96,8 @@ struct StoreTools {
         if path != "-" { output.show(summary) { Self.text(of: $0, "exported") } }
     }
 
-    /// Adds the groups of an export to the store. The export is the file `path`, or standard input (`-`), which must be
-    /// a file. Writes nothing unless everything can be added.
+    /// Adds the PGs of an export to the store. The export is the file `path`, or standard input (`-`), which must be a
+    /// file. Writes nothing unless everything can be added.
     func importGroups(directory: String, from path: String) throws(CommandError) {
         let file = try ImportFile(path)
         let summary = try attempt { () throws(StoreError) in

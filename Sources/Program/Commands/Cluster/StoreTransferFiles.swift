@@ -81,7 +81,7 @@ final class ImportFile {
 
     deinit { close(descriptor) }
 
-    /// Returns to the position at the beginning.
+    /// Seeks back to the initial offset.
     func rewind() throws(StoreError) {
         guard lseek(descriptor, start, SEEK_SET) == start else { throw failure() }
         filled = 0

@@ -35,9 +35,9 @@ struct TellCommand: AsyncParsableCommand {
     }
 }
 
-/// `ceph tell` and `ceph daemon`: the monitors answer questions about a daemon, and store its settings.
+/// `ceph tell` and `ceph daemon`: the monitors answer queries about a daemon, and store its settings.
 extension Administration {
-    /// Sends a question to a daemon, or changes its options.
+    /// Queries a daemon, or changes its options.
     public func tell(_ who: String, _ words: [String]) async throws(CommandError) {
         let name = Self.daemon(who)
         switch words.first {
@@ -71,7 +71,7 @@ extension Administration {
             message.isEmpty ? "\(option) = '\(value)' for \(target), until `config rm \(target) \(option)`" : message)
     }
 
-    /// A daemon by its name, or by the path of the socket that it would have in Ceph.
+    /// The name of a daemon, given either that name or the path of its admin socket in Ceph.
     package static func daemon(_ who: String) -> String {
         guard who.contains("/") || who.hasSuffix(".asok") else { return who }
         let file = who.split(separator: "/").last.map(String.init) ?? who
@@ -79,8 +79,8 @@ extension Administration {
         return name.firstIndex(of: "-").map { String(name[name.index(after: $0)...]) } ?? name
     }
 
-    /// Options in the form in which a daemon gets them at its start: `--osd-max-backfills 1 --osd_max_scrubs=2`, in one
-    /// word or several.
+    /// Parses options as on a daemon's command line: `--osd-max-backfills 1 --osd_max_scrubs=2`, in one argument or
+    /// several.
     package static func options(_ words: ArraySlice<String>) throws(CommandError) -> [(name: String, value: String)] {
         var found: [(name: String, value: String)] = []
         var rest = words.flatMap { $0.split(whereSeparator: \.isWhitespace).map(String.init) }[...]

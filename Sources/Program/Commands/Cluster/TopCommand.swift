@@ -16,12 +16,12 @@ struct TopCommand: AsyncParsableCommand {
     }
 }
 
-/// `nacre top`: the overview of the cluster, again and again in place of what the terminal showed.
+/// `nacre top`: a full-screen overview of the cluster that refreshes periodically.
 extension Administration {
-    /// How long a picture stays, in milliseconds.
+    /// The refresh interval, in milliseconds.
     private static let period: Int32 = 2000
 
-    /// Draws until somebody types q. Keys choose the order of the images.
+    /// Redraws until the user presses q. Other keys select the sort order of the images.
     fileprivate func top(on screen: KeyScreen) async throws(CommandError) {
         var order = ImageOrder.writes
         var overview: Overview = try await report("overview")
@@ -30,7 +30,7 @@ extension Administration {
         while true {
             var lines: [ScreenLine] = []
             do throws(CommandError) { overview = try await report("overview") } catch {
-                // The last picture stays, and says how old it is.
+                // The last overview stays on the screen, below the error.
                 lines.append(ScreenLine(text: "no answer: \(error)", tone: .bad))
             }
             let now = ContinuousClock.now
@@ -38,9 +38,9 @@ extension Administration {
             while left > 0 {
                 let size = screen.size
                 let help = "q quits; sorted by \(order): w writes, r reads, l latency, s slowest, n name"
-                let room = max(1, size.height - lines.count - 1)
+                let rows = max(1, size.height - lines.count - 1)
                 screen.draw(
-                    lines + overview.screen(width: size.width, height: room, by: order)
+                    lines + overview.screen(width: size.width, height: rows, by: order)
                         + [ScreenLine(text: String(help.prefix(max(1, size.width - 1))), tone: .title)])
                 guard let key = screen.key(within: left) else { break }
                 if ["q", "Q", "\u{3}", "\u{4}"].contains(key) { return }
@@ -51,12 +51,12 @@ extension Administration {
     }
 }
 
-/// A terminal that shows pictures and hears single keys.
+/// A full-screen terminal that reads single key presses.
 struct KeyScreen: Sendable {
     private let write: @Sendable (String) -> Void
     private let before: termios
 
-    /// Nil where standard input and output are no terminal.
+    /// Nil unless standard input and output are terminals.
     init?(write: @escaping @Sendable (String) -> Void) {
         var settings = termios()
         guard isatty(STDIN_FILENO) == 1, isatty(STDOUT_FILENO) == 1, tcgetattr(STDIN_FILENO, &settings) == 0 else {
@@ -65,7 +65,7 @@ struct KeyScreen: Sendable {
         (before, self.write) = (settings, write)
     }
 
-    /// Hears keys without the end of a line, and leaves what the terminal has shown as it is.
+    /// Disables line buffering, and switches to the alternate screen, which preserves the terminal's contents.
     func begin() {
         var settings = before
         settings.c_lflag &= ~tcflag_t(ICANON | ECHO | ISIG)
@@ -87,12 +87,12 @@ struct KeyScreen: Sendable {
         return (Int(size.ws_col), Int(size.ws_row))
     }
 
-    /// The next key; nil when none comes in so many milliseconds.
+    /// The next key; nil if none is pressed within the timeout.
     func key(within milliseconds: Int32) -> Character? {
         var event = pollfd(fd: STDIN_FILENO, events: Int16(POLLIN), revents: 0)
         guard poll(&event, 1, milliseconds) > 0 else { return nil }
         var byte: UInt8 = 0
-        // Who looks has gone.
+        // The terminal was closed.
         guard read(STDIN_FILENO, &byte, 1) == 1 else { return "q" }
         return Character(UnicodeScalar(byte))
     }
@@ -112,7 +112,7 @@ struct KeyScreen: Sendable {
         write("\u{1b}[H" + text.joined(separator: "\r\n") + "\u{1b}[J")
     }
 
-    /// Without what would begin a command of the terminal.
+    /// Replaces control characters, which could start an escape sequence.
     private static func clean(_ text: String) -> String {
         String(
             String.UnicodeScalarView(

@@ -48,7 +48,7 @@ struct TurnCommand: AsyncParsableCommand {
     }
 }
 
-/// How a command gets the turn of this host.
+/// The options for acquiring this host's maintenance lock.
 struct TurnOptions: ParsableArguments {
     @Flag(help: "Stop daemons also if the other hosts cannot serve without them, so that disks wait.")
     var yesIReallyMeanIt = false

@@ -27,7 +27,7 @@ struct DeviceTypeOptions: ParsableArguments {
     var deviceType = DeviceType.nbd
 }
 
-/// The virtual machine that is also told about a new size.
+/// The virtual machine that is also notified of a new size.
 struct MachineOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
@@ -178,7 +178,7 @@ struct UnmapCommand: AsyncParsableCommand, NamesTargets {
                 spec: target, pool: place.pool, namespace: place.namespace, image: place.image, snapshot: snap)
         }
     }
-    var things: [String] { get throws { [try spec.description] } }
+    var targets: [String] { get throws { [try spec.description] } }
 
     func run() async throws {
         let devices = HostDevices()
@@ -241,8 +241,8 @@ extension DeviceCommand {
             let (spec, options) = (try target.imageOrSnapshotSpec, try mapping.parsed())
             let devices = HostDevices()
             let device = try devices.find(device)
-            let isMeant = device.backend.export == spec.description || devices.devices(called: spec).contains(device)
-            guard isMeant, options.mapping.cookie ?? device.backend.identity == device.backend.identity else {
+            let isSame = device.backend.export == spec.description || devices.devices(called: spec).contains(device)
+            guard isSame, options.mapping.cookie ?? device.backend.identity == device.backend.identity else {
                 throw CommandError(
                     errno: EINVAL, "\(device.path) stands for '\(device.backend.export)', not for '\(spec)'")
             }
@@ -294,7 +294,7 @@ extension DeviceCommand {
             guard let size else { return try devices.resize(target, tells: machine.qmp) }
             let bytes = try NewImage.size(size)
             let spec = try devices.image(of: target)
-            // If the device cannot be resized, the image must not lose data. So the device first gets its present size.
+            // If the device cannot be resized, the image must not lose data. So the device first gets its current size.
             try devices.resize(target)
             try await asking.rbd {
                 try await $0.resize(spec, to: bytes, allowShrink: allowShrink, in: machine.qmp, .hidden)
@@ -327,7 +327,7 @@ private struct DeviceRow: Report {
     var namespace: String
     /// The image.
     var image: Name
-    /// The same name again.
+    /// A duplicate of `image`.
     var name: Name
     /// The snapshot, or `-`.
     var snap: Name

@@ -3,8 +3,8 @@ import KernelMapping
 
 /// The process that keeps the devices of this host connected, and other system programs.
 enum DeviceKeeping {
-    /// Keeps all devices connected until the process ends. If another process does this already, it waits for the end
-    /// of that one when `waits` is set, and otherwise returns.
+    /// Keeps all devices connected until the process exits. If another process already does this, waits for it to exit
+    /// if `waits` is set, and otherwise returns.
     static func run(waits: Bool, log: @escaping @Sendable (String) -> Void) throws(CommandError) {
         do throws(MappingError) {
             guard let lock = try KeeperLock(waits: waits) else { return }
@@ -20,7 +20,7 @@ enum DeviceKeeping {
     static func begin() throws(MappingError) {
         guard let lock = try KeeperLock(waits: false) else { return }
         lock.release()
-        // With the program's own path, which is what lists of processes show.
+        // Uses the executable's real path, which process listings show.
         let path = realpath("/proc/self/exe", nil)
         defer { free(path) }
         let failure = path.map { spawn(String(cString: $0), ["nacre", "rbd", "device", "keep"]) } ?? errno

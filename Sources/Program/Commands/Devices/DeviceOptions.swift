@@ -27,8 +27,8 @@ struct DeviceOptions: Sendable {
         case ("ro", nil), ("read-only", nil), ("read_only", nil): mapping.isReadOnly = true
         case ("rw", nil): mapping.isReadOnly = false
         case ("force", nil): isForced = true
-        // These options configure the kernel's own Ceph client. Here, their effect applies to every device anyway, or
-        // they change only the speed.
+        // These options configure the kernel's Ceph client. Here, they either apply to every device anyway, or affect
+        // only performance.
         case (let name, nil) where Self.withoutMeaning.contains(name): break
         case ("queue_depth", _?), ("alloc_size", _?), ("osdkeepalive", _?), ("osd_idle_ttl", _?): break
         case ("device", let value?): mapping.device = try Self.number(of: value)

@@ -44,10 +44,11 @@ struct HostDevices {
     /// An image as the disk of a virtual machine. `identity` identifies the image independently of its name.
     func disk(_ identity: String) -> MachineDisk { MachineDisk(identity: identity, table) }
 
-    /// An image was resized to this size. Immediately resizes its devices on this host, and then the disks of a virtual machine.
+    /// Propagates an image's new size: immediately resizes its devices on this host, and then the disks of a virtual
+    /// machine.
     func follow(_ identity: String, to size: UInt64, in machine: VirtualMachine?) throws(CommandError) {
         for device in table.devices() where device.backend.identity == identity {
-            // If this fails, for example without root's rights, the keeper of the devices does it within a second.
+            // If this fails, for example without root privileges, the device keeper does it within a second.
             if (try? DeviceMapper.follow(device)) != nil { continue }
             guard machine != nil else { continue }
             for _ in 0..<100 where table.device(device.number)?.size != size { usleep(50_000) }
@@ -55,7 +56,7 @@ struct HostDevices {
         try machine?.resize(disk(identity), to: size)
     }
 
-    /// The present name of the image that a device is mapped to. Throws when that is a snapshot.
+    /// The current name of the image that a device is mapped to. Throws when that is a snapshot.
     func image(of word: String) throws(CommandError) -> ImageSpec {
         let device = try find(word)
         let name: String

@@ -2,7 +2,8 @@ import FoundationEssentials
 import KernelMapping
 import Wire
 
-/// The forms in which a virtual machine can have an image as a disk: a device of this host, or NBD from a gateway.
+/// Recognises an image among the disks of a virtual machine: as a device of this host, or as an NBD export of a
+/// gateway.
 package struct MachineDisk {
     /// The identity of the image, which does not depend on its name.
     let identity: String
@@ -13,8 +14,8 @@ package struct MachineDisk {
         self.table = table
     }
 
-    /// The file that QEMU has for a disk, without the layers above it that do not change the data. If there is such a
-    /// layer, QEMU gives no file name, but `json:` with all layers and their options.
+    /// The file of a QEMU disk, below any filter layers that do not change the data. With such a layer, QEMU reports no
+    /// file name, but `json:` followed by all layers and their options.
     package static func file(below text: String) -> String {
         guard text.hasPrefix("json:"),
             let top = try? JSONDecoder().decode(Layer.self, from: Data(text.utf8.dropFirst(5)))
@@ -37,7 +38,7 @@ package struct MachineDisk {
         /// If set, the disk is only a part of the layer below.
         let offset, size: UInt64?
 
-        /// The bottom layer, in the form in which QEMU names it when it is alone.
+        /// The bottom layer, named as QEMU would name it without filters.
         var source: String? {
             switch driver {
             case "raw", "throttle", "copy-on-read": offset == nil && size == nil ? file?.source : nil
@@ -55,8 +56,8 @@ package struct MachineDisk {
         }
     }
 
-    /// Whether this file of a disk in QEMU is the image.
-    func isMeant(by file: String) -> Bool {
+    /// Whether the file of a QEMU disk refers to this image.
+    func isReferenced(by file: String) -> Bool {
         if let source = NetworkSource(file) {
             return DeviceMapper.identity(of: source.export, at: GatewayList(source.gateway)) == identity
         }

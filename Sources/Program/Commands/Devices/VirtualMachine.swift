@@ -1,13 +1,12 @@
 import FoundationEssentials
 import Glibc
 
-/// A running QEMU, controlled through its QMP socket. When it is told that a disk has grown, it tells its guest.
+/// A running QEMU, controlled through its QMP socket. When it learns that a disk has grown, it notifies its guest.
 final class VirtualMachine {
-    /// The longest answer that is read. A machine with the largest possible number of disks sends less.
+    /// The maximum size of a reply. A machine with the largest possible number of disks sends less.
     private static let answerBytes = 8 << 20
     private static let seconds = 30
-    /// For how long a disk over NBD waits for a gateway that is gone, after it got a new connection. Its previous
-    /// setting cannot be read.
+    /// How long a reconnected NBD disk waits for an unavailable gateway. Its previous setting cannot be read.
     private static let reconnectSeconds = 300
 
     private let path: String
@@ -128,7 +127,7 @@ final class VirtualMachine {
 
     private func media(_ image: MachineDisk) throws(CommandError) -> [Disk.Medium] {
         let disks: [Disk] = try ask(Request<Nothing>(execute: "query-block"))
-        let media = disks.compactMap(\.inserted).filter { image.isMeant(by: $0.source) }
+        let media = disks.compactMap(\.inserted).filter { image.isReferenced(by: $0.source) }
         guard !media.isEmpty else {
             throw CommandError(errno: ENODEV, "the virtual machine at \(path) has no disk that is this image")
         }
@@ -138,15 +137,15 @@ final class VirtualMachine {
     /// Resizes the disks with this image. Throws when the machine has none.
     func resize(_ image: MachineDisk, to size: UInt64) throws(CommandError) {
         let media = try media(image)
-        for source in Set(media.compactMap { MachineDisk.NetworkSource($0.source) }) { try connectAnew(source) }
+        for source in Set(media.compactMap { MachineDisk.NetworkSource($0.source) }) { try reconnect(source) }
         for node in media.compactMap(\.node) {
             let _: Nothing = try ask(Request(execute: "block_resize", arguments: Resize(node: node, size: size)))
         }
     }
 
-    /// QEMU learns the size of an export only when it connects. So its disks get a new connection, without losing a
-    /// request. If the existing one were closed, the next request would fail, unless QEMU was told to wait.
-    private func connectAnew(_ source: MachineDisk.NetworkSource) throws(CommandError) {
+    /// QEMU learns the size of an export only when it connects. So its disks are switched to a new connection, without
+    /// losing a request. Closing the existing one would fail the next request, unless QEMU was configured to wait.
+    private func reconnect(_ source: MachineDisk.NetworkSource) throws(CommandError) {
         let nodes: [Disk.Medium] = try ask(Request<Nothing>(execute: "query-named-block-nodes"))
         let names = Set(nodes.compactMap(\.node))
         let users = nodes.filter { MachineDisk.NetworkSource($0.file) == source }
@@ -185,13 +184,13 @@ final class VirtualMachine {
     }
 
     private func ask<Result: Decodable>(_ request: Request<some Encodable>) throws(CommandError) -> Result {
-        guard let words = try? JSONEncoder().encode(request) else { throw nonsense }
+        guard let words = try? JSONEncoder().encode(request) else { throw protocolError }
         let bytes = [UInt8](words) + [UInt8(ascii: "\n")]
-        guard send(socket, bytes, bytes.count, Int32(MSG_NOSIGNAL)) == bytes.count else { throw nonsense }
+        guard send(socket, bytes, bytes.count, Int32(MSG_NOSIGNAL)) == bytes.count else { throw protocolError }
         while true {
-            // Events of the machine may come in between. They contain neither an error nor a result.
+            // Asynchronous events may arrive in between. They contain neither an error nor a result.
             guard let answer = try? JSONDecoder().decode(Answer<Result>.self, from: Data(try line())) else {
-                throw nonsense
+                throw protocolError
             }
             if let error = answer.error {
                 throw CommandError(errno: EIO, "the virtual machine at \(path): \(error.desc)")
@@ -209,12 +208,12 @@ final class VirtualMachine {
             }
             var buffer = [UInt8](repeating: 0, count: 1 << 16)
             let count = recv(socket, &buffer, buffer.count, 0)
-            guard count > 0, input.count < Self.answerBytes else { throw nonsense }
+            guard count > 0, input.count < Self.answerBytes else { throw protocolError }
             input += buffer[..<count]
         }
     }
 
-    private var nonsense: CommandError {
+    private var protocolError: CommandError {
         CommandError(
             errno: EPROTO, "what answers at \(path) is no virtual machine of QEMU, or it is busy: give its QMP socket")
     }

@@ -4,7 +4,7 @@ import RADOS
 import RBD
 import Wire
 
-/// The options for a measurement, apart from the operation.
+/// The options of a benchmark, apart from the I/O type.
 struct BenchOptions: ParsableArguments {
     @OptionGroup var target: ImageOptionsGroup
     @Option(help: "Bytes of a request, with suffix K or M.") var ioSize = "4K"

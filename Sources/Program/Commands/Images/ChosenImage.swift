@@ -4,7 +4,7 @@ import RADOS
 import RBD
 import Wire
 
-/// The image that a command is about.
+/// The image that a command operates on.
 enum ChosenImage: CustomStringConvertible {
     /// By its name.
     case named(ImageSpec)
@@ -29,7 +29,7 @@ enum ChosenImage: CustomStringConvertible {
     }
 }
 
-/// The snapshot that a command is about.
+/// The snapshot that a command operates on.
 enum ChosenSnapshot {
     case named(Name)
     /// By its number, as `snap ls` shows it.
@@ -60,7 +60,7 @@ extension Cluster {
     }
 }
 
-/// The image that a command is about, if it also accepts an id.
+/// The image that a command operates on, if it also accepts an id.
 struct ChosenImageOptions: ParsableArguments, NamesTargets {
     @OptionGroup var target: ImageOptionsGroup
     @Option(help: "The image's id, also of one in the trash.") var imageId: String?
@@ -73,10 +73,10 @@ struct ChosenImageOptions: ParsableArguments, NamesTargets {
             return .identified(try TrashedImage(spec: nil, pool: place.pool, namespace: place.namespace, id: imageId))
         }
     }
-    var things: [String] { get throws { [try image.description] } }
+    var targets: [String] { get throws { [try image.description] } }
 }
 
-/// The snapshot that a command is about, if it also accepts the image's id.
+/// The snapshot that a command operates on, if it also accepts the image's id.
 struct ChosenSnapshotOptions: ParsableArguments, NamesTargets {
     @OptionGroup var target: SnapshotOptionsGroup
     @Option(help: "The image's id, also of one in the trash.") var imageId: String?
@@ -109,7 +109,7 @@ struct ChosenSnapshotOptions: ParsableArguments, NamesTargets {
         case (_?, _?): throw CommandError(errno: EINVAL, "the snapshot is named twice: give its name or --snap-id")
         }
     }
-    var things: [String] {
+    var targets: [String] {
         get throws {
             let (image, snapshot) = try choice()
             // If the image is named, its spec contains the snapshot, too.

@@ -52,7 +52,7 @@ extension RBDCommand {
                 return ((source, snapshot), try destination.imageSpec(words.first))
             }
         }
-        var things: [String] { get throws { [try images.source.image.description, try images.child.description] } }
+        var targets: [String] { get throws { [try images.source.image.description, try images.child.description] } }
 
         func run() async throws {
             let (source, child) = try images
@@ -64,8 +64,8 @@ extension RBDCommand {
                 let target = try await cluster.images(in: child.place)
                 let images = try await cluster.images(in: source.image.place)
                 let parent = try await images.info(source.image.image).header
-                // The objects are as large as the parent's, unless options say otherwise.
-                var options = try image.wish.options(like: ImageLayout(order: parent.order))
+                // The object size is the parent's, unless options override it.
+                var options = try image.request.options(like: ImageLayout(order: parent.order))
                 if byBlocks { options.clonesWholeObjects = false }
                 options.prefersWholeObjects = try await cluster.admitsCephClients()
                 try await images.clone(
@@ -92,7 +92,7 @@ extension RBDCommand {
             var image: Name
             /// Its id; only if all clones were requested.
             var id: String?
-            /// Whether it has lost its name; only if all clones were requested.
+            /// Whether it has no name any more; only if all clones were requested.
             var trash: Bool?
 
             init(_ location: ImageLocation, isLong: Bool) {

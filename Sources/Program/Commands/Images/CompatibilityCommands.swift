@@ -4,7 +4,7 @@ import Glibc
 import RBD
 import Wire
 
-/// A command of Ceph's `rbd` for something that images do not have here. It only checks that the image exists.
+/// A command of Ceph's `rbd` for a feature that Nacre's images lack. It only checks that the image exists.
 struct ImageCheck: ParsableArguments {
     @OptionGroup var target: SnapshotOptionsGroup
     @Flag(help: "Show no progress.") var noProgress = false
@@ -58,7 +58,7 @@ extension RBDCommand {
     }
 }
 
-/// A family of Ceph's `rbd` commands that does not exist here. Whatever follows its name, the answer says what to do instead.
+/// An unsupported group of Ceph's `rbd` commands. For any arguments, the error suggests an alternative.
 protocol AbsentFamily: AsyncParsableCommand {
     static var name: String { get }
     static var advice: String { get }

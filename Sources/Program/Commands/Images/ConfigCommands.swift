@@ -178,7 +178,7 @@ struct ConfigCommand: AsyncParsableCommand {
     }
 }
 
-/// The image or pool whose settings a command is about.
+/// The image or pool whose settings a command operates on.
 private enum SettingsOwner {
     case image(ImageSpec)
     case pool(Name)
@@ -197,7 +197,7 @@ private enum SettingsOwner {
         var source: String
     }
 
-    /// Shows all settings that have an effect, and those that were made for the image or the pool, with the source of each.
+    /// Shows all settings that have an effect, and those set on the image or the pool, with the source of each.
     func list(_ asking: ClientOptions) async throws {
         try await asking.rbd { cluster in
             let (own, shared) = try await settings(in: cluster)
@@ -228,7 +228,7 @@ private enum SettingsOwner {
         }
     }
 
-    /// Changes a setting, or removes it if `value` is nil. Clients that have images open follow it immediately.
+    /// Changes a setting, or removes it if `value` is nil. Clients that have images open apply it immediately.
     func set(_ key: String, to value: String?, _ asking: ClientOptions) async throws {
         // Errors that can be found without a cluster are reported before connecting.
         if let value { do throws(RBDError) { try ImageSetting.check(key, value) } catch { throw CommandError(error) } }
@@ -273,7 +273,7 @@ private enum SettingsOwner {
 }
 
 extension Administration {
-    /// Changes a setting, or removes it if `value` is nil. Clients that have images open follow it immediately.
+    /// Changes a setting, or removes it if `value` is nil. Clients that have images open apply it immediately.
     fileprivate func setImageSetting(_ name: String, to value: String?, of entity: String) async throws(CommandError) {
         guard ["global", "client"].contains(entity) || entity.hasPrefix("client.") else {
             throw CommandError(errno: EINVAL, "'\(entity)' opens no images: give global, client or client.NAME")

@@ -18,13 +18,13 @@ struct CopyOptions: ParsableArguments, NamesTargets {
             return (spec, try destination.imageSpec(word))
         }
     }
-    var things: [String] { get throws { [try specs.old.description, try specs.new.description] } }
+    var targets: [String] { get throws { [try specs.old.description, try specs.new.description] } }
 
-    /// Copies the image, or a snapshot of it. With `withSnapshots`, copies all snapshots up to this one, too. The new
-    /// image exists when it is complete.
+    /// Copies the image, or a snapshot of it. With `withSnapshots`, also copies all snapshots up to this one. The new
+    /// image appears only when it is complete.
     func copy(withSnapshots: Bool, grain: Int) async throws {
         let (spec, target) = try specs
-        let wish = try layout.layout
+        let request = try layout.layout
         let isNamed = spec.snapshot != nil
         try await asking.rbd { cluster in
             try await progress.runInterruptible(withSnapshots ? "Image deep copy" : "Image copy") { report in
@@ -34,7 +34,7 @@ struct CopyOptions: ParsableArguments, NamesTargets {
                         of: spec.image, at: spec.snapshot, in: source, withSnapshots: withSnapshots)
                     // Later changes can then be exported relative to this snapshot.
                     history.namesEnd = withSnapshots && isNamed
-                    let options = try wish.options(like: history.info.header.layout)
+                    let options = try request.options(like: history.info.header.layout)
                     let metadata = try await Images(pool: source).metadata(of: spec.image)
                     try await ImageImport.create(target.image, pool, history.info.header.size, options) {
                         try await ImageImport.importing(

@@ -3,7 +3,7 @@ import RBD
 
 /// Times in the forms that `date -d` accepts, which also parses them here: `now`, `tomorrow`, `2027-01-31 12:00`, `+2 weeks`.
 public enum DateExpression {
-    /// The beginning of the present second.
+    /// The beginning of the current second.
     public static var now: Timestamp { Timestamp(seconds: Images.systemTime().seconds, nanoseconds: 0) }
 
     /// The time that a text describes. Throws EINVAL when `date` cannot parse it.
@@ -12,7 +12,7 @@ public enum DateExpression {
         let failure = CommandError(
             errno: EINVAL, "\(option) '\(text.prefix(64))' is no time: give one that `date -d` knows")
         guard !text.isEmpty, !text.utf8.contains(0),
-            let end = OtherProgram.run(["date", "--date=\(text)", "+%s"], hearsErrors: false), end.status == 0,
+            let end = OtherProgram.run(["date", "--date=\(text)", "+%s"], includesStderr: false), end.status == 0,
             let seconds = UInt32(end.text.filter(\.isNumber)), !end.text.hasPrefix("-")
         else { throw failure }
         return Timestamp(seconds: seconds, nanoseconds: 0)

@@ -18,7 +18,7 @@ extension RBDCommand {
         @Option(help: "1: the bytes of the image. 2: the image with its snapshots.") var exportFormat = ExportForm.raw
         @OptionGroup var progress: ProgressOptions
         @OptionGroup var asking: ClientOptions
-        var things: [String] { get throws { [try target.specAndWord(file).0.description] } }
+        var targets: [String] { get throws { [try target.specAndWord(file).0.description] } }
 
         func run() async throws {
             let (spec, word) = try target.specAndWord(file)
@@ -61,9 +61,9 @@ extension RBDCommand {
             let file = try OutputFile(path)
             let header = history.info.header
             try file.write(ExportRecord.banner)
-            // Features that RBD does not know are removed, because it would refuse the import. Layering is added, because
-            // RBD would not protect snapshots without it. If the image is being moved, the copy is not: RBD would look for
-            // the rest of it without end.
+            // Features that RBD does not know are removed, because it would refuse the import. Layering is added,
+            // because RBD would not protect snapshots without it. The migration feature is removed, because RBD would
+            // search forever for the rest of the image.
             let features = ImageFeature.bits(
                 of: ImageFeature.all(in: ImageFeature.shown(for: header.features)).filter {
                     $0 != .migrating && $0 != .operations
@@ -98,13 +98,13 @@ extension RBDCommand {
         @Flag(help: "Write changed objects as a whole.") var wholeObject = false
         @OptionGroup var progress: ProgressOptions
         @OptionGroup var asking: ClientOptions
-        var things: [String] { get throws { [try target.specAndWord(file).0.description] } }
+        var targets: [String] { get throws { [try target.specAndWord(file).0.description] } }
 
         func run() async throws {
             let (spec, word) = try target.specAndWord(file)
             let path = try FileArgument.required(word, path)
             let (from, wholeObjects) = (fromSnap, wholeObject)
-            // The diff names the snapshot that it leads to only if the user has named it.
+            // The diff names its end snapshot only if the user has named it.
             let isNamed = spec.snapshot != nil
             try await asking.rbd { cluster in
                 try await progress.runInterruptible("Exporting image") { report in
@@ -125,8 +125,8 @@ extension RBDCommand {
 }
 
 extension Cluster {
-    /// Passes an image to `body` at one moment: at the named snapshot, or at a temporary one. Uses the present place
-    /// and name of the image.
+    /// Passes a consistent view of an image to `body`: the named snapshot, or a temporary one. Uses the image's current
+    /// pool and name.
     func atOneMoment(_ spec: ImageSpec, _ body: (ImageSpec, RADOSPool) async throws -> Void) async throws {
         let (found, pool) = try await opened(spec)
         guard found.snapshot == nil else { return try await body(found, pool) }
@@ -137,8 +137,8 @@ extension Cluster {
         }
     }
 
-    /// The image that a client gets when it opens this name, with its name and its pool. It is another image while this
-    /// one is being moved.
+    /// The name and pool of the image that a client gets when it opens this name. During a migration, that can be
+    /// another image.
     func opened(_ spec: ImageSpec) async throws -> (ImageSpec, RADOSPool) {
         var found = spec
         let (pool, name) = try await AsyncImage.leading(to: spec.image, in: try await pool(spec.place))

@@ -4,7 +4,7 @@ import Glibc
 import RBD
 import Wire
 
-/// A group of images, or a snapshot of one, as people write it: `[pool/[namespace/]]group[@snap]`.
+/// An image group, or a snapshot of one, as users write it: `[pool/[namespace/]]group[@snap]`.
 typealias ImageGroupSpec = ImageSpec
 
 struct ImageGroupCommand: AsyncParsableCommand {
@@ -66,7 +66,7 @@ struct ImageGroupCommand: AsyncParsableCommand {
                 return (group, other)
             }
         }
-        var things: [String] { get throws { [try specs.old.description, try specs.new.description] } }
+        var targets: [String] { get throws { [try specs.old.description, try specs.new.description] } }
         func run() async throws {
             let (group, other) = try specs
             guard group.place == other.place else {
@@ -77,7 +77,7 @@ struct ImageGroupCommand: AsyncParsableCommand {
     }
 }
 
-/// The group that a command is about, as a word or as options, and the other words that the command takes.
+/// The group that a command operates on, as a word or as options, and the other words that the command takes.
 struct GroupOptions: ParsableArguments, NamesTargets {
     @Argument(
         help: ArgumentHelp("The group, as [pool/]group; then what else the command takes.", valueName: "group-spec"))
@@ -96,7 +96,7 @@ struct GroupOptions: ParsableArguments, NamesTargets {
         return (spec, try ImageArguments.check(words, others, orMore: orMore))
     }
 
-    var things: [String] { get throws { [try split([], orMore: true).group.description] } }
+    var targets: [String] { get throws { [try split([], orMore: true).group.description] } }
 
     func spec() throws(CommandError) -> ImageGroupSpec { try split([]).group }
 }
@@ -125,7 +125,7 @@ struct ImageGroupMembers: AsyncParsableCommand {
             var image: Name
             var pool: Name
             var namespace: Name
-            /// 0: it is in the group. Images that an interrupted command has added only in part are not shown.
+            /// Always 0, which means attached. Images that an interrupted command has only partly added are not shown.
             var state = 0
         }
 
@@ -189,10 +189,10 @@ struct MemberOptions: ParsableArguments, NamesTargets {
             return (group, image)
         }
     }
-    var things: [String] { get throws { [try specs.group.description, try specs.image.description] } }
+    var targets: [String] { get throws { [try specs.group.description, try specs.image.description] } }
 }
 
-/// The snapshot of a group that a command is about.
+/// The snapshot of a group that a command operates on.
 struct GroupSnapshotOptions: ParsableArguments, NamesTargets {
     @OptionGroup var target: GroupOptions
     @Option(help: "The snapshot's name.") var snap: Name?
@@ -210,7 +210,7 @@ struct GroupSnapshotOptions: ParsableArguments, NamesTargets {
     var spec: (group: ImageGroupSpec, snapshot: Name) {
         get throws(CommandError) { try Self.snapshot(split([]).group) }
     }
-    var things: [String] {
+    var targets: [String] {
         get throws { [try target.split([], orMore: true, snapshot: snap).group.description] }
     }
 }
@@ -243,7 +243,7 @@ struct ImageGroupSnapshots: AsyncParsableCommand {
 
         private struct Row: Report {
             var snapshot: Name
-            /// `complete`, or `incomplete` while it is being made or removed, and if that was interrupted.
+            /// `complete`, or `incomplete` during its creation or removal, or after either was interrupted.
             var state: String
         }
 

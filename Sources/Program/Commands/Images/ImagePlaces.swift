@@ -18,7 +18,8 @@ extension ClientOptions {
 }
 
 extension Cluster {
-    /// The pool for a new image. Throws ENOENT when the namespace does not exist, because nobody would find the image there.
+    /// The pool for a new image. Throws ENOENT if the namespace does not exist, because the image could not be found
+    /// there.
     func existingPool(_ place: PoolSpec) async throws -> RADOSPool {
         _ = try await images(in: place)
         return try await pool(place)
@@ -32,9 +33,9 @@ extension Cluster {
             }
     }
 
-    /// What `body` finds in each place: in the named namespace, in a pool with its namespaces, or in all pools if none
-    /// is named. If `isAlone`, only in the named place itself. Pools that this client's key does not allow are left out,
-    /// unless they are named.
+    /// Collects the results of `body` for the named namespace, for a pool and its namespaces, or for all pools if none
+    /// is named. With `isAlone`, a pool's namespaces are skipped. Pools that this client's key may not access are
+    /// skipped unless they are named.
     func find<Found>(
         in named: PoolSpec?, isAlone: Bool = false, _ body: (Images) async throws -> [Found]
     ) async throws -> [(place: PoolSpec, found: [Found])] {

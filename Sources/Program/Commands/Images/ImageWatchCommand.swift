@@ -12,7 +12,7 @@ extension RBDCommand {
         @OptionGroup var target: ImageOptionsGroup
         @OptionGroup var asking: ClientOptions
 
-        /// Shows each announced change of an image, until standard input has a line or ends.
+        /// Prints each notification for an image, until a line or the end of standard input is read.
         func run() async throws {
             let spec = try target.imageSpec
             try await asking.rbd { cluster in

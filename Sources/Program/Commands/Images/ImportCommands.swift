@@ -40,15 +40,15 @@ extension RBDCommand {
                 return (path, try target.imageSpec(words[1]))
             }
         }
-        var things: [String] { get throws { [try names.image.description] } }
+        var targets: [String] { get throws { [try names.image.description] } }
         func run() async throws {
             let (path, spec) = try names
-            let (wish, grain, form) = (try layout.layout, try sparse.grain, exportFormat)
+            let (request, grain, form) = (try layout.layout, try sparse.grain, exportFormat)
             let output = asking.output
             try await asking.rbd { cluster in
                 try await progress.runInterruptible("Importing image") { report in
                     let pool = try await cluster.existingPool(spec.place)
-                    let options = try wish.options(like: CephSettings.given.layout)
+                    let options = try request.options(like: CephSettings.given.layout)
                     if NBDSource.isNamed(by: path) {
                         guard form != .complete else {
                             throw CommandError(
@@ -67,7 +67,8 @@ extension RBDCommand {
                         output.say(
                             "\(path) is a disk in the form \(form), and '\(spec)' has it as it is: a machine needs its "
                                 + "bytes, from `qemu-img convert -f \(form) -O raw \(path) NEW`")
-                    case .complete: try await ImageImport.readHistory(file, to: spec.image, pool, wish, grain, report)
+                    case .complete:
+                        try await ImageImport.readHistory(file, to: spec.image, pool, request, grain, report)
                     }
                 }
             }
@@ -96,7 +97,7 @@ extension RBDCommand {
                 return found
             }
         }
-        var things: [String] { get throws { [try image.description] } }
+        var targets: [String] { get throws { [try image.description] } }
         func run() async throws {
             let path = try FileArgument.required(path == nil ? file : nil, path)
             let spec = try image

@@ -35,7 +35,7 @@ extension RBDCommand {
                         rows += info.header.snapshots.filter {
                             !$0.isOutOfSight && !$0.isOfGroup && !$0.isTemporary
                         }.map { ImageRow(info, $0, parents: parents) }
-                    // An image that is being made or removed has no size, so it has no row.
+                    // An image that is being created or removed has no size, so it has no row.
                     case .failure(let error): if error.errno != ENOENT { failures.append(error) }
                     }
                 }
@@ -92,7 +92,7 @@ extension RBDCommand {
                         spec: target.spec, pool: target.place.pool, namespace: target.place.namespace, id: imageId))
             }
         }
-        var things: [String] { get throws { [try image.description] } }
+        var targets: [String] { get throws { [try image.description] } }
 
         func run() async throws {
             let image = try image
@@ -101,7 +101,7 @@ extension RBDCommand {
                 let snapshot = try image.snapshot.map { try images.find($0, info) }
                 var report = ImageReport(info, snapshot)
                 if let pool = info.header.dataPool {
-                    // If it does not exist any more, its number.
+                    // Shows the pool's id if the pool no longer exists.
                     report.dataPool = try await cluster.map().pools[pool]?.name ?? Name("\(pool.rawValue)")
                 }
                 if report.createTimestamp != nil {
@@ -191,7 +191,7 @@ private struct ImageRow: Report {
     }
 }
 
-/// The answer to `rbd info`.
+/// The output of `rbd info`.
 private struct ImageReport: Report {
     /// The image's name.
     var name: Name
@@ -217,13 +217,13 @@ private struct ImageReport: Report {
     var features: [String]
     /// Operations on it that older clients would not understand.
     var opFeatures: [String]
-    /// Problems with the data that `rbd` stores in addition to an image. There is no such data here.
+    /// Ceph's flags for problems with an image's auxiliary data. Nacre has no such data.
     var flags: [String]
     /// How many snapshots it may have; absent without a limit.
     var snapshotLimit: UInt64?
-    /// When it was created, in this machine's time zone, in a format that `date -d` reads; absent if its header does not say.
+    /// The creation time, in the local time zone and in a format that `date -d` reads; absent if the header lacks it.
     var createTimestamp: String?
-    /// When it was last open, or changed by a command. This is now while a client has it open.
+    /// When it was last open, or changed by a command. While a client has it open, this is the current time.
     var accessTimestamp: String?
     /// The same time, because reading an image is not distinguished from writing it.
     var modifyTimestamp: String?
@@ -281,7 +281,7 @@ private struct ImageReport: Report {
     }
 }
 
-/// The parent of an image, in the answers to `rbd info` and `rbd ls -l`.
+/// The parent of an image, in the output of `rbd info` and `rbd ls -l`.
 private struct ParentReport: Codable {
     /// The parent's pool.
     var pool: Name
@@ -291,13 +291,13 @@ private struct ParentReport: Codable {
     var image: Name
     /// Its id; only in `rbd info`.
     var id: String?
-    /// The snapshot that shows through.
+    /// The snapshot that the clone is based on.
     var snapshot: Name
     /// Whether the image is in the trash, or that snapshot was removed and is kept for its clones; only in `rbd info`.
     var trash: Bool?
-    /// How many bytes show through at most; only in `rbd info`.
+    /// The maximum number of bytes inherited from the parent; only in `rbd info`.
     var overlap: UInt64?
-    /// Whether the image is in the trash: for people.
+    /// Whether the image is in the trash; only for the text output.
     private var isInTrash = false
 
     private enum CodingKeys: CodingKey { case pool, poolNamespace, image, id, snapshot, trash, overlap }
@@ -310,13 +310,13 @@ private struct ParentReport: Codable {
         snapshot = location.snapshot ?? ""
     }
 
-    /// The form that people write.
+    /// The spec, as users write it.
     var spec: String { (poolNamespace.isEmpty ? "\(pool)" : "\(pool)/\(poolNamespace)") + "/\(image)@\(snapshot)" }
     /// The same, with the id of an image in the trash.
     var text: String { isInTrash ? "\(spec) (trash \(id ?? ""))" : spec }
 }
 
-/// The answer to `rbd status`.
+/// The output of `rbd status`.
 private struct ImageStatus: Report {
     /// A client that has the image open.
     struct Watcher: Codable {
@@ -332,25 +332,25 @@ private struct ImageStatus: Report {
         var peer: String?
         /// All such users; `peer` is the first of them.
         var peers: [String]?
-        /// Former names of the image by which they use it; absent if they use its present name.
+        /// Former names under which these users have the image open; absent if they use its current name.
         var formerNames: [Name]?
     }
 
     /// All clients that have the image open.
     var watchers: [Watcher]
-    /// Absent for an image that is not being moved.
+    /// Absent for an image that is not being migrated.
     var migration: MigrationReport?
     /// Absent if every client may change the image.
     var barred: BarredReport?
 }
 
-/// The clients that may not change an image, in the answer to `rbd status`.
+/// The clients that may not change an image, in the output of `rbd status`.
 private struct BarredReport: Codable {
     /// The clients of a gateway.
     struct Clients: Codable {
         /// Its host and addresses.
         var gateway: String
-        /// When this ends if they stay away; absent while they are connected.
+        /// When the bar expires if they stay disconnected; absent while they are connected.
         var until: String?
     }
 

@@ -60,7 +60,7 @@ struct LockCommand: AsyncParsableCommand {
         var shared: Name?
         @OptionGroup var asking: ClientOptions
 
-        /// Refused while a client writes the image, because the holder of a lock expects to be alone.
+        /// Refused while a client writes to the image, because the holder of a lock expects exclusive access.
         func run() async throws {
             let (spec, words) = try target.split(["lock's name"])
             try await asking.images(in: spec.place) {

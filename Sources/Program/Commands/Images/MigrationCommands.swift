@@ -41,15 +41,15 @@ extension RBDCommand {
                     return (spec, hasTarget ? try destination.imageSpec(word) : nil)
                 }
             }
-            var things: [String] {
+            var targets: [String] {
                 get throws { [try specs.old.description, try (specs.new ?? specs.old).description] }
             }
             func run() async throws {
                 let (spec, target) = try specs
-                let wish = try layout.layout
+                let request = try layout.layout
                 try await asking.rbd { cluster in
                     let images = try await cluster.images(in: spec.place)
-                    let options = try wish.options(like: try await images.info(spec.image).header.layout)
+                    let options = try request.options(like: try await images.info(spec.image).header.layout)
                     let place = target?.place ?? spec.place
                     try await cluster.mover(spec.place).prepare(
                         spec.image, to: target == spec ? nil : target?.image, in: try await cluster.images(in: place),
@@ -111,11 +111,11 @@ extension RBDCommand {
 }
 
 extension Cluster {
-    /// Moves images out of a place.
+    /// Migrates images out of a pool or namespace.
     func mover(_ place: PoolSpec) async throws -> ImageMover { ImageMover(in: try await existingPool(place)) }
 }
 
-/// The move of an image, in the answer to `rbd status`.
+/// The migration of an image, in the output of `rbd status`.
 struct MigrationReport: Codable {
     var sourcePoolName: Name
     /// Empty for the default namespace.
@@ -129,7 +129,7 @@ struct MigrationReport: Codable {
     /// `prepared`, `executing`, `executed`, `aborting`, or `moved` when only the removal of the old image remains.
     var state: String
 
-    /// Nil for an image that is not being moved.
+    /// Nil for an image that is not being migrated.
     init?(of info: ImageInfo, in images: Images) async throws {
         guard let move = info.header.move else { return nil }
         let own = (location: try await images.location(of: info), id: info.id)
@@ -139,7 +139,7 @@ struct MigrationReport: Codable {
         (sourceImageName, sourceImageId) = (source.location.name ?? Name(source.id), source.id)
         (destPoolName, destPoolNamespace) = (destination.location.place.pool, destination.location.place.namespace)
         (destImageName, destImageId) = (destination.location.name ?? Name(destination.id), destination.id)
-        // The old image decides. If it does not exist any more, it was moved.
+        // The source image has the authoritative state. If it no longer exists, the state is `moved`.
         state = "\(move.isOld ? move.state : try await images.state(ofMoveFrom: move.other))"
     }
 

@@ -54,7 +54,7 @@ struct NamespaceCommand: AsyncParsableCommand {
 }
 
 extension ClientOptions {
-    /// Passes on the namespaces of a pool, and the inside of the named one.
+    /// Runs `body` with the namespaces of a pool, and with a pool handle for the named namespace.
     fileprivate func namespaces(
         of place: PoolSpec, _ body: (Namespaces, RADOSPool) async throws -> Void
     ) async throws {

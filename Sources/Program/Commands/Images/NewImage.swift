@@ -9,9 +9,9 @@ public struct NewImage: Sendable {
     /// Its layout.
     public let options: ImageOptions
     /// The requested layout, for commands that take the rest from another image.
-    let wish: LayoutRequest
+    let request: LayoutRequest
 
-    /// Parses the command line, whose values may have units. Throws if something is wrong, before the cluster is asked.
+    /// Parses the options, whose values may have units. Throws for invalid ones, without contacting the cluster.
     public init(
         size: String, objectSize: String? = nil, order: UInt8? = nil, format: UInt8 = 2, features: [String] = [],
         stripeUnit: String? = nil, stripeCount: UInt64? = nil, dataPool: Name? = nil, isShared: Bool = false
@@ -29,21 +29,21 @@ public struct NewImage: Sendable {
         let settings = CephSettings.given
         let model = try settings.layout
         do throws(RBDError) {
-            var wish = LayoutRequest()
-            if let objectSize { wish.order = try SizeText.parseObjectSize(objectSize) }
+            var request = LayoutRequest()
+            if let objectSize { request.order = try SizeText.parseObjectSize(objectSize) }
             if let order {
-                guard objectSize == nil || order == wish.order else {
+                guard objectSize == nil || order == request.order else {
                     throw RBDError(errno: EINVAL, "--order and --object-size say different things: give one of both")
                 }
-                wish.order = order
+                request.order = order
             }
-            wish.stripeUnit = try stripeUnit.map { text throws(RBDError) in
+            request.stripeUnit = try stripeUnit.map { text throws(RBDError) in
                 try SizeText.parse(text, unit: 1, what: "stripe unit").rawValue
             }
-            wish.stripeCount = stripeCount
-            (wish.features, wish.isShared) = (features.isEmpty ? nil : named, isShared)
-            wish.dataPool = dataPool ?? settings.dataPool
-            (self.wish, options) = (wish, try wish.options(like: model))
+            request.stripeCount = stripeCount
+            (request.features, request.isShared) = (features.isEmpty ? nil : named, isShared)
+            request.dataPool = dataPool ?? settings.dataPool
+            (self.request, options) = (request, try request.options(like: model))
         } catch {
             throw CommandError(error)
         }
@@ -59,7 +59,7 @@ public struct NewImage: Sendable {
         .layering, .exclusiveLock, .objectMap, .fastDiff, .deepFlatten, .striping,
     ]
 
-    /// The features in words that may have commas. Throws for one that may not be requested.
+    /// Parses feature names, which may be separated by commas. Throws for a feature that may not be requested.
     static func features(named words: [String]) throws(CommandError) -> Set<ImageFeature> {
         let names = words.flatMap { $0.split(separator: ",") }
         for name in names where !harmless.contains(where: { $0.name == name }) {

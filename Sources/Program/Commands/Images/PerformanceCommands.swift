@@ -34,12 +34,12 @@ struct PerformanceCommand: AsyncParsableCommand {
                 return try PoolSpec(word: word, option: pool, namespace: namespace)
             }
         }
-        var things: [String] { get throws { [try place?.description ?? "all"] } }
+        var targets: [String] { get throws { [try place?.description ?? "all"] } }
 
         /// The length of the measured period: for the first output, and for all later ones. OSDs report every second.
         private static let (firstPeriod, period) = (Duration.seconds(2), Duration.seconds(5))
 
-        /// Shows the images in use, `iterations` times or without end. `before` is printed before each output.
+        /// Shows the images in use, `iterations` times or forever. `before` is printed before each output.
         func show(iterations: Int?, before: String = "", _ asking: ClientOptions) async throws {
             let place = try place
             try await asking.rbd { cluster in
@@ -112,7 +112,7 @@ enum ImageMetric: String, CaseIterable, ExpressibleByArgument {
 
 /// The counters at one moment.
 private struct CountedImages {
-    /// Who counts.
+    /// The source of a set of counters.
     enum Counter: Hashable {
         /// A client that has the image open.
         case opening(Images.Opening)
@@ -120,7 +120,7 @@ private struct CountedImages {
         case osd(OSDID, client: UInt64, ImageUse.Image)
     }
 
-    /// An image, and one that counts its requests.
+    /// The pool or namespace of an image, and the source of its counters.
     struct Key: Hashable {
         var place: PoolSpec
         var counter: Counter
@@ -129,14 +129,14 @@ private struct CountedImages {
     struct Count {
         var name: Name
         var statistics: ImageStatistics
-        /// When this was so, in seconds by the clock of the one that counts.
+        /// The time of the sample, in seconds on the clock of its source.
         var time: Double
     }
 
     private(set) var images: [Key: Count] = [:]
     let moment = ContinuousClock.now
 
-    /// Those of a named namespace, of a pool with its namespaces, or of all pools.
+    /// Samples the images of a namespace, of a pool with its namespaces, or of all pools.
     init(in place: PoolSpec?, of cluster: Cluster) async throws {
         let now = Double(NIODeadline.now().uptimeNanoseconds) / 1e9
         for (place, found) in try await cluster.find(in: place, { try await $0.statistics() }) {
@@ -147,7 +147,7 @@ private struct CountedImages {
                 }
             }
         }
-        // Monitors of earlier releases do not know.
+        // Monitors of earlier releases do not report this.
         let uses = (try? await cluster.namedImageUses()) ?? []
         for found in uses where place.map({ found.spec.place.isIn($0) }) ?? true {
             let counter = Counter.osd(found.osd, client: found.use.client, found.use.image)
@@ -158,7 +158,7 @@ private struct CountedImages {
 }
 
 extension PoolSpec {
-    /// True for a place itself, and for the namespaces of a pool.
+    /// True if this is `other`, or a namespace of the pool `other`.
     fileprivate func isIn(_ other: PoolSpec) -> Bool {
         pool == other.pool && (other.namespace.isEmpty || namespace == other.namespace)
     }
@@ -177,13 +177,13 @@ private struct ImageRates: Report {
     var writeLatency = 0.0
     var readLatency = 0.0
 
-    /// The image as people write it.
+    /// The image's spec, as users write it.
     var spec: String { "\(pool)/" + specInPool }
     /// The same without the pool.
     var specInPool: String { (poolNamespace.isEmpty ? "" : "\(poolNamespace)/") + "\(image)" }
 
-    /// The operations between two moments on each image that is open at the second one. A client that has opened the
-    /// image in between counts from then on. The operations of a client that has closed it are not known any more.
+    /// The rates between two samples, for each image that is open at the second one. A client that opened the image in
+    /// between counts from then on. The operations of a client that closed it are lost.
     static func between(
         _ first: CountedImages, _ second: CountedImages
     ) -> [ImageRates] {
@@ -211,7 +211,7 @@ private struct ImageRates: Report {
         }
         return rows.values.map { row in
             var row = row
-            // Until now, these were the nanoseconds of all requests.
+            // Converts the total time of all requests to an average.
             row.writeLatency = row.writeOps == 0 ? 0 : row.writeLatency / row.writeOps
             row.readLatency = row.readOps == 0 ? 0 : row.readLatency / row.readOps
             return row

@@ -46,9 +46,9 @@ extension RBDCommand {
     }
 }
 
-/// The answer to `rbd pool stats`.
+/// The output of `rbd pool stats`.
 private struct PoolStats: Report {
-    /// The images in one place.
+    /// The totals for a set of images.
     struct Part: Codable {
         /// How many there are.
         var count = 0

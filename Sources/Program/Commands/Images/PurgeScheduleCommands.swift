@@ -15,12 +15,12 @@ struct PurgeScheduleCommand: AsyncParsableCommand {
             """,
         subcommands: [Add.self, List.self, Remove.self, Status.self], aliases: ["purge schedule"])
 
-    /// The trash that a command is about.
+    /// The trash that a command operates on.
     struct Place: ParsableArguments, NamesTargets {
         @Option(name: .shortAndLong, help: "The pool's name.") var pool: Name?
         @Option(help: "The namespace's name.") var namespace: Name?
 
-        /// Nil if no place was given, which means all pools.
+        /// Nil if neither a pool nor a namespace was given, which means all pools.
         var spec: PoolSpec? {
             get throws(CommandError) {
                 guard pool != nil || namespace != nil else { return nil }
@@ -28,7 +28,7 @@ struct PurgeScheduleCommand: AsyncParsableCommand {
             }
         }
 
-        var things: [String] { get throws { [try spec?.description ?? "all"] } }
+        var targets: [String] { get throws { [try spec?.description ?? "all"] } }
     }
 
     struct Add: AsyncParsableCommand {
@@ -109,7 +109,7 @@ struct PurgeScheduleCommand: AsyncParsableCommand {
         @OptionGroup var place: Place
         @OptionGroup var asking: ClientOptions
 
-        /// If no place is named, this removes schedules that all pools have.
+        /// If no pool is named, this removes the schedules that all pools have in common.
         func run() async throws {
             let place = try place.spec
             let schedule = try interval.map { try Schedule(typed: $0, startTime) }
@@ -166,20 +166,20 @@ struct PurgeScheduleCommand: AsyncParsableCommand {
 }
 
 extension Schedule {
-    /// A schedule as it is typed. Throws EINVAL.
+    /// Parses a schedule. Throws EINVAL.
     init(typed interval: String, _ start: String?) throws(CommandError) {
         do throws(RBDError) { try self.init(interval: interval, start: start) } catch { throw CommandError(error) }
     }
 }
 
 extension Cluster {
-    /// The named place, or all pools for images.
+    /// The named pool or namespace, or else all RBD pools.
     fileprivate func pools(_ place: PoolSpec?) async throws -> [PoolSpec] {
         if let place { return [place] }
         return try await pools().filter { $0.application == "rbd" }.map { PoolSpec(pool: $0.name) }
     }
 
-    /// The schedules that every pool for images has.
+    /// The schedules that all RBD pools have in common.
     fileprivate func commonSchedules() async throws -> [Schedule] {
         var common: [Schedule]?
         for place in try await pools(nil) {
@@ -189,7 +189,7 @@ extension Cluster {
         return common ?? []
     }
 
-    /// The places that have schedules.
+    /// The pools and namespaces that have schedules.
     fileprivate func purgeSchedules(
         in place: PoolSpec?, isAlone: Bool = false
     ) async throws -> [(place: PoolSpec, found: [Schedule])] {

@@ -29,7 +29,7 @@ struct PlaceOptions: ParsableArguments {
     @Option(help: "The image's name.") var image: String?
 }
 
-/// The image that a command is about, as a spec or as options.
+/// The image that a command operates on, as a spec or as options.
 struct ImageOptionsGroup: ParsableArguments, NamesTargets {
     @Argument(help: ArgumentHelp("The image, as [pool/]image.", valueName: "image-spec"))
     var spec: String?
@@ -44,7 +44,7 @@ struct ImageOptionsGroup: ParsableArguments, NamesTargets {
             return spec
         }
     }
-    var things: [String] { get throws { [try imageSpec.description] } }
+    var targets: [String] { get throws { [try imageSpec.description] } }
 }
 
 extension RBDCommand {
@@ -154,7 +154,7 @@ extension Cluster {
         _ spec: ImageSpec, to size: ByteCount, allowShrink: Bool, in machine: String?, _ progress: ProgressOptions
     ) async throws {
         let devices = HostDevices()
-        // If the machine cannot be told, the image must not lose data, so this comes first.
+        // Connects first: the image must not lose data if the virtual machine cannot be notified.
         let machine = try machine.map { try VirtualMachine($0) }
         let images = try await images(in: spec.place)
         let identity = try await ImageIdentity(images.info(spec.image), of: images.poolID, in: self).description
@@ -165,7 +165,7 @@ extension Cluster {
         try devices.follow(identity, to: size.rawValue, in: machine)
     }
 
-    /// Removes an image and its data, or moves it to the trash if the settings say so.
+    /// Removes an image and its data, or moves it to the trash if the settings require that.
     func remove(_ spec: ImageSpec, progress: Progress?) async throws {
         let images = try await images(in: spec.place)
         var shared: [String: String] = [:]

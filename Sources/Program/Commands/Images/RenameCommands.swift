@@ -21,7 +21,7 @@ struct RenamingOptions: ParsableArguments {
         }
     }
 
-    /// The present name, and the words after it.
+    /// The current name, and the words after it.
     func old(snapshot: Name? = nil) throws(CommandError) -> (ImageSpec, ArraySlice<String>) {
         var words = words[...]
         let spec = try ImageSpec(
@@ -50,7 +50,7 @@ extension RBDCommand {
                 return (spec, other)
             }
         }
-        var things: [String] { get throws { [try specs.old.description, try specs.new.description] } }
+        var targets: [String] { get throws { [try specs.old.description, try specs.new.description] } }
 
         func run() async throws {
             let (spec, other) = try specs
@@ -80,7 +80,7 @@ extension SnapshotCommand {
                 return (spec, try destination.spec(word ?? same, from: spec, snapshot: destSnap))
             }
         }
-        var things: [String] { get throws { [try specs.old.description, try specs.new.description] } }
+        var targets: [String] { get throws { [try specs.old.description, try specs.new.description] } }
 
         func run() async throws {
             let (spec, other) = try specs

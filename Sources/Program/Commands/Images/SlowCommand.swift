@@ -39,8 +39,8 @@ struct SlowCommand: AsyncParsableCommand {
             if !rows.isEmpty { try await Self.locate(&rows, info, cluster, writes: details("SLOW_OPS")) }
             asking.output.show(SlowOperations(rows), as: XMLNames("historic_ops")) { _ in Self.text(rows) }
             if rows.isEmpty, asking.output.format == .plain {
-                let said = users.map { (user: $0.user, hasSaid: $0.requests != nil) }
-                asking.output.say(SlowRequestSilence.reason(spec, said, gap: known.gap))
+                let replies = users.map { (user: $0.user, hasReported: $0.requests != nil) }
+                asking.output.say(SlowRequestSilence.reason(spec, replies, gap: known.gap))
             }
             for line in ["OSD_DISK_FAILED", "OSD_TOO_MANY_REPAIRS", "OSD_SLOW"].flatMap(details) {
                 asking.output.say(line)
@@ -48,7 +48,7 @@ struct SlowCommand: AsyncParsableCommand {
         }
     }
 
-    /// What OSDs report of Ceph's clients, and what they leave out.
+    /// The OSDs' reports on Ceph's clients, and the reason if they are incomplete.
     private static func uses(_ cluster: Cluster) async -> (uses: [ImageUse], gap: SlowRequestSilence.Gap?) {
         do {
             let (reports, map) = (try await cluster.imageUses(), try await cluster.map())
@@ -74,7 +74,7 @@ struct SlowCommand: AsyncParsableCommand {
         }
     }
 
-    /// Says which OSDs lead the groups that requests go to, and where those are that have not ended.
+    /// Adds the primary OSD to each request, and the current location to those still in flight.
     private static func locate(
         _ rows: inout [SlowOperation], _ info: ImageInfo, _ cluster: Cluster, writes: [String]
     ) async throws {
@@ -108,15 +108,15 @@ struct SlowCommand: AsyncParsableCommand {
 
 }
 
-/// A request that took long, by whom and to which image.
+/// A slow request, with its client and its image.
 private struct SlowOperation {
     var request: SlowRequest
     /// The client of the cluster that has the image open.
     var user: String
     var spec: ImageSpec
-    /// Where it is, if it has not ended.
+    /// Where it is waiting, if it is still in flight.
     var place = ""
-    /// The OSD that it was sent to, by the map of now.
+    /// The OSD that it was sent to, according to the current map.
     var primary: OSDID?
     /// When it began, in nanoseconds since 1970.
     private let began: UInt64
@@ -144,7 +144,7 @@ private struct SlowOperation {
         return "\(kind) of \(Layout.bytes(request.length)) at \(Layout.bytes(request.offset))"
     }
 
-    /// Where its time went, for people: the longest first, and without what does not matter.
+    /// The latency breakdown as text: the longest stage first, and without negligible stages.
     var stages: String {
         let parts = request.parts(by: primary).filter { $0.time * 50 >= request.total && $0.time >= 100 }.sorted {
             $0.time > $1.time
@@ -153,12 +153,12 @@ private struct SlowOperation {
         return (words + [place].filter { !$0.isEmpty }).joined(separator: "; ")
     }
 
-    /// So many microseconds.
+    /// Formats microseconds as milliseconds.
     static func milliseconds(_ count: UInt64) -> String {
         Layout.decimal(Double(count) / 1000, count < 10_000 ? 1 : 0)
     }
 
-    /// What Ceph's tools know it by.
+    /// The request in the format of Ceph's tools.
     var operation: SlowOperations.Operation {
         var (time, events) = (
             began, [SlowOperations.Event(time: Layout.preciseTime(began), event: "initiated", duration: 0)]
@@ -178,16 +178,16 @@ private struct SlowOperation {
 }
 
 extension Pool {
-    /// The group of an object that is in a namespace.
+    /// The PG of an object that is in a namespace.
     fileprivate func group(of object: ObjectName, in namespace: Name) -> PGID? {
         let prefix = namespace.isEmpty ? [] : Array(namespace.utf8) + [ObjectName.namespaceSeparator]
         return ObjectName(prefix + object.bytes).map { group(ofHash: hash(of: $0)) }
     }
 }
 
-/// The answer of `nacre slow`, in the form of `dump_historic_ops`.
+/// The output of `nacre slow`, in the form of `dump_historic_ops`.
 private struct SlowOperations: Report {
-    /// How many are remembered, and for how many seconds.
+    /// How many requests are kept, and for how many seconds.
     var size = 8
     var duration = 600
     var ops: [Operation]
@@ -195,7 +195,7 @@ private struct SlowOperations: Report {
     struct Operation: Codable {
         var description: String
         var initiatedAt: String
-        /// Seconds since it began, and those that it took.
+        /// The seconds since it began. `duration` is the seconds that it took.
         var age: Double
         var duration: Double
         var typeData: Details
@@ -204,7 +204,7 @@ private struct SlowOperations: Report {
     struct Details: Codable {
         var flagPoint: String
         var clientInfo: Client
-        /// Where its time went.
+        /// The latency breakdown.
         var events: [Event]
     }
 

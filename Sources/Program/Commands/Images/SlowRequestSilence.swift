@@ -4,16 +4,16 @@ import Wire
 
 /// Why `nacre slow` has no request to show.
 package enum SlowRequestSilence {
-    /// Why slow requests of Ceph's clients may be unknown. These clients keep no record, so only OSDs can tell.
+    /// Why slow requests of Ceph's clients may be unknown. These clients keep no record, so only OSDs can report them.
     package enum Gap: Hashable, Sendable {
         /// The monitors do not pass on what OSDs report, for this reason.
         case monitors(String)
-        /// OSDs do not measure where the time of requests went.
+        /// At this format level, OSDs do not measure the stages of requests.
         case level
-        /// So many OSDs do not report such requests.
+        /// This many OSDs do not report such requests.
         case osds(Int, of: Int)
 
-        /// Nil if all OSDs that are up have reported, and can know.
+        /// Nil if all OSDs that are up have reported, and the format level is high enough.
         package init?(_ level: FormatLevel, _ osds: [OSDID], reported: Set<OSDID>) {
             let silent = osds.count { !reported.contains($0) }
             if level < .second {
@@ -34,13 +34,14 @@ package enum SlowRequestSilence {
         }
     }
 
-    /// One line about an image that these clients have open. Only if all who could know have said so, no request took long.
-    package static func reason(_ spec: ImageSpec, _ users: [(user: Watcher, hasSaid: Bool)], gap: Gap?) -> String {
+    /// One line about an image that these clients have open. It states that no request was slow only if all relevant
+    /// clients and OSDs have reported.
+    package static func reason(_ spec: ImageSpec, _ users: [(user: Watcher, hasReported: Bool)], gap: Gap?) -> String {
         guard !users.isEmpty else { return "'\(spec)' is open nowhere: who has an image open knows its requests" }
-        func names(_ users: [(user: Watcher, hasSaid: Bool)]) -> String {
+        func names(_ users: [(user: Watcher, hasReported: Bool)]) -> String {
             users.map { ImageSpec.shown($0.user.name) }.joined(separator: ", ")
         }
-        let old = users.filter { !$0.user.isOfCeph && !$0.hasSaid }
+        let old = users.filter { !$0.user.isOfCeph && !$0.hasReported }
         let ceph = users.filter(\.user.isOfCeph)
         var reasons: [String] = []
         if !old.isEmpty { reasons.append("\(names(old)) did not say: old releases do not know") }

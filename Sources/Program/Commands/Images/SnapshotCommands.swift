@@ -15,7 +15,7 @@ struct SnapshotCommand: AsyncParsableCommand {
         ], aliases: ["snapshot"])
 }
 
-/// The snapshot that a command is about, as a spec or as options.
+/// The snapshot that a command operates on, as a spec or as options.
 struct SnapshotOptionsGroup: ParsableArguments, NamesTargets {
     @Argument(help: ArgumentHelp("The snapshot, as [pool/]image@snap.", valueName: "snap-spec"))
     var spec: String?
@@ -23,7 +23,7 @@ struct SnapshotOptionsGroup: ParsableArguments, NamesTargets {
     @Option(help: "The snapshot's name.")
     var snap: Name?
 
-    /// For commands that are about the image itself if no snapshot is named.
+    /// For commands that operate on the image itself if no snapshot is named.
     var imageOrSnapshotSpec: ImageSpec {
         get throws(CommandError) {
             try ImageSpec(
@@ -40,7 +40,7 @@ struct SnapshotOptionsGroup: ParsableArguments, NamesTargets {
             return (found, name)
         }
     }
-    var things: [String] { get throws { [try imageOrSnapshotSpec.description] } }
+    var targets: [String] { get throws { [try imageOrSnapshotSpec.description] } }
 }
 
 extension SnapshotCommand {
@@ -141,7 +141,7 @@ extension SnapshotCommand {
                         try await cluster.images(in: child.place).flatten(name, progress: report)
                     }
                     if found.isProtected { try await images.protectSnapshot(found, of: info, false) }
-                    // A hidden snapshot has gone with its last clone.
+                    // A hidden snapshot is removed automatically with its last clone.
                     let (_, now) = try await cluster.find(image)
                     guard let left = now.header.snapshots.first(where: { $0.id == found.id }) else { return }
                     try await images.removeSnapshot(left, of: now)
@@ -228,11 +228,11 @@ private struct SnapshotRow: Report {
     var id: UInt64
     /// Its name.
     var name: Name
-    /// The size of the image when it was made, in bytes.
+    /// The size of the image at the snapshot, in bytes.
     var size: UInt64
     /// `true` or `false`, as a string, like in Ceph.
     var protected: String
-    /// When it was made, in this machine's time zone.
+    /// Its creation time, in the local time zone.
     var timestamp: String
     /// What it is for; only if all were requested.
     var namespace: Namespace?

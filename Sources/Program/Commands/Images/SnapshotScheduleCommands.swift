@@ -17,30 +17,30 @@ struct SnapshotScheduleCommand: AsyncParsableCommand {
             """,
         subcommands: [Add.self, List.self, Remove.self, Status.self])
 
-    /// What a schedule is for.
+    /// The target of a schedule.
     struct Target: ParsableArguments, NamesTargets {
         @Option(name: .shortAndLong, help: "The pool's name.") var pool: Name?
         @Option(help: "The namespace's name.") var namespace: Name?
         @Option(help: ArgumentHelp("An image, as [pool/]image.", valueName: "image-spec")) var image: String?
         @Option(help: ArgumentHelp("A group, as [pool/]group.", valueName: "group-spec")) var group: String?
 
-        var thing: ScheduleTarget? {
+        var scope: ScheduleTarget? {
             get throws(CommandError) {
                 try ScheduleTarget(pool: pool, namespace: namespace, image: image, group: group)
             }
         }
 
-        /// For commands that change something.
+        /// The target, for commands that require one.
         var named: ScheduleTarget {
             get throws(CommandError) {
-                guard let thing = try thing else {
+                guard let scope = try scope else {
                     throw CommandError(errno: EINVAL, "nothing is named: give --pool, --image or --group")
                 }
-                return thing
+                return scope
             }
         }
 
-        var things: [String] { get throws { [try thing?.description ?? "all"] } }
+        var targets: [String] { get throws { [try scope?.description ?? "all"] } }
     }
 
     struct Add: AsyncParsableCommand {
@@ -60,13 +60,13 @@ struct SnapshotScheduleCommand: AsyncParsableCommand {
         @OptionGroup var target: Target
         @OptionGroup var asking: ClientOptions
         func run() async throws {
-            let (schedule, keep, thing) = (
+            let (schedule, keep, scope) = (
                 try Schedule(typed: interval, startTime), try Retention(typed: keep), try target.named
             )
             try await asking.rbd { cluster in
-                try await cluster.changeSchedules(in: thing.place) { images in
+                try await cluster.changeSchedules(in: scope.place) { images in
                     let schedules = SnapshotSchedules(images)
-                    let count = try await schedules.imageCount(for: thing.subject)
+                    let count = try await schedules.imageCount(for: scope.subject)
                     let (most, limit) = (count * keep.most, MapLimits.snapshots)
                     guard most <= limit else {
                         throw CommandError(
@@ -74,10 +74,10 @@ struct SnapshotScheduleCommand: AsyncParsableCommand {
                             "\(count) images would keep \(most) snapshots, and a pool takes \(limit): keep fewer of each"
                         )
                     }
-                    try await schedules.add(schedule, keeping: keep, for: thing.subject)
+                    try await schedules.add(schedule, keeping: keep, for: scope.subject)
                     let next = Layout.time(schedule.next(after: UInt64(Images.systemTime().seconds)))
                     asking.output.say(
-                        "\(thing): every \(schedule.intervalText) from \(next) on; \(count) images keep up to \(most) of the "
+                        "\(scope): every \(schedule.intervalText) from \(next) on; \(count) images keep up to \(most) of the "
                             + "\(limit) snapshots that a pool takes")
                 }
             }
@@ -90,9 +90,9 @@ struct SnapshotScheduleCommand: AsyncParsableCommand {
         @OptionGroup var target: Target
         @OptionGroup var asking: ClientOptions
         func run() async throws {
-            let thing = try target.thing
+            let scope = try target.scope
             try await asking.rbd { cluster in
-                let rows = try await cluster.snapshotSchedules(of: thing).map { Row($0.thing, $0.schedule) }
+                let rows = try await cluster.snapshotSchedules(of: scope).map { Row($0.scope, $0.schedule) }
                 asking.output.show(rows, as: XMLNames("schedules", "schedule")) { rows in
                     Layout.table(
                         ["FOR", "EVERY", "KEEP"].map { ($0, .left) }, rows.map { [$0.label, $0.every, $0.keep] })
@@ -107,12 +107,12 @@ struct SnapshotScheduleCommand: AsyncParsableCommand {
         @OptionGroup var target: Target
         @OptionGroup var asking: ClientOptions
         func run() async throws {
-            let thing = try target.named
+            let scope = try target.named
             try await asking.rbd { cluster in
-                try await cluster.changeSchedules(in: thing.place) {
-                    try await SnapshotSchedules($0).remove(for: thing.subject)
+                try await cluster.changeSchedules(in: scope.place) {
+                    try await SnapshotSchedules($0).remove(for: scope.subject)
                 }
-                asking.output.say("\(thing): the snapshots that the schedule has made stay")
+                asking.output.say("\(scope): the snapshots that the schedule has made stay")
             }
         }
     }
@@ -124,12 +124,12 @@ struct SnapshotScheduleCommand: AsyncParsableCommand {
         @OptionGroup var target: Target
         @OptionGroup var asking: ClientOptions
         func run() async throws {
-            let thing = try target.thing
+            let scope = try target.scope
             try await asking.rbd { cluster in
                 var rows: [StatusRow] = []
-                for (thing, schedule) in try await cluster.snapshotSchedules(of: thing) {
-                    let kept = try await SnapshotSchedules(try await cluster.images(in: thing.place)).kept(by: schedule)
-                    rows.append(StatusRow(thing, schedule, kept))
+                for (scope, schedule) in try await cluster.snapshotSchedules(of: scope) {
+                    let kept = try await SnapshotSchedules(try await cluster.images(in: scope.place)).kept(by: schedule)
+                    rows.append(StatusRow(scope, schedule, kept))
                 }
                 asking.output.show(rows, as: XMLNames("schedules", "schedule")) { rows in
                     let titles = ["FOR", "EVERY", "KEEP", "LAST", "NEXT", "KEPT LONGER"]
@@ -150,30 +150,30 @@ struct SnapshotScheduleCommand: AsyncParsableCommand {
 }
 
 extension Cluster {
-    /// Changes schedules, and tells the monitors, so that they warn if no gateway runs them.
+    /// Changes schedules, and reports them to the monitors, which warn if no gateway runs them.
     func changeSchedules(in place: PoolSpec, _ body: (Images) async throws -> Void) async throws {
         try await body(try await images(in: place))
         // A key for one namespace cannot do this, and leaves it to the gateways.
         try? await reportSchedules(of: place.pool)
     }
 
-    /// The schedules of what is named, and of all that is in it.
+    /// The schedules of the target, and of everything in it.
     fileprivate func snapshotSchedules(
-        of thing: ScheduleTarget?
-    ) async throws -> [(thing: ScheduleTarget, schedule: SnapshotSchedule)] {
-        let isPlace = thing == nil || thing?.subject == .place
-        let found = try await find(in: thing?.place, isAlone: !isPlace) { try await SnapshotSchedules($0).list() }
+        of scope: ScheduleTarget?
+    ) async throws -> [(scope: ScheduleTarget, schedule: SnapshotSchedule)] {
+        let isPlace = scope == nil || scope?.subject == .place
+        let found = try await find(in: scope?.place, isAlone: !isPlace) { try await SnapshotSchedules($0).list() }
         return found.flatMap { place, schedules in schedules.map { (ScheduleTarget(place, $0.subject), $0) } }
-            .filter { isPlace || $0.0 == thing }
+            .filter { isPlace || $0.0 == scope }
     }
 }
 
-/// What gets snapshots by a schedule, as people name it: a pool, a namespace, an image or a group.
+/// The target of a snapshot schedule: a pool, a namespace, an image or a group.
 struct ScheduleTarget: Hashable, CustomStringConvertible {
     var place: PoolSpec
     var subject: SnapshotSchedule.Subject
 
-    /// Nil where nothing is named. Throws EINVAL when both an image and a group are.
+    /// Nil if nothing is named. Throws EINVAL if both an image and a group are named.
     init?(pool: Name?, namespace: Name?, image: String?, group: String?) throws(CommandError) {
         switch (image, group) {
         case (nil, nil):
@@ -206,12 +206,12 @@ struct ScheduleTarget: Hashable, CustomStringConvertible {
         }
     }
 
-    /// The same in a table, where an image and a group may have one name.
+    /// The description for a table, in which an image and a group may have the same name.
     fileprivate var label: String { if case .group = subject { "group \(self)" } else { description } }
 }
 
 extension Retention {
-    /// What is to be kept, as it is typed. Throws EINVAL.
+    /// Parses a retention policy. Throws EINVAL.
     init(typed text: String) throws(CommandError) {
         do throws(RBDError) { try self.init(parsing: text) } catch { throw CommandError(error) }
     }
@@ -220,21 +220,21 @@ extension Retention {
 /// A line of `rbd snap schedule ls`.
 private struct Row: Report {
     var pool: Name
-    /// Empty for the one that every pool has.
+    /// Empty for the default namespace.
     var namespace: Name
-    /// What it is for, where that is not the whole pool or namespace.
+    /// The target, unless it is the whole pool or namespace.
     var image: Name?
     var group: Name?
     /// `1d`, `12h` or `30m`.
     var interval: String
-    /// A time of the day; empty where none was given.
+    /// A time of day; empty if none was given.
     var startTime: String
     /// `24h,7d,4w`.
     var keep: String
 
-    init(_ thing: ScheduleTarget, _ schedule: SnapshotSchedule) {
-        (pool, namespace) = (thing.place.pool, thing.place.namespace)
-        switch thing.subject {
+    init(_ scope: ScheduleTarget, _ schedule: SnapshotSchedule) {
+        (pool, namespace) = (scope.place.pool, scope.place.namespace)
+        switch scope.subject {
         case .place: break
         case .image(let name): image = name
         case .group(let name): group = name
@@ -255,19 +255,19 @@ private struct Row: Report {
 /// A line of `rbd snap schedule status`.
 private struct StatusRow: Report {
     var schedule: Row
-    /// The moment of the last run; nil before the first.
+    /// The time of the last run; nil before the first.
     var last: String?
-    /// That of the run that is to come, or is not complete.
+    /// The time of the next run, or of an incomplete one.
     var next: String
-    /// Snapshots that stay because they are protected, have clones, or are being read.
+    /// Snapshots that are kept because they are protected, have clones, or are being read.
     var protected: Int
     var cloned: Int
     var read: Int
-    /// Why the last try was not complete; empty where it was.
+    /// Why the last attempt did not complete; empty if it did.
     var problem: String
 
-    init(_ thing: ScheduleTarget, _ schedule: SnapshotSchedule, _ kept: [SnapshotNeed: Int]) {
-        self.schedule = Row(thing, schedule)
+    init(_ scope: ScheduleTarget, _ schedule: SnapshotSchedule, _ kept: [SnapshotNeed: Int]) {
+        self.schedule = Row(scope, schedule)
         (last, next) = (schedule.last.map { Layout.time($0) }, Layout.time(schedule.next))
         (protected, cloned, read) = (kept[.isProtected] ?? 0, kept[.hasClones] ?? 0, kept[.isRead] ?? 0)
         problem = schedule.problem

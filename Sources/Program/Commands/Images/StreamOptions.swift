@@ -16,7 +16,7 @@ enum ExportForm: Int, CaseIterable, ExpressibleByArgument {
     }
 }
 
-/// Blocks of zeros that take no space.
+/// The granularity at which zeros are stored as holes.
 struct SparseOptions: ParsableArguments {
     @Option(help: "The size of blocks of zeros that take no space, with suffix K or M. Default: 4K.")
     var sparseSize: String?
@@ -49,7 +49,7 @@ struct LayoutOptions: ParsableArguments {
             try NewImage(
                 size: "1", objectSize: objectSize, order: order, format: imageFormat, features: features,
                 stripeUnit: stripeUnit, stripeCount: stripeCount, dataPool: dataPool, isShared: imageShared
-            ).wish
+            ).request
         }
     }
 }

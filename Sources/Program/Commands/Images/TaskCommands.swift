@@ -24,7 +24,7 @@ struct ImageTaskCommand: AsyncParsableCommand {
                 let spec = try target.imageSpec
                 try await asking.images(in: spec.place) {
                     try await $0.flatten(spec.image, progress: nil)
-                    asking.tellTask("flatten", "Flattening image", of: spec)
+                    asking.printTask("flatten", "Flattening image", of: spec)
                 }
             }
         }
@@ -37,7 +37,7 @@ struct ImageTaskCommand: AsyncParsableCommand {
                 let spec = try target.imageSpec
                 try await asking.rbd {
                     try await $0.remove(spec, progress: nil)
-                    asking.tellTask("remove", "Removing image", of: spec)
+                    asking.printTask("remove", "Removing image", of: spec)
                 }
             }
         }
@@ -55,7 +55,7 @@ struct ImageTaskCommand: AsyncParsableCommand {
                     let id = try target.id
                     try await asking.images(in: id.place) {
                         try await $0.removeFromTrash(id.id, isForced: false, progress: nil)
-                        asking.tellTask("trash remove", "Removing image", of: id)
+                        asking.printTask("trash remove", "Removing image", of: id)
                     }
                 }
             }
@@ -76,7 +76,7 @@ struct ImageTaskCommand: AsyncParsableCommand {
                         try await Interruption.noticed {
                             try await cluster.mover(spec.place).execute(spec.image, progress: nil)
                         }
-                        asking.tellTask("migrate execute", "Migrating image", of: spec)
+                        asking.printTask("migrate execute", "Migrating image", of: spec)
                     }
                 }
             }
@@ -92,7 +92,7 @@ struct ImageTaskCommand: AsyncParsableCommand {
                         try await Interruption.noticed {
                             try await cluster.mover(spec.place).commit(spec.image, progress: nil)
                         }
-                        asking.tellTask("migrate commit", "Committing image migration for", of: spec)
+                        asking.printTask("migrate commit", "Committing image migration for", of: spec)
                     }
                 }
             }
@@ -107,7 +107,7 @@ struct ImageTaskCommand: AsyncParsableCommand {
                         try await Interruption.noticed {
                             try await cluster.mover(spec.place).abort(spec.image, progress: nil)
                         }
-                        asking.tellTask("migrate abort", "Aborting image migration for", of: spec)
+                        asking.printTask("migrate abort", "Aborting image migration for", of: spec)
                     }
                 }
             }
@@ -130,15 +130,15 @@ struct ImageTaskCommand: AsyncParsableCommand {
     }
 }
 
-// Each operation is already done, but scripts for Ceph expect a message about a task that has started.
+// The operation has already finished, but scripts for Ceph expect a message about a started task.
 extension ClientOptions {
     /// Describes what was done with an image.
-    fileprivate func tellTask(_ action: String, _ message: String, of spec: ImageSpec) {
+    fileprivate func printTask(_ action: String, _ message: String, of spec: ImageSpec) {
         showTask(action, "\(message) \(spec)", spec.place, ["image_name": spec.image])
     }
 
     /// The same for an image in the trash.
-    fileprivate func tellTask(_ action: String, _ message: String, of id: TrashedImage) {
+    fileprivate func printTask(_ action: String, _ message: String, of id: TrashedImage) {
         showTask(action, "\(message) \(id.place)/\(id.id)", id.place, ["image_id": id.id])
     }
 

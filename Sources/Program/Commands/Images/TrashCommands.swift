@@ -44,7 +44,7 @@ struct TrashCommand: AsyncParsableCommand {
             var source: String?
             /// When it was moved there.
             var deletedAt: String?
-            /// Until when it is kept, or since when it need not be.
+            /// When its protection ends, or when it expired.
             var status: String?
 
             init(_ id: String, _ entry: TrashEntry, now: Timestamp?) {
@@ -144,7 +144,7 @@ struct TrashCommand: AsyncParsableCommand {
             }
         }
 
-        /// The images in the trash whose removal would reduce the pool to this share of what it could hold.
+        /// The trashed images whose removal would reduce the pool's usage to this fraction of its capacity.
         private static func surplus(
             _ images: Images, _ pool: Name, _ share: Double, _ cluster: Cluster
         ) async throws -> [(id: String, entry: TrashEntry)] {
@@ -171,7 +171,7 @@ struct TrashCommand: AsyncParsableCommand {
     }
 }
 
-/// The image in the trash that a command is about, as a word or as options.
+/// The image in the trash that a command operates on, as a word or as options.
 struct TrashedOptions: ParsableArguments, NamesTargets {
     @Argument(help: ArgumentHelp("The image's id, as [pool/]id.", valueName: "image-id")) var word: String?
     @Option(name: .shortAndLong, help: "The pool's name.") var pool: Name?
@@ -181,5 +181,5 @@ struct TrashedOptions: ParsableArguments, NamesTargets {
     var id: TrashedImage {
         get throws(CommandError) { try TrashedImage(spec: word, pool: pool, namespace: namespace, id: imageId) }
     }
-    var things: [String] { get throws { [try id.description] } }
+    var targets: [String] { get throws { [try id.description] } }
 }

@@ -26,7 +26,7 @@ extension RBDCommand {
                 return try PoolSpec(option: target.place.pool, namespace: target.place.namespace)
             }
         }
-        var things: [String] { get throws { [try pool?.description ?? target.imageOrSnapshotSpec.description] } }
+        var targets: [String] { get throws { [try pool?.description ?? target.imageOrSnapshotSpec.description] } }
 
         func run() async throws {
             if let place = try pool { return try await asking.images(in: place) { show(try await usage(of: $0)) } }
@@ -57,7 +57,7 @@ extension RBDCommand {
                     let moments = info.header.snapshots.filter { !$0.isBeingRemoved && !$0.isTemporary } + [nil]
                     let usage = try await images.usage(of: info, at: moments, census: census)
                     report.add(UsageReport(info, usage, mergeSnapshots))
-                // An image that is being made or removed is not counted.
+                // An image that is being created or removed is not counted.
                 case .failure(let error): guard error.errno == ENOENT else { throw error }
                 }
             }
@@ -109,7 +109,7 @@ extension RBDCommand {
     }
 }
 
-/// The answer to `rbd du`.
+/// The output of `rbd du`.
 private struct UsageReport: Report {
     /// An image, or a snapshot.
     struct Row: Codable {
@@ -158,7 +158,7 @@ private struct UsageReport: Report {
         guard images.count > 1 else { return }
         // The size of a snapshot is included in its image.
         totalProvisionedSize = images.reduce(UInt64(0)) { (total: UInt64, row: Row) -> UInt64 in
-            // The sum of thin images may exceed the range of a number.
+            // The total size of thin images may overflow.
             let (sum, isTooLarge) = total.addingReportingOverflow(row.snapshot == nil ? row.provisionedSize : 0)
             return isTooLarge ? .max : sum
         }

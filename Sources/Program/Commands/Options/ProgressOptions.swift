@@ -1,18 +1,18 @@
 import ArgumentParser
 import RBD
 
-/// Longer operations on images, with their progress.
+/// Shows the progress of long operations on images.
 struct ProgressOptions: ParsableArguments {
     @Flag(help: "Show no progress.") var noProgress = false
 
-    /// For a part of another command.
+    /// No progress output, for a step of another command.
     static var hidden: ProgressOptions {
         var options = ProgressOptions()
         options.noProgress = true
         return options
     }
 
-    /// Runs `body`, and shows the progress that it reports. If nobody watches, it need not report any.
+    /// Runs `body`, and shows the progress that it reports. It gets nil if no progress is shown.
     func run(_ name: String, _ body: (Progress?) async throws -> Void) async throws {
         let line = noProgress ? nil : ProgressLine.watched
         var report: Progress?
@@ -31,19 +31,19 @@ struct ProgressOptions: ParsableArguments {
         _ name: String, _ body: @escaping @Sendable (Progress?) async throws -> Void
     ) async throws {
         try await run(name) { report in
-            var told: Progress?
+            var throttled: Progress?
             if let report {
                 let steps = PercentSteps(report)
-                told = { steps.tell($0, $1) }
+                throttled = { steps.update($0, $1) }
             }
-            try await Interruption.noticed { [told] in try await body(told) }
+            try await Interruption.noticed { [throttled] in try await body(throttled) }
         }
     }
 }
 
 /// Progress on a line that is overwritten: `Removing image: 42% complete...`.
 struct ProgressLine: Sendable {
-    /// The line for a user who watches. A script gets one line if something is wrong, and none otherwise.
+    /// The progress line if standard error is a terminal. A script gets one line on failure, and none otherwise.
     static var watched: ProgressLine? { Terminal.isWatched ? ProgressLine() : nil }
 
     func show(_ name: String, _ done: UInt64, _ total: UInt64) {

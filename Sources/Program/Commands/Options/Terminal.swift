@@ -2,8 +2,8 @@ import Glibc
 
 /// Writes text immediately, even to a file or a pipe.
 package enum Terminal {
-    /// Writes to standard output. If that fails, the program ends, because a part of a result is useless. If the reader
-    /// of a pipe has gone, the error is ignored, because nobody needs the message.
+    /// Writes to standard output. If that fails, the program exits, because a partial result is useless. A broken pipe
+    /// is ignored, because the reader no longer needs the output.
     @Sendable package static func show(_ text: String) {
         guard let failure = write(text, to: STDOUT_FILENO), failure != EPIPE else { return }
         complain("nacre: cannot write to standard output: \(String(cString: strerror(failure)))\n")

@@ -3,10 +3,10 @@ import Glibc
 import RBD
 import Wire
 
-/// A part of a command line that names the items that the command is about. Tests read this from all commands.
+/// A part of a command line that names the command's targets. Tests check this for all commands.
 package protocol NamesTargets {
-    /// The named items, each with its full name.
-    var things: [String] { get throws }
+    /// The full names of the targets.
+    var targets: [String] { get throws }
 }
 
 /// A command that takes a pool as its first word, and in no other way.
@@ -15,7 +15,7 @@ protocol NamesPool: NamesTargets {
 }
 
 extension NamesPool {
-    var things: [String] { [pool.text] }
+    var targets: [String] { [pool.text] }
 }
 
 /// The words of a command on an image, as in `rbd`: the image's spec, unless options name it, and then other words.
@@ -25,7 +25,7 @@ struct ImageArguments: ParsableArguments, NamesTargets {
     var words: [String] = []
     @OptionGroup var place: PlaceOptions
 
-    /// The image, and the other words. Throws EINVAL, naming what is missing or too many.
+    /// The image, and the other words. Throws EINVAL for a missing or extra argument, and names it.
     func split(_ others: [String], orMore: Bool = false) throws(CommandError) -> (spec: ImageSpec, others: [String]) {
         var words = words[...]
         let spec = try ImageSpec(
@@ -37,7 +37,7 @@ struct ImageArguments: ParsableArguments, NamesTargets {
         return (spec, try Self.check(words, others, orMore: orMore))
     }
 
-    var things: [String] { get throws { [try split([], orMore: true).spec.description] } }
+    var targets: [String] { get throws { [try split([], orMore: true).spec.description] } }
 
     /// Checks the number of words: one for each name, or more if `orMore`.
     static func check(
@@ -76,7 +76,7 @@ struct DestinationOptions: ParsableArguments {
     }
 }
 
-/// The pool or namespace that a command is about, as a word or as options.
+/// The pool or namespace that a command operates on, as a word or as options.
 struct PlaceGroup: ParsableArguments, NamesTargets {
     @Argument(help: ArgumentHelp("The pool, as pool[/namespace]. Default: rbd.", valueName: "pool-spec"))
     var word: Name?
@@ -84,7 +84,7 @@ struct PlaceGroup: ParsableArguments, NamesTargets {
     @Option(help: "The namespace's name.") var namespace: Name?
 
     var spec: PoolSpec { get throws(CommandError) { try PoolSpec(word: word, option: pool, namespace: namespace) } }
-    var things: [String] { get throws { [try spec.description] } }
+    var targets: [String] { get throws { [try spec.description] } }
 }
 
 /// The pool of a command for which namespaces do not matter.
@@ -93,5 +93,5 @@ struct PoolGroup: ParsableArguments, NamesTargets {
     @Option(name: .shortAndLong, help: "The pool's name.") var pool: Name?
 
     var name: Name { get throws(CommandError) { try PoolSpec(word: poolName, option: pool).pool } }
-    var things: [String] { get throws { [try name.text] } }
+    var targets: [String] { get throws { [try name.text] } }
 }

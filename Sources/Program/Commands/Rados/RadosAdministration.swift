@@ -30,8 +30,8 @@ struct RadosAdministration: Sendable {
         self.write = write
     }
 
-    /// Passes on the names of the objects in the pool or namespace, part by part, in the order of storage. With `all`,
-    /// those of every namespace of the pool.
+    /// Passes the names of the objects in the pool or namespace to `take`, in batches and in storage order. With `all`,
+    /// lists every namespace of the pool.
     func list(all: Bool, _ take: ([ObjectEntry]) -> Void) async throws(CommandError) {
         let pool = try await openPool()
         do throws(RADOSError) {
@@ -46,7 +46,7 @@ struct RadosAdministration: Sendable {
         }
     }
 
-    /// All entries of an object's map, in order.
+    /// All entries of an object's omap, in order.
     func entries(_ doing: String, _ object: String) async throws(CommandError) -> [KeyValue] {
         try await run(doing, object) { pool, name in
             var all: [KeyValue] = []
@@ -75,7 +75,7 @@ struct RadosAdministration: Sendable {
         }
     }
 
-    /// Runs `body` with an object. An error says what was being done, and with what.
+    /// Runs `body` with an object. An error names the action and the object.
     @discardableResult
     func run<Value>(
         _ doing: String, _ object: String, _ part: (any CustomStringConvertible)? = nil,
@@ -97,7 +97,7 @@ struct RadosAdministration: Sendable {
         }
     }
 
-    /// The error for this number, with what was being done.
+    /// The error for this errno, which names the action and the object.
     func failure(_ doing: String, _ object: String, _ part: (any CustomStringConvertible)? = nil, errno: Int32)
         -> CommandError
     {

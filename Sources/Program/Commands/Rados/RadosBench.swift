@@ -6,7 +6,7 @@ import RADOS
 import Storage
 import Wire
 
-/// `rados bench`, and the removal of what it leaves.
+/// `rados bench`, and the removal of its objects.
 extension RadosCommand {
     struct Bench: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
@@ -90,10 +90,10 @@ package enum ObjectBench {
         case rand
     }
 
-    /// The default run for reads and for `cleanup`.
+    /// The default run name for reads and for `cleanup`.
     static let lastRun = "benchmark_last_metadata"
 
-    /// The parameters of a measurement, after a check.
+    /// The validated parameters of a benchmark.
     package struct Plan: Sendable {
         let seconds: UInt32
         let mode: Mode
@@ -103,7 +103,7 @@ package enum ObjectBench {
         let isCleaned: Bool
         let runName: String
 
-        /// Throws EINVAL for parameters that are not possible, naming the limit.
+        /// Throws EINVAL for invalid parameters, naming the limit.
         package init(
             seconds: UInt32, mode: Mode, concurrency: Int, blockSize: Int, objectSize: Int, isCleaned: Bool,
             runName: String
@@ -130,7 +130,7 @@ package enum ObjectBench {
         }
     }
 
-    /// What a run of writes leaves for later reads: the contents of the object with the run's name.
+    /// What a write benchmark records for later reads. It is stored in the object that has the run's name.
     package struct Record: Equatable {
         var prefix: String
         var blockSize: UInt64
@@ -211,7 +211,7 @@ final class BenchRun: ReplyReceiver, @unchecked Sendable {
         channel = pool.channel(for: self)
     }
 
-    /// Ends when all requests that were started in time have ended.
+    /// Completes when all requests that started before the deadline have completed.
     func run() -> EventLoopFuture<Void> {
         show("  sec Cur ops   started  finished  avg MB/s  cur MB/s last lat(s)  avg lat(s)\n")
         row(0)
@@ -316,7 +316,7 @@ final class BenchRun: ReplyReceiver, @unchecked Sendable {
 }
 
 extension RadosAdministration {
-    /// Runs the measurement.
+    /// Runs the benchmark.
     fileprivate func bench(_ plan: ObjectBench.Plan) async throws(CommandError) {
         let pool = try await openPool()
         do {

@@ -16,7 +16,7 @@ struct RadosCommand: AsyncParsableCommand {
         ] + ClusterCommands.below("rados"))
 }
 
-/// The pool that a command is about.
+/// The pool that a command operates on.
 struct PoolOptions: ParsableArguments {
     @Option(name: .shortAndLong, help: "The pool's name.") var pool: Name?
     @Option(name: [.customShort("N"), .long], help: "The namespace's name.") var namespace: Name?
@@ -29,7 +29,7 @@ struct PoolOptions: ParsableArguments {
     }
 }
 
-/// A command on the objects of a pool. The type has all of it: words, arguments, and what it does with the pool.
+/// A command on the objects of a pool. Each conforming type defines its name, its arguments and its action.
 protocol RadosPoolCommand: AsyncParsableCommand {
     var options: PoolOptions { get }
     func run(in rados: RadosAdministration) async throws

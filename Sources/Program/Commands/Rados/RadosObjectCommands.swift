@@ -230,7 +230,7 @@ extension RadosCommand {
     }
 }
 
-/// The answer to `rados listsnaps`.
+/// The output of `rados listsnaps`.
 private struct VersionReport: Report {
     struct Range: Codable {
         var start: UInt64
@@ -273,7 +273,7 @@ private struct VersionReport: Report {
 }
 
 extension RadosAdministration {
-    /// Makes an empty object, unless it exists.
+    /// Creates an empty object, unless it exists.
     fileprivate func touch(_ object: String) async throws(CommandError) {
         try await run("touching", object) { try await $0.perform([.create(exclusive: false)], on: $1) }
     }

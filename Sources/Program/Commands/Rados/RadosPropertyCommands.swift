@@ -73,9 +73,9 @@ extension RadosCommand {
     }
 }
 
-/// Commands of `rados` on the ordered maps of objects.
+/// Commands of `rados` on the omaps of objects.
 extension RadosCommand {
-    /// A key of an object's map, with its value in hexadecimal digits.
+    /// An omap key, with its value in hexadecimal.
     private struct Entry: Report {
         var key: String
         var hex: String

@@ -32,12 +32,12 @@ extension RadosCommand {
         @Flag(help: "Yes.") var yesIReallyReallyMeanIt = false
         @OptionGroup var asking: ClientOptions
         func run() async throws {
-            try await asking.rados(name) { try await $0.purge(isMeant: yesIReallyReallyMeanIt) }
+            try await asking.rados(name) { try await $0.purge(isConfirmed: yesIReallyReallyMeanIt) }
         }
     }
 }
 
-// `rados export` and `import`: the objects of a pool in a file, with their attributes and maps, but without snapshots.
+// `rados export` and `import`: the objects of a pool in a file, with their attributes and omaps, but without snapshots.
 extension RadosAdministration {
     /// The beginning of such a file.
     private static let beginning = Bytes("nacre objects 1\n")
@@ -187,8 +187,8 @@ extension RadosAdministration {
     }
 
     /// Removes all objects of the pool.
-    fileprivate func purge(isMeant: Bool) async throws(CommandError) {
-        guard isMeant else {
+    fileprivate func purge(isConfirmed: Bool) async throws(CommandError) {
+        guard isConfirmed else {
             throw CommandError(
                 errno: Self.status,
                 "this DESTROYS all objects of pool '\(poolName)', images among them: add --yes-i-really-really-mean-it")

@@ -42,7 +42,7 @@ extension RadosCommand {
         @Argument(help: "The object.") var object: String
         @OptionGroup var options: PoolOptions
 
-        /// Ends when standard input has a line or ends.
+        /// Runs until a line or the end of standard input is read.
         func run(in rados: RadosAdministration) async throws {
             let write = rados.write
             let watch = try await rados.run("adding watch to", object) { pool, name in

@@ -40,7 +40,7 @@ struct ImageBench: Sendable {
     let total: UInt64
     let readPercent: Int
 
-    /// Throws EINVAL for parameters that are not possible, naming the limit. Sizes are text with units, and in bytes without one.
+    /// Throws EINVAL for invalid parameters, naming the limit. Sizes may have a unit, and are in bytes without one.
     init(
         _ kind: Kind, _ pattern: Pattern, size: String, concurrency: Int, total: String, readPercent: Int
     ) throws(CommandError) {

@@ -13,7 +13,7 @@ enum ImageImport {
     }
 
     static func readHistory(
-        _ file: InputFile, to name: Name, _ pool: RADOSPool, _ wish: LayoutRequest, _ grain: Int, _ report: Progress?
+        _ file: InputFile, to name: Name, _ pool: RADOSPool, _ request: LayoutRequest, _ grain: Int, _ report: Progress?
     ) async throws {
         var input = StreamInput()
         var decoder = ExportDecoder()
@@ -24,7 +24,7 @@ enum ImageImport {
             while let record = try decoder.next(from: &input) {
                 switch record {
                 case .order(let order):
-                    guard wish.order == nil else { continue }
+                    guard request.order == nil else { continue }
                     guard let order = UInt8(exactly: order), ImageLimits.order.contains(order) else {
                         throw WireError("objects of 2^\(order) bytes are not possible: give another --object-size")
                     }
@@ -39,7 +39,7 @@ enum ImageImport {
             return nil
         }
         guard case .diffs? = header else { throw truncated(file) }
-        let options = try wish.options(like: found.model(order: wish.order))
+        let options = try request.options(like: found.model(order: request.order))
         // The first diff contains the size.
         try await create(name, pool, ImageLimits.size.lowerBound, options) { [metadata] in
             try await Images(pool: pool).setMetadata(metadata, of: name)
@@ -59,7 +59,7 @@ enum ImageImport {
                 }
             }
         }
-        // Earlier versions have written such a snapshot into the backup of an image that was being moved. It is
+        // Earlier versions have written such a snapshot into the backup of an image that was being migrated. It is
         // invisible, and would prevent the removal of the image.
         let images = Images(pool: pool)
         for snapshot in try await images.info(name).header.snapshots where snapshot.isOfMove {
@@ -111,7 +111,7 @@ enum ImageImport {
         CommandError(errno: EINVAL, "\(file.path): it is cut off: its end is missing")
     }
 
-    /// Lets `body` import, and closes the image in any case.
+    /// Runs `body` with the importer, and always closes the image afterwards.
     static func importing(
         _ importer: DiffImporter, _ body: (DiffImporter) async throws -> Void
     ) async throws {
@@ -124,7 +124,7 @@ enum ImageImport {
         }
     }
 
-    /// Makes an image that exists when `body` has filled it.
+    /// Creates an image that appears only after `body` has filled it.
     static func create(
         _ name: Name, _ pool: RADOSPool, _ size: ByteCount, _ layout: ImageOptions, _ body: () async throws -> Void
     ) async throws {
@@ -139,7 +139,7 @@ enum ImageImport {
 
 /// Checks a diff in a file, without its data.
 enum DiffCheck {
-    /// Throws an error that says what is wrong with the diff.
+    /// Throws an error that describes what is wrong with the diff.
     static func run(_ file: InputFile) throws(CommandError) {
         var (input, decoder, position) = (StreamInput(), DiffDecoder(), UInt64(0))
         while true {

@@ -41,6 +41,6 @@ enum Interruption {
 }
 
 extension CommandError {
-    /// The user does not wait for the end any more.
+    /// The user has interrupted the command.
     static let interrupted = CommandError(errno: EINTR, "interrupted")
 }

@@ -2,7 +2,7 @@ import CNBD
 import Glibc
 import Wire
 
-/// The export of an NBD server, read in the order of its bytes with several requests ahead. Used by one task at a time.
+/// Reads the export of an NBD server sequentially, with readahead. Used by one task at a time.
 final class NBDSource: ImageSource {
     let path: String
     let size: UInt64?
@@ -34,7 +34,7 @@ final class NBDSource: ImageSource {
         (self.connection, self.size) = (connection, UInt64(size))
     }
 
-    /// Reads into memory end with the connection.
+    /// Closing the connection also ends the reads into our buffers.
     deinit { nacre_nbd_close(connection) }
 
     private static func failure(_ uri: String) -> CommandError {

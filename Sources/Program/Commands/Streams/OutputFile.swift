@@ -1,8 +1,8 @@
 import Glibc
 import Wire
 
-/// A file that has no name until it is complete, so however the command ends, no incomplete file is left. Or standard
-/// output (`-`). Existing files are never overwritten. Used by one task at a time.
+/// An output file that has no name until it is complete, so that no partial file is left, however the command ends. `-`
+/// is standard output. Existing files are never overwritten. Used by one task at a time.
 final class OutputFile {
     let path: String
     private let descriptor: Int32
@@ -14,10 +14,10 @@ final class OutputFile {
     private var position: UInt64 = 0
     private var announced: UInt64 = 0
 
-    /// Small pieces, which are collected.
+    /// The buffer for small writes.
     private var gathered: [UInt8] = []
 
-    /// After this many bytes, the system is told to begin writing to the disk, so that little is left at the end.
+    /// After this many bytes, the kernel is asked to start writeback, so that little is left for the final sync.
     private static let announcement: UInt64 = 32 << 20
     private static let zeros = Bytes(repeating: 0, count: 1 << 20)
 
@@ -102,7 +102,7 @@ final class OutputFile {
         }
     }
 
-    /// Everything is written. The file gets its name when it is on disk.
+    /// Syncs the complete file to disk, and then gives it its name.
     func complete() throws(CommandError) {
         try flush()
         guard path != "-" else { return }

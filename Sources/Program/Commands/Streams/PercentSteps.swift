@@ -8,7 +8,7 @@ final class PercentSteps: Sendable {
 
     init(_ report: @escaping Progress) { self.report = report }
 
-    func tell(_ done: UInt64, _ total: UInt64) {
+    func update(_ done: UInt64, _ total: UInt64) {
         // Sizes can be up to 2^62.
         let percent = done / max(1, total / 100)
         let isNew = last.withLock { last in

@@ -5,7 +5,7 @@ import Wire
 
 /// Imports the bytes of an image into a new one.
 enum RawImport {
-    /// Makes the image `name`, which exists when everything is written.
+    /// Creates the image `name`, which appears only when all data is written.
     static func run(
         _ source: any ImageSource, to name: Name, _ pool: RADOSPool, _ layout: ImageOptions, _ grain: Int,
         _ report: Progress?

@@ -1,7 +1,7 @@
 /// The command line of a process that serves the cluster.
 package struct DaemonCall: Hashable, Sendable {
     package var kind: HostService.Kind
-    /// The words without options, for people.
+    /// The command without its options, for messages.
     package var command: String
     /// The directory with its data; nil for gateways.
     package var directory: String?
@@ -18,8 +18,8 @@ package struct DaemonCall: Hashable, Sendable {
             return nil
         }
         func value(of option: String) -> String? {
-            if let place = options.firstIndex(of: option) {
-                return options.dropFirst(place + 1 - options.startIndex).first
+            if let index = options.firstIndex(of: option) {
+                return options.dropFirst(index + 1 - options.startIndex).first
             }
             return options.first { $0.hasPrefix(option + "=") }.map { String($0.dropFirst(option.count + 1)) }
         }

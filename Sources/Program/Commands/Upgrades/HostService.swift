@@ -7,7 +7,6 @@ package struct HostDaemons: Hashable, Sendable {
     /// The names of monitors.
     package var monitors: Set<String>
 
-    /// These daemons.
     package init(osds: Set<Int32> = [], monitors: Set<String> = []) { (self.osds, self.monitors) = (osds, monitors) }
 
     /// True for a gateway, which no other host needs.
@@ -20,7 +19,7 @@ package struct HostDaemons: Hashable, Sendable {
 
 /// A process of this host that serves the cluster.
 package struct HostService: Hashable, Sendable {
-    /// The kinds in the order in which they are restarted. Disks wait for a gateway, so it is last.
+    /// The kinds in restart order. Client I/O waits for a gateway, so it is last.
     package enum Kind: Int, Comparable, Sendable {
         case monitor
         /// `nacre up`, which has all daemons of its host.
@@ -31,11 +30,11 @@ package struct HostService: Hashable, Sendable {
         package static func < (one: Kind, other: Kind) -> Bool { one.rawValue < other.rawValue }
     }
 
-    /// Its name for people: a service of systemd, or a command with its process.
+    /// Its name in messages: a systemd service, or a command with its process id.
     package var name: String
     package var kind: Kind
     package var daemons: HostDaemons
-    /// True if it runs another program than this one.
+    /// True if its executable differs from this one.
     package var isOld: Bool
 
     package init(_ name: String, _ kind: Kind, _ daemons: HostDaemons = HostDaemons(), isOld: Bool) {
@@ -50,7 +49,7 @@ package struct HostService: Hashable, Sendable {
 
 /// The processes of this host.
 package protocol HostServices: Sendable {
-    /// Those that serve the cluster now.
+    /// The processes that currently serve the cluster.
     func running() throws(CommandError) -> [HostService]
     /// Restarts one with the program that is installed now. Throws if it does not start.
     func restart(_ service: HostService) async throws(CommandError)

@@ -9,20 +9,20 @@ struct PlannedRestart: Report, Hashable, Sendable {
     var daemons: [String]
 }
 
-/// `nacre upgrade`: restarts the processes of this host that run an older program, one after the other, while the
-/// others serve. Finished parts are not repeated, so the same command continues after an interruption.
+/// `nacre upgrade`: restarts the processes of this host that run an older program, one at a time, while the others
+/// serve. Finished steps are not repeated, so the same command resumes after an interruption.
 package struct HostUpgrade: Sendable {
     private let services: any HostServices
-    private let turn: OwnMaintenanceLock
+    private let lock: OwnMaintenanceLock
     private let output: Output
 
-    /// How many seconds the daemons of a process have to serve again after it has started.
-    private static let patience = 600
-    /// For how many seconds it may be absent in that time.
+    /// How many seconds the daemons of a restarted process may take to serve again.
+    private static let timeoutSeconds = 600
+    /// How many seconds the process may be absent during that time.
     private static let absences = 10
 
-    package init(_ services: any HostServices, _ turn: OwnMaintenanceLock, output: Output) {
-        (self.services, self.turn, self.output) = (services, turn, output)
+    package init(_ services: any HostServices, _ lock: OwnMaintenanceLock, output: Output) {
+        (self.services, self.lock, self.output) = (services, lock, output)
     }
 
     /// What is left to do, in order.
@@ -57,22 +57,22 @@ package struct HostUpgrade: Sendable {
                     errno: EINVAL, "\(next.name) still runs another program than this one: install this one there")
             }
             let all = try services.daemons()
-            if !all.isEmpty { try await turn.wait(toStop: next.daemons, of: all, called: next.name) }
+            if !all.isEmpty { try await lock.wait(toStop: next.daemons, of: all, called: next.name) }
             output.say("restarts \(next.name)")
             do throws(CommandError) { try await restart(next, all) } catch {
                 throw CommandError(
                     errno: error.errno, "\(error.description). All other daemons of this host are as they were")
             }
         }
-        if !done.isEmpty { try await turn.end(try services.daemons()) }
+        if !done.isEmpty { try await lock.end(try services.daemons()) }
         output.say(Self.finished)
     }
 
     private func restart(_ service: HostService, _ all: HostDaemons) async throws(CommandError) {
-        let before = service.daemons.isEmpty ? [:] : try await turn.starts()
-        try await turn.keep(all) { [services] () throws(CommandError) in try await services.restart(service) }
+        let before = service.daemons.isEmpty ? [:] : try await lock.starts()
+        try await lock.keep(all) { [services] () throws(CommandError) in try await services.restart(service) }
         var missing: [String] = [], absences = 0
-        for _ in 0..<Self.patience {
+        for _ in 0..<Self.timeoutSeconds {
             let isThere = try services.running().contains { $0.name == service.name }
             // Its supervisor may be starting it again.
             absences = isThere ? 0 : absences + 1
@@ -80,9 +80,9 @@ package struct HostUpgrade: Sendable {
                 throw CommandError(errno: EIO, "\(service.name) has ended after its restart: see its log")
             }
             if service.daemons.isEmpty, isThere { return }
-            missing = try await turn.missing(service.daemons, since: before)
+            missing = try await lock.missing(service.daemons, since: before)
             if missing.isEmpty, isThere { return }
-            try await turn.report(all)
+            try await lock.report(all)
         }
         throw CommandError(
             errno: ETIMEDOUT,

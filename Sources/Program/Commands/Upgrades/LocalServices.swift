@@ -2,17 +2,17 @@ import Glibc
 import ObjectStore
 import Wire
 
-/// The processes of this host, as the kernel lists them. Services of systemd are restarted by systemd. Any other process
-/// continues as the new program when it gets a signal, so that whatever has started it does not notice.
+/// The processes of this host, as the kernel lists them. systemd restarts its own services. Any other process executes
+/// the new program on a signal, so its parent does not notice.
 package struct LocalServices: HostServices {
-    /// Tells a daemon that was not started by systemd to continue as the program that is installed now.
+    /// The signal that makes a daemon outside systemd execute the currently installed program.
     package static let renewal = SIGUSR2
 
     /// This program, which is the new one.
     private static let program = "/proc/self/exe"
-    /// Seconds until such a process must have stopped its daemons. It ends by itself after 60.
+    /// The timeout for such a process to stop its daemons, in seconds. It exits by itself after 60.
     private static let stoppingSeconds = 75
-    /// After how many tenths of a second without a program a process has ended.
+    /// A process counts as exited after this many tenths of a second without a command line.
     private static let absences = 30
 
     package init() {}
@@ -41,32 +41,31 @@ package struct LocalServices: HostServices {
         let number: pid_t
         let call: DaemonCall
         let name: String
-        /// Its service of systemd.
+        /// Its systemd service.
         let unit: String?
-        private let place: String
+        private let proc: String
 
         /// Nil for other processes, and for those in other containers or network namespaces, which are other hosts.
         init?(_ number: pid_t) throws(CommandError) {
-            place = "/proc/\(number)"
-            guard let call = DaemonCall(LocalServices.text("\(place)/cmdline").split(separator: "\0").map(String.init))
+            proc = "/proc/\(number)"
+            guard let call = DaemonCall(LocalServices.text("\(proc)/cmdline").split(separator: "\0").map(String.init))
             else { return nil }
             for space in ["net", "pid"] {
                 guard let own = LocalFile.target(ofLink: "/proc/self/ns/\(space)") else { return nil }
-                guard let other = LocalFile.target(ofLink: "\(place)/ns/\(space)") else {
+                guard let other = LocalFile.target(ofLink: "\(proc)/ns/\(space)") else {
                     // Root can read it while the process exists.
-                    guard geteuid() != 0, access(place, F_OK) == 0 else { return nil }
+                    guard geteuid() != 0, access(proc, F_OK) == 0 else { return nil }
                     throw CommandError(
                         errno: EACCES, "process \(number) belongs to another user: run this command as root")
                 }
                 guard own == other else { return nil }
             }
             (self.number, self.call) = (number, call)
-            unit = Self.unit(of: number, LocalServices.text("\(place)/cgroup"))
+            unit = Self.unit(of: number, LocalServices.text("\(proc)/cgroup"))
             name = unit ?? "`\(call.command)`" + (call.directory.map { " in \($0)" } ?? "") + " (process \(number))"
         }
 
-        /// The service whose main process this is. A process that somebody has started in a shell may belong to the
-        /// service of that shell.
+        /// The service whose main process this is. A process started from a shell may be in the service of that shell.
         private static func unit(of number: pid_t, _ groups: String) -> String? {
             guard
                 let unit = groups.split(whereSeparator: \.isNewline).last?.split(separator: "/").last.map(String.init),
@@ -80,11 +79,11 @@ package struct LocalServices: HostServices {
         var service: HostService { HostService(name, call.kind, daemons, isOld: !isNew) }
 
         /// Whether it runs the same program as this process.
-        private var isNew: Bool { LocalServices.areSame("\(place)/exe", LocalServices.program) }
+        private var isNew: Bool { LocalServices.areSame("\(proc)/exe", LocalServices.program) }
 
         /// Its directory as this process can reach it.
         private var directory: String? {
-            call.directory.map { $0.hasPrefix("/") ? "\(place)/root\($0)" : "\(place)/cwd/\($0)" }
+            call.directory.map { $0.hasPrefix("/") ? "\(proc)/root\($0)" : "\(proc)/cwd/\($0)" }
         }
 
         private var daemons: HostDaemons {
@@ -125,8 +124,8 @@ package struct LocalServices: HostServices {
             }
             var absences = 0
             for _ in 0..<LocalServices.stoppingSeconds * 10 {
-                // For a moment, a process that changes its program has neither program nor arguments.
-                let words = LocalServices.text("\(place)/cmdline")
+                // During exec, a process briefly has neither an executable nor arguments.
+                let words = LocalServices.text("\(proc)/cmdline")
                 if isNew, !words.isEmpty { return }
                 absences = words.isEmpty ? absences + 1 : 0
                 guard absences < LocalServices.absences else {
@@ -137,9 +136,9 @@ package struct LocalServices: HostServices {
             throw CommandError(errno: ETIMEDOUT, "\(name) does not restart: see its log")
         }
 
-        /// Programs of earlier releases would simply end.
+        /// Whether the process handles the restart signal. Earlier releases would simply exit.
         private var knowsSignal: Bool {
-            LocalServices.text("\(place)/status").split(whereSeparator: \.isNewline).contains { line in
+            LocalServices.text("\(proc)/status").split(whereSeparator: \.isNewline).contains { line in
                 let words = line.split(whereSeparator: \.isWhitespace)
                 guard words.count == 2, ["SigIgn:", "SigCgt:"].contains(words[0]) else { return false }
                 return UInt64(words[1], radix: 16).map { $0 >> UInt64(LocalServices.renewal - 1) & 1 == 1 } ?? false
@@ -163,7 +162,7 @@ package struct LocalServices: HostServices {
         return names
     }
 
-    /// The text of a file of the kernel; empty if it cannot be read.
+    /// The text of a file in `/proc`; empty if it cannot be read.
     private static func text(_ path: String) -> String {
         let file = open(path, O_RDONLY | O_CLOEXEC)
         guard file >= 0 else { return "" }
@@ -176,7 +175,7 @@ package struct LocalServices: HostServices {
         }
     }
 
-    /// Whether two files have the same content. A package that is installed again replaces the program by the same one.
+    /// Whether two files have the same content. Reinstalling a package replaces the program with an identical file.
     private static func areSame(_ one: String, _ other: String) -> Bool {
         let files = [open(one, O_RDONLY | O_CLOEXEC), open(other, O_RDONLY | O_CLOEXEC)]
         defer { for file in files where file >= 0 { close(file) } }

@@ -3,10 +3,11 @@ import Glibc
 import Synchronization
 import Wire
 
-/// The turn of this host: only the host that has it may stop its daemons. The monitors give it out (`MaintenanceLockCommands`).
+/// This host's side of the maintenance lock. Only the host that holds it may stop its daemons. The monitors grant it
+/// (`MaintenanceLockCommands`).
 ///
-/// Monitors of release 0.1 know no turns. While one of them leads, only its own host may restart it. So only one host
-/// is at work then, too, and in the end a newer monitor leads.
+/// Monitors of release 0.1 have no such lock. While one of them leads, only its own host may restart it. So only one
+/// host is in maintenance then, too, and eventually a newer monitor leads.
 package struct OwnMaintenanceLock: Sendable {
     private let host: String
     private let purpose: String
@@ -15,11 +16,11 @@ package struct OwnMaintenanceLock: Sendable {
     /// Waits for a second.
     private let pause: @Sendable () async throws(CommandError) -> Void
 
-    /// How often the monitors may refuse to let daemons stop although the cluster is whole. A new state of the cluster
-    /// needs a moment until all know it.
+    /// How often the monitors may refuse to let daemons stop although the cluster is healthy. A new cluster state takes
+    /// a moment to propagate.
     private static let refusals = 10
 
-    /// The turn of `host` for a `purpose`. With `isForced`, daemons also stop if disks have to wait for them.
+    /// The lock of `host` for a `purpose`. With `isForced`, daemons stop even if that blocks client I/O.
     package init(
         host: String, purpose: String, asked: Administration, isForced: Bool = false,
         pause: @escaping @Sendable () async throws(CommandError) -> Void
@@ -27,20 +28,20 @@ package struct OwnMaintenanceLock: Sendable {
         (self.host, self.purpose, self.asked, self.isForced, self.pause) = (host, purpose, asked, isForced, pause)
     }
 
-    /// What the monitors say when they are asked for the turn.
-    private enum Standing {
-        /// The host has it. No daemon should stop while there are troubles.
+    /// The monitors' reply to a request for the lock.
+    private enum LockStatus {
+        /// The host holds the lock. No daemon should stop while `troubles` is not empty.
         case granted(troubles: [String])
         case waits([String])
         case silent(CommandError)
-        /// The leader knows no turns.
+        /// The leader does not support the lock.
         case unknown
     }
 
-    /// With `stopping`, the answer leaves out what the daemons of this host lack: to restart one may repair it.
-    private func requestTurn(
+    /// With `stopping`, the reply omits problems of this host's own daemons, because a restart may repair them.
+    private func requestLock(
         _ daemons: HostDaemons, restarts: Bool = false, stopping: Bool = false
-    ) async throws(CommandError) -> Standing {
+    ) async throws(CommandError) -> LockStatus {
         var arguments = [
             "host": host, "purpose": purpose, "ids": Self.list(daemons.osds),
             "monitors": daemons.monitors.sorted().joined(separator: " "),
@@ -51,29 +52,29 @@ package struct OwnMaintenanceLock: Sendable {
             let answer: MaintenanceLockReport = try await asked.report("turn take", arguments)
             return answer.isGranted ? .granted(troubles: answer.waiting) : .waits(answer.waiting)
         } catch {
-            if Self.isPassing(error) { return .silent(error) }
+            if Self.isTransient(error) { return .silent(error) }
             guard error.errno == EINVAL, error.description.contains("knows no command") else { throw error }
             return .unknown
         }
     }
 
-    /// True for an error that ends when the monitors have elected a leader.
-    private static func isPassing(_ error: CommandError) -> Bool { [ETIMEDOUT, EAGAIN].contains(error.errno) }
+    /// True for a transient error, which ends when the monitors have elected a leader.
+    private static func isTransient(_ error: CommandError) -> Bool { [ETIMEDOUT, EAGAIN].contains(error.errno) }
 
     private static func list(_ osds: Set<Int32>) -> String { osds.sorted().map(String.init).joined(separator: " ") }
 
     // MARK: Waiting
 
-    /// Returns when `part` of the host's daemons may stop. `name` is their name for people.
+    /// Returns when `part` of the host's daemons may stop. `name` describes them in messages.
     func wait(toStop part: HostDaemons, of all: HostDaemons, called name: String) async throws(CommandError) {
-        var (said, refusals) = (Set<String>(), 0)
+        var (printed, refusals) = (Set<String>(), 0)
         while true {
             var reasons: [String]
-            switch try await requestTurn(all, stopping: true) {
+            switch try await requestLock(all, stopping: true) {
             case .granted(let troubles): reasons = troubles
             case .waits(let others): reasons = others
             case .silent(let error): reasons = [error.description]
-            case .unknown: reasons = try await objections(ofOlderMonitorsTo: part)
+            case .unknown: reasons = try await blockers(ofOlderMonitorsTo: part)
             }
             if reasons.isEmpty {
                 guard let refusal = try await refusal(toStop: part), !isForced else { return }
@@ -86,18 +87,18 @@ package struct OwnMaintenanceLock: Sendable {
                 }
                 reasons = [refusal]
             }
-            say(reasons, &said)
+            say(reasons, &printed)
             try await pause()
         }
     }
 
-    /// Says each reason once while it lasts.
-    private func say(_ reasons: [String], _ said: inout Set<String>) {
-        for reason in reasons where !said.contains(reason) { asked.output.say("waits: \(reason)") }
-        said = Set(reasons)
+    /// Prints each reason once while it lasts.
+    private func say(_ reasons: [String], _ printed: inout Set<String>) {
+        for reason in reasons where !printed.contains(reason) { asked.output.say("waits: \(reason)") }
+        printed = Set(reasons)
     }
 
-    /// Why the others could not serve without these daemons; nil if they can, and if there are no others.
+    /// Why the other daemons could not serve without these; nil if they can, or if there are no others.
     private func refusal(toStop part: HostDaemons) async throws(CommandError) -> String? {
         do throws(CommandError) {
             let quorum: Quorum = try await asked.report("quorum_status")
@@ -110,13 +111,13 @@ package struct OwnMaintenanceLock: Sendable {
             _ = try await asked.tell("osd ok-to-stop", ["ids": Self.list(stopping)])
             return nil
         } catch {
-            guard error.errno == EBUSY || Self.isPassing(error) else { throw error }
+            guard error.errno == EBUSY || Self.isTransient(error) else { throw error }
             return error.description
         }
     }
 
-    /// Why `part` may not stop while the leader knows no turns.
-    private func objections(ofOlderMonitorsTo part: HostDaemons) async throws(CommandError) -> [String] {
+    /// Why `part` may not stop while the leader does not support the lock.
+    private func blockers(ofOlderMonitorsTo part: HostDaemons) async throws(CommandError) -> [String] {
         let quorum: Quorum = try await asked.report("quorum_status")
         guard part.monitors.contains(quorum.quorumLeaderName) else {
             return [
@@ -134,11 +135,11 @@ package struct OwnMaintenanceLock: Sendable {
 
     // MARK: While daemons stop
 
-    /// Keeps the turn until `body` has returned. With `restarts`, the host may restart as a whole.
+    /// Holds the lock until `body` has returned. With `restarts`, the whole host may reboot.
     func keep<Value: Sendable>(
         _ all: HostDaemons, restarts: Bool = false, _ body: @escaping @Sendable () async throws(CommandError) -> Value
     ) async throws(CommandError) -> Value {
-        if restarts, !all.isEmpty { _ = try await requestTurn(all, restarts: true) }
+        if restarts, !all.isEmpty { _ = try await requestLock(all, restarts: true) }
         let end = End<Value>()
         Task {
             do throws(CommandError) { end.set(.success(try await body())) } catch { end.set(.failure(error)) }
@@ -149,10 +150,10 @@ package struct OwnMaintenanceLock: Sendable {
         }
     }
 
-    /// Tells the monitors that this host is at work, and waits for a moment.
+    /// Renews the lock, and pauses briefly.
     func report(_ all: HostDaemons) async throws(CommandError) {
-        // If nobody answers now, the next report may be in time.
-        if !all.isEmpty { _ = try? await requestTurn(all) }
+        // If this renewal fails, the next one may still be in time.
+        if !all.isEmpty { _ = try? await requestLock(all) }
         try await pause()
     }
 
@@ -163,13 +164,14 @@ package struct OwnMaintenanceLock: Sendable {
         func set(_ result: Result<Value, CommandError>) { value.withLock { $0 = result } }
     }
 
-    /// The epochs in which the OSDs that are up have come up.
+    /// The epoch in which each running OSD came up.
     func starts() async throws(CommandError) -> [Int32: UInt32] {
         let map: OSDs = try await asked.report("osd dump")
         return Dictionary(map.osds.filter { $0.up == 1 }.map { ($0.osd, $0.upFrom) }) { $1 }
     }
 
-    /// Those of these daemons that do not serve yet after a restart. `before` is what `starts` returned before it.
+    /// The daemons in `part` that do not serve yet after a restart. `before` is the result of `starts` before the
+    /// restart.
     func missing(_ part: HostDaemons, since before: [Int32: UInt32]) async throws(CommandError) -> [String] {
         do throws(CommandError) {
             let quorum: Quorum = try await asked.report("quorum_status")
@@ -180,19 +182,19 @@ package struct OwnMaintenanceLock: Sendable {
             let osds = part.osds.filter { osd in before[osd].map { now[osd, default: 0] <= $0 } ?? false }.sorted()
             return monitors.map { "mon.\($0)" } + osds.map { "osd.\($0)" }
         } catch {
-            guard Self.isPassing(error) else { throw error }
+            guard Self.isTransient(error) else { throw error }
             return ["the monitors"]
         }
     }
 
-    /// Waits until the cluster is whole, and ends the turn.
+    /// Waits until the cluster is healthy, and releases the lock.
     func end(_ all: HostDaemons) async throws(CommandError) {
-        var said = Set<String>()
+        var printed = Set<String>()
         while !all.isEmpty {
             var reasons: [String]
-            switch try await requestTurn(all) {
+            switch try await requestLock(all) {
             case .granted(let troubles): reasons = troubles
-            // The monitors have ended the turn already.
+            // The monitors have already released the lock.
             case .waits: return
             case .silent(let error): reasons = [error.description]
             case .unknown:
@@ -205,11 +207,11 @@ package struct OwnMaintenanceLock: Sendable {
                     return
                 } catch {
                     if error.errno == ENOENT { return }
-                    guard Self.isPassing(error) else { throw error }
+                    guard Self.isTransient(error) else { throw error }
                     reasons = [error.description]
                 }
             }
-            say(reasons, &said)
+            say(reasons, &printed)
             try await pause()
         }
     }

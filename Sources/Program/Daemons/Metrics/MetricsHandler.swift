@@ -2,13 +2,13 @@ import NIOCore
 import NIOHTTP1
 import Wire
 
-/// Answers GET and HEAD on one connection. What else is asked is refused, and bodies are not kept.
+/// Handles GET and HEAD on one connection. Rejects other methods, and discards request bodies.
 final class MetricsHandler: ChannelInboundHandler {
     typealias InboundIn = HTTPServerRequestPart
     typealias OutboundOut = HTTPServerResponsePart
 
     /// How long an idle connection remains open.
-    static let patience = TimeAmount.seconds(120)
+    static let idleTimeout = TimeAmount.seconds(120)
 
     private let answer: @Sendable (MetricsRequest) async -> MetricsResponse
     private var head: HTTPRequestHead?

@@ -3,23 +3,23 @@ import FoundationEssentials
 import NIOHTTP1
 import Wire
 
-/// What somebody asks at the door for figures and the page.
+/// An HTTP request to the metrics server.
 package struct MetricsRequest: Sendable {
     package var path: String
-    /// Whether it comes from this host.
+    /// Whether the request comes from this host.
     package var isLocal: Bool
-    /// The name by which it calls this host.
+    /// The `Host` header.
     package var host: String?
-    /// What it proves itself with.
+    /// The `Authorization` header.
     package var authorization: String?
 
     package init(path: String, isLocal: Bool, host: String?, authorization: String? = nil) {
         (self.path, self.isLocal, self.host, self.authorization) = (path, isLocal, host, authorization)
     }
 
-    /// Why the page is not for whoever asks; nil when it may be. A page of somebody else's could ask through a browser of this host, by a
-    /// name that leads here.
-    package func objection(on machine: String) -> String? {
+    /// Why the request may not see the status page; nil if it may. The host name is checked against DNS rebinding, in
+    /// which a foreign page sends requests through a local browser.
+    package func denial(on machine: String) -> String? {
         guard isLocal else {
             return "this page is for this host alone: run `ssh -L 9283:127.0.0.1:9283 \(machine)`, and open "
                 + "http://127.0.0.1:9283"
@@ -34,7 +34,7 @@ package struct MetricsRequest: Sendable {
         return isOurs ? nil : "this host has another name: open http://127.0.0.1 with this port"
     }
 
-    /// The key that is shown as a name and a password.
+    /// The key from the user name and password of basic authentication.
     package var key: Keyring.Entry? {
         guard let text = authorization, text.lowercased().hasPrefix("basic "),
             let data = Data(base64Encoded: String(text.dropFirst(6)))
@@ -46,14 +46,14 @@ package struct MetricsRequest: Sendable {
     }
 }
 
-/// What is answered.
+/// An HTTP response of the metrics server.
 package struct MetricsResponse: Sendable {
     package var status: HTTPResponseStatus
     package var type = "text/plain; charset=utf-8"
     package var headers: [(name: String, value: String)] = []
     package var body: Bytes
 
-    /// A line.
+    /// A response with one line of text.
     init(_ status: HTTPResponseStatus, _ line: String) { (self.status, body) = (status, Bytes(line + "\n")) }
 
     init(_ body: Bytes, type: String, headers: [(name: String, value: String)] = []) {

@@ -8,15 +8,15 @@ import Protocol
 import RADOS
 import Wire
 
-/// The door where Prometheus finds the figures of all daemons of a process, and people a page. Nothing depends on it: where it cannot open, the log says so once,
-/// and it tries again now and then.
+/// The HTTP server for the status page, and for the Prometheus metrics of all daemons in a process. Nothing depends on
+/// it. If it cannot listen, it logs that once and retries periodically.
 public actor MetricsServer {
     /// The port of monitors, and of `nacre up`, which has everything in one process.
     public static let port: UInt16 = 9283
     /// The port of gateways that run on the same host as a monitor.
     public static let gatewayPort: UInt16 = 9284
 
-    /// The address of the endpoint.
+    /// The listen address.
     public enum Place: Hashable, Sendable {
         /// The address in the cluster's settings, with this port.
         case asSet(port: UInt16)
@@ -37,31 +37,31 @@ public actor MetricsServer {
     private var sources: [MetricsSource] = []
     private let visitors = Visitors()
     private var open: (endpoint: Endpoint, channel: any Channel)?
-    /// The last logged reason why it cannot open.
+    /// The address of the last logged failure to listen.
     private var lastProblem = ""
-    private var keeping: Task<Void, Never>?
+    private var updateTask: Task<Void, Never>?
 
     /// The time between two checks of the settings.
     private static let pause: Duration = .seconds(5)
 
-    /// An endpoint that opens with the first daemon.
+    /// A server that starts listening when the first daemon is added.
     public init(_ place: Place) { self.place = place }
 
-    /// Adds the metrics of a daemon that serves.
+    /// Adds the metrics of a running daemon.
     func add(_ source: MetricsSource?) {
         guard let source, place != .nowhere else { return }
         sources.append(source)
-        guard keeping == nil else { return }
-        keeping = Task { [weak self] in
+        guard updateTask == nil else { return }
+        updateTask = Task { [weak self] in
             while !Task.isCancelled {
-                await self?.look()
+                await self?.updateListener()
                 do { try await Task.sleep(for: Self.pause) } catch { return }
             }
         }
     }
 
-    /// Opens the endpoint at its present address, and closes it at the previous one.
-    private func look() async {
+    /// Listens on the currently configured address, and closes the previous listener.
+    private func updateListener() async {
         let wanted: Endpoint?
         switch place {
         case .nowhere: wanted = nil
@@ -101,7 +101,7 @@ public actor MetricsServer {
                 channel.eventLoop.makeCompletedFuture {
                     let pipeline = channel.pipeline.syncOperations
                     try pipeline.configureHTTPServerPipeline()
-                    try pipeline.addHandler(IdleStateHandler(allTimeout: MetricsHandler.patience))
+                    try pipeline.addHandler(IdleStateHandler(allTimeout: MetricsHandler.idleTimeout))
                     try pipeline.addHandler(
                         MetricsHandler { [weak self] request in
                             await self?.answer(request)
@@ -120,16 +120,16 @@ public actor MetricsServer {
         switch request.path {
         case "/metrics": return MetricsResponse(await text(), type: "text/plain; version=0.0.4; charset=utf-8")
         case "/", "/overview.json":
-            if let objection = request.objection(on: HostName.current) { return MetricsResponse(.forbidden, objection) }
+            if let denial = request.denial(on: HostName.current) { return MetricsResponse(.forbidden, denial) }
             let monitors = sources.flatMap(\.monitors)
             let overview = await visitors.overview(as: request.key, from: monitors)
-            // Browsers ask people for a key when they open the page itself.
+            // Browsers prompt for a key only when they load the page itself.
             return request.path == "/" && overview.status != .unauthorized ? StatusPage.answer : overview
         default: return MetricsResponse(.notFound, "there are only / and /metrics")
         }
     }
 
-    /// What all daemons say, one after the other.
+    /// The concatenated metrics of all daemons.
     private func text() async -> Bytes {
         var parts: [UInt8] = []
         for source in sources { parts += await source.text().array }

@@ -8,14 +8,13 @@ import Wire
 
 /// The metrics of a daemon for Prometheus.
 package struct MetricsSource: Sendable {
-    /// The present values, without waiting for anything.
+    /// The current values, without waiting for anything.
     let text: @Sendable () async -> Bytes
-    /// The setting that says who may reach the endpoint; nil while it is not known.
+    /// The setting that controls who may reach the metrics server; nil while it is not known.
     let reach: @Sendable () async -> String?
-    /// Whom to ask for the overview.
+    /// The monitors to query for the overview.
     let monitors: [Endpoint]
 
-    /// One with this text.
     package init(
         text: @escaping @Sendable () async -> Bytes, reach: @escaping @Sendable () async -> String?,
         monitors: [Endpoint] = []
@@ -23,14 +22,14 @@ package struct MetricsSource: Sendable {
         (self.text, self.reach, self.monitors) = (text, reach, monitors)
     }
 
-    /// That of a monitor: all about the cluster while it leads, and nothing otherwise, as nothing may be counted twice.
+    /// A monitor's metrics. Only the leader reports on the cluster, so that nothing is counted twice.
     init(_ monitor: MonitorDaemon, at endpoint: Endpoint) {
         let place = endpoint.isEverywhere ? Endpoint(host: "127.0.0.1", port: endpoint.port) : endpoint
         self.init(
             text: { await monitor.metrics() }, reach: { await monitor.setting(.metrics) }, monitors: [place])
     }
 
-    /// That of a gateway: what is done with the images that are open there.
+    /// A gateway's metrics: the I/O on its open images.
     init(_ cluster: Cluster, _ use: GatewayUse, of monitors: [Endpoint]) {
         let follower = Follower()
         cluster.followClientSettings(for: follower)

@@ -2,9 +2,10 @@ import FoundationEssentials
 import SecureTransport
 import Wire
 
-/// The page that draws the overview in a browser: one text, which needs nothing from elsewhere and changes nothing.
+/// The web page that shows the overview. It is self-contained and read-only.
 ///
-/// Whatever people have named goes into it as text, never as HTML. The browser runs this script and no other: its policy has the checksums.
+/// User-defined names are inserted as text, never as HTML. The content security policy has the checksums of the script
+/// and the style, so the browser runs no other script.
 enum StatusPage {
     static let answer = MetricsResponse(
         Bytes(

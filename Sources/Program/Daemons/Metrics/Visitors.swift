@@ -4,20 +4,20 @@ import Protocol
 import RADOS
 import Wire
 
-/// Asks the monitors for the overview as those who look at the page: with their keys, where keys are needed, so that the monitors decide who
-/// may see it. Each has a connection as long as he looks.
+/// Fetches the overview from the monitors for viewers of the status page. It uses each viewer's key, if keys are
+/// required, so that the monitors decide on access. Each viewer keeps a connection while the page is open.
 actor Visitors {
     private struct Visit {
         var cluster: Cluster
         var last: ContinuousClock.Instant
     }
 
-    /// By their keys; nobody has none.
+    /// The connections by key. Nil stands for viewers without a key.
     private var visits: [Keyring.Entry?: Visit] = [:]
     private var sweeping: Task<Void, Never>?
 
-    private static let most = 4
-    private static let patience: Duration = .seconds(60)
+    private static let maxConnections = 4
+    private static let idleTimeout: Duration = .seconds(60)
 
     func overview(as key: Keyring.Entry?, from monitors: [Endpoint]) async -> MetricsResponse {
         do throws(RADOSError) {
@@ -39,13 +39,13 @@ actor Visitors {
             visits[key]?.last = .now
             return visit.cluster
         }
-        guard visits.count < Self.most else {
-            throw RADOSError(errno: Errno.busy, "\(Self.most) people look already: try again in a minute")
+        guard visits.count < Self.maxConnections else {
+            throw RADOSError(errno: Errno.busy, "\(Self.maxConnections) people look already: try again in a minute")
         }
         let cluster = try await Cluster.connect(
             monitors: monitors, name: ClientName.own("page"), key: key, timeout: .seconds(5),
             logger: DaemonLog.logger("page"))
-        // Another question may have come first.
+        // A concurrent request may have connected first.
         if let other = visits[key] {
             await cluster.shutdown()
             return other.cluster
@@ -55,11 +55,11 @@ actor Visitors {
         return cluster
     }
 
-    /// Ends the connections of those who look no more.
+    /// Closes idle connections.
     private func sweep() async {
         while !visits.isEmpty {
-            do { try await Task.sleep(for: Self.patience) } catch { break }
-            for (key, visit) in visits where visit.last + Self.patience < .now {
+            do { try await Task.sleep(for: Self.idleTimeout) } catch { break }
+            for (key, visit) in visits where visit.last + Self.idleTimeout < .now {
                 visits[key] = nil
                 await visit.cluster.shutdown()
             }
@@ -69,7 +69,7 @@ actor Visitors {
 }
 
 extension MetricsResponse {
-    /// Has the browser ask for a name and a key.
+    /// Makes the browser prompt for a name and a key.
     fileprivate static var wantsKey: MetricsResponse {
         var answer = MetricsResponse(
             .unauthorized, "the cluster needs a key with mon 'allow r': its name is the user, and the key the password")
