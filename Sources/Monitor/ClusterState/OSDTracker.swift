@@ -8,9 +8,9 @@ package struct OSDTracker {
     package struct Report {
         package var statistics: OSDStatistics
         package var groups: [PGID: PGStatistics]
-        /// When this run reported first, and last.
+        /// When this incarnation reported first, and last.
         package var heard: (first: UInt64, last: UInt64)
-        /// The rate at which its groups recover objects.
+        /// The rate at which its PGs recover objects.
         package var progress = Throughput()
         /// The rates at which clients read and write.
         package var reads = Throughput()
@@ -27,19 +27,18 @@ package struct OSDTracker {
 
     package private(set) var reports: [OSDID: Report] = [:]
     private var downSince: [OSDID: UInt64] = [:]
-    /// OSDs that were up when this monitor began to lead, and have not reported all their groups since. They continue
-    /// to serve these groups.
+    /// OSDs that were up when this monitor began to lead, and have not reported all their PGs since. They continue
+    /// to serve these PGs.
     package private(set) var awaited: Set<OSDID>
     /// Until this time, they can be expected to report.
     private let awaitedUntil: UInt64
 
-    /// OSDs report all their groups every 15 s.
-    private static let patience: UInt64 = 20_000
+    /// OSDs report all their PGs every 15 s.
+    private static let reportTimeout: UInt64 = 20_000
 
-    /// For a monitor that begins to lead with this map.
     package init(_ map: OSDMap, now: UInt64) {
         awaited = Set(map.osdsInOrder.filter(\.record.isUp).map(\.id))
-        awaitedUntil = now + Self.patience
+        awaitedUntil = now + Self.reportTimeout
     }
 
     /// Advances the time. After a while, silent OSDs are not awaited any more.
@@ -47,7 +46,8 @@ package struct OSDTracker {
         if now >= awaitedUntil, !awaited.isEmpty { awaited = [] }
     }
 
-    /// The OSDs that have been down and in for longer than `time`, as far as this run of the monitor knows. With 0, there are none.
+    /// The OSDs that have been down and in for longer than `time`, as far as this monitor has seen. With 0, there are
+    /// none.
     package mutating func downTooLong(_ map: OSDMap, now: UInt64, after time: UInt64) -> [OSDIncarnation] {
         guard time > 0 else { return [] }
         var gone: [OSDIncarnation] = []
@@ -95,7 +95,7 @@ package struct OSDTracker {
         if statistics.isWhole { awaited.remove(statistics.id) }
     }
 
-    /// Forgets the reports of these OSDs if their run has ended.
+    /// Forgets the reports of these OSDs if their incarnation has ended.
     package mutating func follow(_ changed: [OSDID], from before: OSDMap, to after: OSDMap) {
         for id in changed where before.run(of: id) != after.run(of: id) {
             reports[id] = nil

@@ -3,18 +3,18 @@ import ClusterMap
 import Protocol
 import Wire
 
-/// The state of a group, as far as a monitor knows it.
+/// The state of a PG, as far as a monitor knows it.
 package struct PGState {
     package var id: PGID
     package var group: PGTable.Group
     /// The state that the primary reports for the current acting set; nil when it has not reported.
-    package var said: PGStatistics.State?
+    package var reported: PGStatistics.State?
     /// The whole report of the primary.
     package var statistics: PGStatistics?
     /// The state in Ceph's words, or `unknown`.
     package var name: String
     package var isServing: Bool
-    /// True if a new leader does not know the state of the group yet, although enough of its OSDs are up to serve it.
+    /// True if a new leader does not know the state of the PG yet, although enough of its OSDs are up to serve it.
     package var isAwaited = false
     package var isDegraded: Bool
     /// The OSDs that it waits for.
@@ -24,7 +24,7 @@ package struct PGState {
     package var lastUpdate: Version?
 }
 
-/// Works out the states of groups from the map and the reports of their primaries.
+/// Works out the states of PGs from the map and the reports of their primaries.
 package struct PGStates {
     private let map: OSDMap
     private let groups: PGTable
@@ -34,10 +34,10 @@ package struct PGStates {
         (self.map, self.groups, self.watch) = (map, groups, watch)
     }
 
-    /// The groups of a pool in order.
+    /// The PGs of a pool in order.
     package func states(of pool: Pool) -> [PGState] { pool.groups.map { state(of: $0, in: pool) } }
 
-    /// All groups in order.
+    /// All PGs in order.
     package var all: [PGState] { map.poolsInOrder.flatMap { states(of: $0) } }
 
     /// Uses the primary's report if it is about the current acting set. Otherwise, the state follows from the map.
@@ -47,15 +47,15 @@ package struct PGStates {
             id: id, group: group, name: "unknown", isServing: false, isDegraded: false, waitingFor: [], reason: nil)
         let missing = group.wanted.filter { !group.placement.acting.contains($0) }
         if let primary = group.placement.primary, let report = watch.reports[primary],
-            report.statistics.epoch >= group.since, let said = report.groups[id]
+            report.statistics.epoch >= group.since, let reported = report.groups[id]
         {
-            state.said = said.state
-            state.statistics = said
-            state.name = said.state.text
-            state.isServing = said.state.contains(.active)
-            state.isDegraded = !said.state.isDisjoint(with: [.undersized, .degraded])
-            state.waitingFor = said.waitingFor.isEmpty && !state.isServing ? missing : said.waitingFor
-            state.lastUpdate = said.lastUpdate
+            state.reported = reported.state
+            state.statistics = reported
+            state.name = reported.state.text
+            state.isServing = reported.state.contains(.active)
+            state.isDegraded = !reported.state.isDisjoint(with: [.undersized, .degraded])
+            state.waitingFor = reported.waitingFor.isEmpty && !state.isServing ? missing : reported.waitingFor
+            state.lastUpdate = reported.lastUpdate
         } else {
             state.waitingFor = missing
             state.isAwaited =

@@ -13,8 +13,8 @@ package struct PGTable {
         package var bits: Int
         /// True while it writes nothing because it is paused for a merge.
         package var isPausedForMerge: Bool
-        /// The epoch since which the acting set, the extent of the group, and `isPausedForMerge` have not changed, as far as
-        /// this run of the monitor knows.
+        /// The epoch since which the acting set, the extent of the PG, and `isPausedForMerge` have not changed, as far
+        /// as this monitor has seen.
         package var since: Epoch
     }
 
@@ -30,7 +30,7 @@ package struct PGTable {
         return pool[Int(group.seed)]
     }
 
-    /// Follows a change of the map. Only groups that the change may have moved are placed again.
+    /// Follows a change of the map. Only PGs that the change may have moved are placed again.
     package mutating func follow(_ map: OSDMap, after before: OSDMap, _ increment: OSDMap.Increment) {
         guard increment.mayMoveGroups(after: before) else { return }
         for pool in increment.removedPools { groups[pool] = nil }

@@ -7,7 +7,6 @@ public struct Ballot: Hashable, Comparable, Sendable, CustomStringConvertible {
     /// The proposer.
     public var member: MemberID
 
-    /// A ballot with these values.
     public init(round: UInt64, member: MemberID) {
         self.round = round
         self.member = member
@@ -24,14 +23,13 @@ public struct Ballot: Hashable, Comparable, Sendable, CustomStringConvertible {
 }
 
 extension Ballot {
-    /// Reads a ballot. One after which no other could follow is refused.
+    /// Reads a ballot. Rejects a round so high that no other ballot could follow.
     public init(from reader: inout ByteReader) throws(WireError) {
         round = try reader.readU64()
         member = MemberID(try reader.readU32())
         guard round <= ConsensusLimits.rounds else { throw WireError("round \(round) is no ballot's") }
     }
 
-    /// Writes it.
     public func encode(into writer: inout ByteWriter) {
         writer.writeU64(round)
         writer.writeU32(member.rawValue)

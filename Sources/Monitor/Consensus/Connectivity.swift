@@ -1,6 +1,6 @@
 import Wire
 
-/// Which members a member hears, how well, and what they said last. From this view, it chooses a leader.
+/// Which members a member hears, how well, and their last heartbeats. It chooses a leader from this view.
 ///
 /// A link is as good as its worse direction, which both ends report. A member's claim to lead is the worst link that it
 /// needs for a majority, so one flapping link costs it nothing while the others are enough. Each member states its own
@@ -14,14 +14,14 @@ struct Connectivity {
         var heardAt: UInt64
         /// Thousandths of the recent time in which it was heard.
         var score: Int = 1000
-        /// Since when it is pledged to this run, by this run's clock.
+        /// Since when it has granted a lease to this incarnation, by the local clock.
         var pledgedAt: UInt64?
     }
 
     let me: MemberID
     let times: ConsensusTimes
     private(set) var neighbours: [MemberID: Neighbour] = [:]
-    /// Members that get heartbeats although nothing was heard of them. This is how a member that knows nothing begins.
+    /// Members that get heartbeats although they were never heard. A new member starts with these.
     private(set) var contacts: Set<MemberID> = []
 
     init(me: MemberID, times: ConsensusTimes) {
@@ -39,7 +39,7 @@ struct Connectivity {
         if member != me, contacts.count < ConsensusLimits.strangers { contacts.insert(member) }
     }
 
-    /// Takes a heartbeat. False if it is older than the last one, or comes from one stranger too many.
+    /// Records a heartbeat. False if it is older than the last one, or exceeds the limit on non-members.
     mutating func record(_ beat: QuorumHeartbeat, from member: MemberID, _ members: Members?, now: UInt64) -> Bool {
         guard var known = neighbours[member] else {
             let strangers = neighbours.keys.count { members?.contains($0) != true }
@@ -56,7 +56,7 @@ struct Connectivity {
         return true
     }
 
-    /// A heartbeat's time has passed: updates the scores, and forgets strangers that are gone.
+    /// Called once per heartbeat interval. Updates the scores, and forgets non-members that are gone.
     mutating func age(_ members: Members?, now: UInt64) {
         for (member, neighbour) in neighbours {
             let isHeard = now - neighbour.heardAt <= times.beat * 2
@@ -98,8 +98,7 @@ struct Connectivity {
     // MARK: Choice
 
     /// How well this member is connected with a majority. The steps are coarse, so that the member numbers decide
-    /// between small differences. 0 if it is not connected, or lacks what others know: it could lead only after
-    /// learning that.
+    /// between small differences. 0 if it is not connected, or if it must first catch up with others.
     func claim(_ members: Members?, committed: Epoch, now: UInt64) -> UInt8 {
         guard let members, members.contains(me) else { return 0 }
         var links: [Int] = []

@@ -1,14 +1,14 @@
 import Wire
 
-/// What the machine's owner must do, in the order given: a later write never reaches the disk before an earlier one.
+/// What the core's owner must do, in the order given: a later write never reaches the disk before an earlier one.
 public enum ConsensusAction: Sendable {
     /// Send this; it may be lost.
     case send(ConsensusMessage, to: MemberID)
     /// Write the record and flush. When it would survive a power cut, pass the write to `stored`. Only that releases
     /// the messages that depend on it.
     case persist(ConsensusWrite)
-    /// This is decided: append it to the log and use it. A flush is not needed, because a majority has it on disk: what
-    /// a power cut takes away is learned again.
+    /// This entry is decided: append it to the log and apply it. A flush is not needed, because a majority has it on
+    /// disk. An entry that a power cut loses is fetched again.
     case commit(Epoch, Entry)
     /// Send the entries after an epoch: `ConsensusMessage.entries` picks them.
     case sendEntries(after: Epoch, to: MemberID)
@@ -26,7 +26,7 @@ public struct ConsensusWrite: Sendable {
 
     /// What to write.
     public let record: Record
-    /// To be written with it: see `ConsensusState`.
+    /// The watermarks to write with the record: see `ConsensusState`.
     public let words: [MemberID: PromiseWatermark]
     /// Only `ConsensusCore.stored` can access these messages.
     let then: [Outgoing]

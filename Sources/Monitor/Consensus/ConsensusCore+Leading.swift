@@ -2,7 +2,7 @@ import Wire
 
 /// What a member knows while it leads, or tries to.
 struct Leadership: Sendable {
-    /// What a member said when it promised the ballot.
+    /// The reply of a member that promised the ballot.
     struct Promise {
         var committed: Epoch
         var accepted: Accepted?
@@ -36,8 +36,8 @@ extension ConsensusCore {
         if let leading {
             let isSupported = support(for: times.pledge).map { $0 > now } ?? false
             if !isSupported, now > leading.since + 2 * times.pledge { return stopLeading() }
-            // A member that promised a higher ballot cannot accept this one. A member that knows more and is gone
-            // cannot tell it.
+            // A member that promised a higher ballot cannot accept this one. A member that has more epochs and is gone
+            // cannot send them.
             let isStuck = highestPromise > leading.ballot || (isBehind && now > leading.asked + times.pledge)
             guard isStuck, leading.promises[me] != nil, isSupported || !hasMajority else { return }
         } else {
@@ -51,10 +51,10 @@ extension ConsensusCore {
         following = nil
         state.promised = ballot
         // A ballot that was forgotten in a crash could be used twice, so no member hears of it before it is on disk.
-        let questions = members.ids.filter { $0 != me }.map {
+        let requests = members.ids.filter { $0 != me }.map {
             ConsensusWrite.Outgoing(message: .collect(ballot, run: run), to: $0)
         }
-        persist(.promise(ballot), then: questions + [.init(message: myPromise, to: me)])
+        persist(.promise(ballot), then: requests + [.init(message: myPromise, to: me)])
     }
 
     private var highestPromise: Ballot {
@@ -69,7 +69,7 @@ extension ConsensusCore {
     }
 
     /// Asks again for answers that may have been lost.
-    mutating func repeatQuestions() {
+    mutating func resendRequests() {
         guard let leading, leading.promises[me] != nil, let members = state.members else { return }
         for member in members.ids {
             if leading.promises[member] == nil {
@@ -89,7 +89,7 @@ extension ConsensusCore {
         return members.isMajority { leading.promises[$0] != nil }
     }
 
-    /// True when a member that has promised knows more.
+    /// True when a member that has promised has more committed epochs.
     var isBehind: Bool { leading?.promises.values.contains { $0.committed > state.committed } ?? false }
 
     /// The newest proposal for the next epoch that a member had accepted before. Only that one may have been decided.
@@ -120,8 +120,9 @@ extension ConsensusCore {
         }
         guard members.isMajority(where: proposal.accepted.contains) else { return }
         commit(proposal.entry)
-        if proposal.entry.members != nil { repeatQuestions() }
-        // A leader that is no longer a member says this too. So the others need not ask, and it may end at once.
+        if proposal.entry.members != nil { resendRequests() }
+        // A leader that is no longer a member sends this heartbeat too. So the others need not ask, and it may stop at
+        // once.
         beat()
     }
 

@@ -1,28 +1,28 @@
 import Wire
 
 extension ConsensusCore {
-    /// Takes the next epoch, which is decided.
+    /// Commits the next epoch, which is decided.
     mutating func commit(_ entry: Entry) {
         state.commit(entry)
         actions.append(.commit(state.committed, entry))
         if let proposal = leading?.proposal, proposal.epoch <= state.committed { leading?.proposal = nil }
     }
 
-    /// Asks the member that knows most for the missing epochs, unless an answer may still arrive.
+    /// Fetches the missing epochs from the most advanced member, unless a reply may still arrive.
     mutating func catchUp() {
         guard fetchingUntil <= now else { return }
         let ahead = hearing.neighbours.filter {
             hearing.hears($0.key, now: now) && $0.value.beat.committed > state.committed
         }
-        // If several know the same, the lowest number.
+        // On a tie, the lowest number wins.
         guard let best = ahead.max(by: { ($0.value.beat.committed, $1.key) < ($1.value.beat.committed, $0.key) })
         else { return }
         fetchingUntil = now + times.beat
         send(.fetch(after: state.committed), to: best.key)
     }
 
-    /// Takes the entries that follow on those here. A decision is permanent, so it does not matter which member reports
-    /// it, or when.
+    /// Commits the entries that follow the local ones. A decision is permanent, so it does not matter which member
+    /// reports it, or when.
     mutating func learn(_ entries: [Entry], after epoch: Epoch) {
         guard epoch <= state.committed else { return }
         let known = Int(state.committed.rawValue - epoch.rawValue)
@@ -37,15 +37,15 @@ extension ConsensusCore {
         catchUp()
     }
 
-    /// True for this member, and for one if both hear each other.
+    /// True for this member, and for a member whose link works in both directions.
     public func hears(_ member: MemberID) -> Bool { member == me || hearing.link(with: member, now: now) != nil }
 
-    /// True when a member is heard, and none that is heard knows more.
+    /// True when at least one member is heard, and none of those heard has more epochs.
     public var isUpToDate: Bool {
         !hearing.neighbours.isEmpty && hearing.neighbours.values.allSatisfy { $0.beat.committed <= state.committed }
     }
 
-    /// True when the member has said that it knows the epoch.
+    /// True when the member has reported that it has the epoch.
     public func isKnown(_ epoch: Epoch, by member: MemberID) -> Bool {
         (member == me ? state.committed : hearing[member]?.beat.committed ?? .none) >= epoch
     }

@@ -21,10 +21,10 @@ public struct ConsensusCore: Sendable {
     /// The ballot of the leader that this member follows.
     var following: Ballot?
     var leading: Leadership?
-    /// What is certainly on this member's disk.
+    /// The watermark of what is durable on this member's disk.
     var word: PromiseWatermark
-    /// Members that have heard of this run, and members that remember more of this member than it does, with the time
-    /// since when.
+    /// The members that have heard of this incarnation, and those that remember a higher watermark for this member than
+    /// it has, with the time since when.
     var confirmed: Set<MemberID> = []
     var knowingMore: [MemberID: UInt64] = [:]
     /// Until this time, an answer to the last request for entries may arrive.
@@ -34,7 +34,7 @@ public struct ConsensusCore: Sendable {
     private var toMyself: [ConsensusMessage] = []
     var actions: [ConsensusAction] = []
 
-    /// For a time, this member votes for no leader but this one.
+    /// A pledge: until a deadline, this member votes for no other leader.
     struct LeaderLease {
         var until: UInt64
         /// Nil after a start, when this member votes for no leader at all: it has forgotten earlier pledges.
@@ -42,7 +42,7 @@ public struct ConsensusCore: Sendable {
         var run: UInt64 = 0
     }
 
-    /// A member that starts, with what its disk has. `run` is a number that no other run has.
+    /// Creates a member from the state on its disk. `run` is the incarnation, which must be unique.
     public init(
         me: MemberID, run: UInt64, state: ConsensusState, times: ConsensusTimes = ConsensusTimes(), now: UInt64
     ) {
@@ -55,13 +55,13 @@ public struct ConsensusCore: Sendable {
         self.now = now
         hearing = Connectivity(me: me, times: times)
         word = state.word
-        // A member that decides alone never had another one to pledge to.
+        // A sole voter cannot have pledged to another leader.
         pledge = LeaderLease(until: state.members == Members(alone: me) ? now : now + times.pledge)
     }
 
     // MARK: Events
 
-    /// Time has passed. To be called every `ConsensusTimes.beat`; more often does no harm.
+    /// Advances the time. Must be called at least every `ConsensusTimes.beat`.
     public mutating func tick(now: UInt64) -> [ConsensusAction] {
         turn(now) { core in
             if let last = core.lastBeat, core.now - last < core.times.beat { return }
@@ -71,14 +71,14 @@ public struct ConsensusCore: Sendable {
             core.knowingMore = core.knowingMore.filter { core.hearing[$0.key] != nil }
             if core.pledge.until <= core.now { core.following = nil }
             core.considerLeading()
-            core.repeatQuestions()
+            core.resendRequests()
             core.catchUp()
             core.beat()
         }
     }
 
-    /// A message has arrived from a member, or from a future or former one. Throws, without any change, if the message
-    /// has a ballot that no member can have reached: no other ballot could ever follow it.
+    /// Handles a message from a member, or from a future or former one. Throws, without any change, if the message has
+    /// a ballot that no member can have reached: no other ballot could ever follow it.
     public mutating func receive(
         _ message: ConsensusMessage, from member: MemberID, now: UInt64
     ) throws(WireError) -> [ConsensusAction] {
@@ -89,19 +89,19 @@ public struct ConsensusCore: Sendable {
         return turn(now) { $0.handle(message, from: member) }
     }
 
-    /// A write would survive a power cut. Writes end in the order in which they were requested.
+    /// A write is durable. Writes complete in the order in which they were requested.
     public mutating func stored(_ write: ConsensusWrite, now: UInt64) -> [ConsensusAction] {
         turn(now) { core in
             guard core.writes.first == write.record else {
                 preconditionFailure("\(write.record) was not the oldest write")
             }
             core.writes.removeFirst()
-            core.keepWord(write.record)
+            core.raiseWatermark(write.record)
             for outgoing in write.then { core.send(outgoing.message, to: outgoing.to) }
         }
     }
 
-    /// Sends heartbeats to this member too. This is how a member that knows nothing finds the others.
+    /// Sends heartbeats to this member too. This is how a new member finds the others.
     public mutating func meet(_ member: MemberID) { hearing.meet(member) }
 
     /// Proposes a value for the next epoch. It is decided when `commit` comes with it. If `mayPropose` is true again
@@ -118,7 +118,7 @@ public struct ConsensusCore: Sendable {
         return turn(now) { $0.begin(entry, isInherited: false) }
     }
 
-    // MARK: What others may know
+    // MARK: State
 
     /// True when reads may be answered with what is decided here: no member has answered with anything newer.
     public func mayRead(now: UInt64) -> Bool {
@@ -194,8 +194,8 @@ public struct ConsensusCore: Sendable {
         }
     }
 
-    /// Whether a ballot of this run may be promised. Not while another leader relies on this member, and not while this
-    /// member's own leases may be valid.
+    /// Whether a ballot of this incarnation may be promised. Not while another leader relies on this member, and not
+    /// while this member's own leases may be valid.
     private func yields(to member: MemberID, _ run: UInt64) -> Bool {
         if leading != nil, member != me, let end = support(for: times.lease), end > now { return false }
         return pledge.until <= now || (pledge.leader == member && pledge.run == run)
@@ -246,7 +246,7 @@ public struct ConsensusCore: Sendable {
         follow(beat, from: member)
         if state.committed < beat.committed { catchUp() }
         considerLeading()
-        // A new leader waits for that.
+        // A new leader waits for this heartbeat.
         if let following, following != before { self.beat() }
     }
 

@@ -1,4 +1,4 @@
-/// The most that a member of a quorum accepts from others, and keeps.
+/// Limits on what a member of a quorum accepts from others, and keeps.
 public enum ConsensusLimits {
     /// Members of a quorum.
     public static let members = 7
@@ -19,14 +19,14 @@ public enum ConsensusLimits {
     /// The most rounds that a member can have missed: several a second for a century.
     static let roundsAhead: UInt64 = 1 << 34
 
-    /// The relations between them.
+    /// Checks the relations between the limits.
     static func check() {
         precondition(entriesBytes <= value, "a message has room for one value")
         precondition(members % 2 == 1, "an even member more survives no host more")
     }
 }
 
-/// The times of a quorum, in milliseconds of each member's own clock.
+/// The timeouts of a quorum, in milliseconds of each member's own clock.
 ///
 /// Clocks may show different times, but their speeds must not differ by more than a twentieth. Leases depend on this,
 /// agreement does not.

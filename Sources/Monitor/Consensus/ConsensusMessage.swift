@@ -3,9 +3,9 @@ import Wire
 /// The messages between members. Any of them may be lost, duplicated or late: a member that misses an answer asks
 /// again.
 public enum ConsensusMessage: Hashable, Sendable {
-    /// "I am here": which members the sender hears, how well, and which one it follows.
+    /// A heartbeat: which members the sender hears, how well, and which one it follows.
     case beat(QuorumHeartbeat)
-    /// "I want to lead": asks for a promise to accept nothing of lower ballots.
+    /// A bid to lead: asks for a promise to accept nothing of lower ballots.
     case collect(Ballot, run: UInt64)
     /// The promise, with what was accepted before it.
     case promise(Ballot, committed: Epoch, accepted: Accepted?)
@@ -13,7 +13,7 @@ public enum ConsensusMessage: Hashable, Sendable {
     case begin(Accepted, run: UInt64)
     /// Releases up to 0.2 send this before they accept an entry. No release needs it.
     case paused(Ballot, Epoch)
-    /// "The proposal for this epoch is on my disk."
+    /// The proposal for this epoch is on the sender's disk.
     case accepted(Ballot, Epoch)
     /// Asks for what was decided after an epoch.
     case fetch(after: Epoch)
@@ -21,11 +21,11 @@ public enum ConsensusMessage: Hashable, Sendable {
     case entries(after: Epoch, [Entry])
 }
 
-/// A time of a member's clock, which only the same run of that member can interpret.
+/// A time of a member's clock, which only the same incarnation of that member can interpret.
 public struct Stamp: Hashable, Sendable {
-    /// The run.
+    /// The incarnation.
     public var run: UInt64
-    /// Its milliseconds.
+    /// Milliseconds on its clock.
     public var time: UInt64
 }
 
@@ -50,14 +50,13 @@ public struct QuorumHeartbeat: Hashable, Sendable {
     public var choice: MemberID?
     /// The members that it hears, and how well, in thousandths.
     public var hears: [Heard] = []
-    /// What is on the sender's disk, and what it remembers of the receiver's. Releases before 0.2 neither send nor read
-    /// this.
+    /// The sender's watermark, and the one that it remembers for the receiver. Releases before 0.2 neither send nor
+    /// read these.
     public var word: PromiseWatermark?
     public var yours: PromiseWatermark?
 
     /// How well a member is heard.
     public struct Heard: Hashable, Sendable {
-        /// The member.
         public var member: MemberID
         /// Thousandths of the recent time in which it was heard.
         public var score: UInt16

@@ -7,7 +7,6 @@ public struct Entry: Hashable, Sendable {
     /// The members that decide from the next epoch on; nil for the same as before.
     public var members: Members?
 
-    /// An entry with these values.
     public init(value: Bytes, members: Members? = nil) {
         self.value = value
         self.members = members
@@ -23,7 +22,6 @@ public struct Accepted: Hashable, Sendable {
     /// What was proposed.
     public var entry: Entry
 
-    /// One with these values.
     public init(ballot: Ballot, epoch: Epoch, entry: Entry) {
         self.ballot = ballot
         self.epoch = epoch
@@ -41,10 +39,9 @@ public struct ConsensusState: Hashable, Sendable {
     public var committed: Epoch
     /// The members that decide the next epoch; nil for a member that knows nothing yet and learns from others.
     public var members: Members?
-    /// What the other members have said about their disks. It does no harm if this is less than they said last.
+    /// The watermarks that the other members have reported. It does no harm if these lag behind their latest reports.
     public var words: [MemberID: PromiseWatermark] = [:]
 
-    /// A state with these values.
     public init(
         promised: Ballot = .none, accepted: Accepted? = nil, committed: Epoch = .none, members: Members? = nil
     ) {
@@ -54,7 +51,7 @@ public struct ConsensusState: Hashable, Sendable {
         self.members = members
     }
 
-    /// Takes the next epoch, which is decided.
+    /// Commits the next epoch, which is decided.
     public mutating func commit(_ entry: Entry) {
         committed = committed.next
         if let members = entry.members { self.members = members }
@@ -63,13 +60,11 @@ public struct ConsensusState: Hashable, Sendable {
 }
 
 extension Entry {
-    /// Reads an entry.
     public init(from reader: inout ByteReader) throws(WireError) {
         members = try reader.readOptional { r throws(WireError) in try Members(from: &r) }
         value = try reader.readBytes(atMost: ConsensusLimits.value)
     }
 
-    /// Writes it.
     public func encode(into writer: inout ByteWriter) {
         writer.writeOptional(members) { $1.encode(into: &$0) }
         writer.writeBytes(value)
@@ -77,14 +72,12 @@ extension Entry {
 }
 
 extension Accepted {
-    /// Reads an accepted entry.
     public init(from reader: inout ByteReader) throws(WireError) {
         ballot = try Ballot(from: &reader)
         epoch = try reader.readDecidedEpoch()
         entry = try Entry(from: &reader)
     }
 
-    /// Writes it.
     public func encode(into writer: inout ByteWriter) {
         ballot.encode(into: &writer)
         writer.writeU32(epoch.rawValue)
@@ -93,7 +86,7 @@ extension Accepted {
 }
 
 extension ByteReader {
-    /// An epoch after which others can follow.
+    /// Reads an epoch, and rejects one so high that no other could follow.
     mutating func readDecidedEpoch() throws(WireError) -> Epoch {
         let epoch = Epoch(try readU32())
         guard epoch.rawValue <= ConsensusLimits.epochs else { throw WireError("nobody has decided epoch \(epoch)") }

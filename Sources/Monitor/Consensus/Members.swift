@@ -7,7 +7,7 @@ public struct MemberID: Identifier {
     @inlinable public init(rawValue: UInt32) { self.rawValue = rawValue }
 }
 
-/// The members that decide: 1 to `ConsensusLimits.members`, in the order of their numbers.
+/// The voting members: 1 to `ConsensusLimits.members`, in the order of their numbers.
 public struct Members: Hashable, Sendable {
     /// The members, without repetition.
     public let ids: [MemberID]
@@ -21,20 +21,19 @@ public struct Members: Hashable, Sendable {
     /// One member alone.
     public init(alone id: MemberID) { ids = [id] }
 
-    /// How many members can decide. Any two majorities have a member in common.
+    /// The size of a majority. Any two majorities have a member in common.
     public var majority: Int { ids.count / 2 + 1 }
 
     /// True for a member.
     public func contains(_ id: MemberID) -> Bool { ids.contains(id) }
 
-    /// True when those for which `isFor` is true can decide.
+    /// True when the members for which `isFor` is true are a majority.
     func isMajority(where isFor: (MemberID) -> Bool) -> Bool {
         ids.reduce(0) { $0 + (isFor($1) ? 1 : 0) } >= majority
     }
 }
 
 extension Members {
-    /// Reads the members.
     public init(from reader: inout ByteReader) throws(WireError) {
         let ids = try reader.readArray(atMost: ConsensusLimits.members) { r throws(WireError) in
             MemberID(try r.readU32())
@@ -43,7 +42,6 @@ extension Members {
         self = members
     }
 
-    /// Writes it.
     public func encode(into writer: inout ByteWriter) {
         writer.writeArray(ids) { $0.writeU32($1.rawValue) }
     }

@@ -1,14 +1,13 @@
 import Wire
 
-/// What a member has said, at least, about the content of its disk. It never decreases, unless the disk is set back to
-/// an older copy: then the member has forgotten what others rely on.
+/// A lower bound on what a member has promised and accepted. It never decreases, unless the disk is rolled back to an
+/// older copy: then the member has forgotten promises that others rely on.
 public struct PromiseWatermark: Hashable, Sendable {
     /// The highest ballot that it has promised.
     public var promised: Ballot
     /// The newest epoch for which it has accepted an entry.
     public var accepted: Epoch
 
-    /// One with these values.
     public init(promised: Ballot = .none, accepted: Epoch = .none) {
         self.promised = promised
         self.accepted = accepted
@@ -23,13 +22,11 @@ public struct PromiseWatermark: Hashable, Sendable {
 }
 
 extension PromiseWatermark {
-    /// Reads it.
     public init(from reader: inout ByteReader) throws(WireError) {
         promised = try Ballot(from: &reader)
         accepted = try reader.readDecidedEpoch()
     }
 
-    /// Writes it.
     public func encode(into writer: inout ByteWriter) {
         promised.encode(into: &writer)
         writer.writeU32(accepted.rawValue)
@@ -37,19 +34,19 @@ extension PromiseWatermark {
 }
 
 extension ConsensusState {
-    /// The member's own word, according to its disk.
+    /// The member's own watermark, according to its disk.
     var word: PromiseWatermark {
         PromiseWatermark(promised: promised, accepted: max(committed, accepted?.epoch ?? .none))
     }
 }
 
-/// A member that was set back to an older copy has forgotten promises, and could help to decide an epoch differently.
-/// So members remember each other's word, on disk with each of their own writes, and say what they remember. A member
-/// that hears of more than it knows stops voting. Unless this was a single odd message, it comes back under another
+/// A member whose disk was rolled back has forgotten promises, and could help to decide an epoch differently. So
+/// members store each other's watermarks with each of their own writes, and report them in heartbeats. A member that is
+/// sent a higher watermark than its own stops voting. Unless this was a single bad message, it returns under another
 /// number, as after the loss of its disk.
 extension ConsensusCore {
-    /// The answer to a member that has forgotten its word, or to a copy of a member; nil for all others. The sender of
-    /// such a message is otherwise ignored.
+    /// The reply to a rolled-back member, or to a clone of a member; nil for all others. The sender of such a message
+    /// is otherwise ignored.
     public func reminder(to message: ConsensusMessage, from member: MemberID) -> ConsensusMessage? {
         guard case .beat(let beat) = message, let word = beat.word, let known = state.words[member], word.lacks(known)
         else { return nil }
@@ -60,14 +57,14 @@ extension ConsensusCore {
         return .beat(answer)
     }
 
-    /// Takes what a member says of its own word, and what it remembers of this member's.
+    /// Records a member's own watermark, and the one that it remembers for this member.
     mutating func remember(_ beat: QuorumHeartbeat, from member: MemberID) {
         if let yours = beat.yours, word.lacks(yours) {
             knowingMore[member] = knowingMore[member] ?? now
         } else {
             knowingMore[member] = nil
         }
-        // It has heard of this run, and would have said so if it remembered more.
+        // It has heard of this incarnation, and would have reported a higher watermark if it had one.
         if beat.echo?.run == run { confirmed.insert(member) }
         guard let theirs = beat.word, theirs.promised <= beat.promised, theirs.accepted <= beat.committed.next,
             let members = state.members, members.contains(me), members.contains(member)
@@ -84,18 +81,17 @@ extension ConsensusCore {
         member == me || (confirmed.contains(member) && knowingMore.isEmpty)
     }
 
-    /// True when others remember more of this member than it knows: its disk is an older copy, and its owner begins
-    /// again under another number.
+    /// True when others remember a higher watermark for this member than it has. Its disk is then an older copy, and
+    /// its owner starts over under another number.
     public var hasForgotten: Bool { knowingMore.values.contains { now - $0 >= times.silence } }
 
-    /// A write is on disk.
-    mutating func keepWord(_ record: ConsensusWrite.Record) {
+    /// Raises the watermark after a write has become durable.
+    mutating func raiseWatermark(_ record: ConsensusWrite.Record) {
         switch record {
         case .promise(let ballot): word.promised = max(word.promised, ballot)
         case .accept(let accepted):
             word.promised = max(word.promised, accepted.ballot)
-            // A member that decides alone writes what it accepts only as decided, and that write may still be in
-            // flight.
+            // A sole voter writes an accepted entry only as a decided one, and that write may still be in flight.
             if state.members != Members(alone: me) { word.accepted = max(word.accepted, accepted.epoch) }
         }
     }

@@ -1,2 +1,2 @@
-/// What commands read and change is in a module of its own.
+/// The state that commands read and change is in a module of its own.
 @_exported import MonitorModel

@@ -19,7 +19,7 @@ package struct ClusterView {
     package let osdsWithKey: () -> Set<OSDID>
     /// The format levels that connected OSDs and clients can read.
     package let peerLevels: () -> (osds: [OSDID: FormatLevel], clients: [String: FormatLevel])
-    /// The connected entities, identified by the keys that they have shown.
+    /// The connected entities, as they have authenticated.
     package let entitiesHere: () -> Set<String>
     /// The monitors; empty when only one is simulated.
     package let quorum: [QuorumMember]
@@ -40,17 +40,16 @@ package struct ClusterView {
     /// When this monitor began to lead, in seconds since 1970.
     package let began: UInt64
 
-    /// How many milliseconds ago the host with the turn has reported.
-    package let turnSilence: UInt64
+    /// The milliseconds since the holder of the maintenance lock last reported.
+    package let lockSilence: UInt64
 
-    /// A view with these values.
     package init(
         identity: MonitorIdentity, map: OSDMap, groups: PGTable, watch: OSDTracker, wallSeconds: UInt64,
         records: MonitorRecords, unguessable: @escaping (Int) -> Bytes, osdsWithKey: @escaping () -> Set<OSDID>,
         peerLevels: @escaping () -> (osds: [OSDID: FormatLevel], clients: [String: FormatLevel]),
         entitiesHere: @escaping () -> Set<String>, quorum: [QuorumMember], firstMap: @escaping () -> Bytes,
         lines: [LogLine], gateways: GatewayTracker, rivals: [OSDID: Endpoint], started: [String: String], began: UInt64,
-        turnSilence: UInt64, schedules: [PoolID: ScheduleReport], nowMilliseconds: UInt64
+        lockSilence: UInt64, schedules: [PoolID: ScheduleReport], nowMilliseconds: UInt64
     ) {
         self.identity = identity
         self.map = map
@@ -69,14 +68,14 @@ package struct ClusterView {
         self.rivals = rivals
         self.started = started
         self.began = began
-        self.turnSilence = turnSilence
+        self.lockSilence = lockSilence
         self.schedules = schedules
         self.nowMilliseconds = nowMilliseconds
     }
 
-    /// The groups of a pool in order.
+    /// The PGs of a pool in order.
     package func states(of pool: Pool) -> [PGState] { PGStates(map, groups, watch).states(of: pool) }
 
-    /// All groups in order.
+    /// All PGs in order.
     package var allStates: [PGState] { PGStates(map, groups, watch).all }
 }

@@ -2,7 +2,7 @@ import CRUSH
 import ClusterMap
 import Wire
 
-/// The hosts or disks to which the copies of an object could go, while copies are spread over something smaller.
+/// The hosts or disks over which the copies of an object could be spread, while a smaller failure domain is in use.
 package struct DomainsForCopies {
     /// Hosts or disks.
     package enum Kind {
@@ -14,15 +14,16 @@ package struct DomainsForCopies {
     package var kind: Kind
     /// The rule to change.
     package var rule: RuleID
-    /// Those with an OSD that serves, in the order of their names.
+    /// The domains with an OSD that serves, sorted by name.
     package var names: [String]
     /// Copies of an object.
     var copies: Int
-    /// True when the stored data would fit with no two copies in one of them, and CRUSH would find the smaller ones, too.
-    var hasRoom: Bool
+    /// True when the stored data would fit with at most one copy per domain, and CRUSH would find the smaller domains
+    /// too.
+    var hasCapacity: Bool
 
-    /// True when copies can go to different ones now.
-    var areEnough: Bool { names.count >= copies && hasRoom }
+    /// True when copies can be spread over these domains now.
+    var areEnough: Bool { names.count >= copies && hasCapacity }
 }
 
 extension ClusterView {
@@ -59,7 +60,7 @@ extension ClusterView {
         guard !map.flags.contains(.domainIsChosen), map.crush.isOverOSDs(rule),
             let copies = pools.map(\.size).max().map(Int.init)
         else { return nil }
-        var domains: [(name: String, room: Double, weight: Double)] = []
+        var domains: [(name: String, space: Double, weight: Double)] = []
         var used = 0.0
         for (name, devices) in all(map.crush) {
             // CRUSH puts nothing on an OSD with weight 0.
@@ -72,21 +73,21 @@ extension ClusterView {
             let reports = osds.compactMap { watch.reports[$0]?.statistics }
             used += reports.reduce(0) { $0 + Double($1.used) }
             if !osds.isEmpty {
-                let room = reports.reduce(0) { $0 + Double($1.capacity) * FullRatio.near }
-                domains.append((name, room, items.reduce(0) { $0 + Double($1.weight.rawValue) }))
+                let space = reports.reduce(0) { $0 + Double($1.capacity) * FullRatio.near }
+                domains.append((name, space, items.reduce(0) { $0 + Double($1.weight.rawValue) }))
             }
         }
-        // Each of them holds one copy of an object at most.
+        // Each domain holds at most one copy of an object.
         let once = used / Double(copies)
-        let room = domains.reduce(0) { $0 + min($1.room, once) }
+        let space = domains.reduce(0) { $0 + min($1.space, once) }
         // CRUSH gives up after some tries. If the last copy can only go to a very small part of the cluster, most
-        // groups would lack it.
+        // PGs would lack it.
         let weights = domains.map(\.weight).sorted(by: >)
         let last = weights.dropFirst(copies - 1).reduce(0, +)
         let isFound = last * 10 >= weights.reduce(0, +)
         return DomainsForCopies(
             kind: kind, rule: rule, names: domains.map(\.name).sorted(), copies: copies,
-            hasRoom: domains.allSatisfy { $0.room > 0 } && room >= used && isFound)
+            hasCapacity: domains.allSatisfy { $0.space > 0 } && space >= used && isFound)
     }
 
     /// The largest domains that are enough for the copies now; nil if nothing is to be changed.

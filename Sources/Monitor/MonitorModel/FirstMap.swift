@@ -24,7 +24,6 @@ public struct NewCluster: Hashable, Sendable {
     /// What the copies are spread across. With nil, that is OSDs while there are too few hosts, and hosts from then on.
     public var failureDomain: FailureDomain?
 
-    /// A cluster with these choices.
     public init(cluster: UniqueID, failureDomain: FailureDomain? = nil) {
         self.cluster = cluster
         self.failureDomain = failureDomain
@@ -53,13 +52,14 @@ public enum PoolDefaults {
     public static let name: Name = "rbd"
     /// Copies of an object.
     public static let size: UInt8 = 3
-    /// Copies that must be available before a group serves.
+    /// Copies that must be available before a PG serves.
     public static let minSize: UInt8 = 2
     /// Placement groups.
     public static let groupCount: UInt32 = 64
     /// The application of the pool of a new cluster.
     public static let application = "rbd"
 
-    /// The number of copies that must be available before a group serves, in a pool with `size` copies: half, rounded up.
+    /// The number of copies that must be available before a PG serves, in a pool with `size` copies: half, rounded
+    /// up.
     public static func minSize(forSize size: UInt8) -> UInt8 { size - size / 2 }
 }

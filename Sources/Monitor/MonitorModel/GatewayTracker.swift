@@ -1,7 +1,8 @@
 import Protocol
 import Wire
 
-/// What gateways report about themselves, while they do. The records contain the list of known gateways: see `GatewayRecord`.
+/// What gateways report about themselves, while they do. The records contain the list of known gateways: see
+/// `GatewayRecord`.
 ///
 /// A gateway is silent when its session is gone, or when it has missed several reports: the host at the other end of a
 /// session may fail without closing it.
@@ -9,7 +10,7 @@ package struct GatewayTracker {
     /// The latest report of a gateway.
     package struct Seen {
         package var report: GatewayReport
-        /// The entity whose key it has shown, and a checksum that distinguishes the key from others.
+        /// The entity that it has authenticated as, and a checksum that distinguishes the key from others.
         package var entity: String
         package var keyMark: UInt32
         fileprivate var session: SessionID
@@ -22,27 +23,27 @@ package struct GatewayTracker {
     /// The names of gateways, by the sessions in which they reported.
     private var names: [SessionID: String] = [:]
     private var now: UInt64
-    private var lastLook: UInt64
+    private var lastCheck: UInt64
     /// A new leader gives all gateways time to reconnect.
     private let since: UInt64
 
     /// Gateways report every 5 s, those of earlier releases every 15 s.
-    private static let patience: UInt64 = 50_000
+    private static let timeout: UInt64 = 50_000
     /// Milliseconds between two checks for silent gateways.
     private static let pause: UInt64 = 1000
 
-    /// For a monitor that begins to lead.
-    package init(now: UInt64) { (self.now, lastLook, since) = (now, now, now) }
+    package init(now: UInt64) { (self.now, lastCheck, since) = (now, now, now) }
 
     /// Advances the time. True when it is time to check for silent gateways.
     package mutating func tick(now: UInt64) -> Bool {
         self.now = now
-        guard now - lastLook >= Self.pause else { return false }
-        lastLook = now
+        guard now - lastCheck >= Self.pause else { return false }
+        lastCheck = now
         return true
     }
 
-    /// Records a report. `keyMark` is the checksum of the entity's current key, which a new session has just shown.
+    /// Records a report. `keyMark` is the checksum of the entity's current key, with which a new session has just
+    /// authenticated.
     package mutating func record(
         _ report: GatewayReport, from session: SessionID, by entity: String, _ keyMark: @autoclosure () -> UInt32
     ) {
@@ -77,10 +78,11 @@ package struct GatewayTracker {
     package func silence(of name: String) -> UInt64? {
         guard let one = seen[name] else { return now - since }
         let time = now - one.heard
-        return one.isConnected && time < Self.patience ? nil : time
+        return one.isConnected && time < Self.timeout ? nil : time
     }
 
-    /// The one that tells Prometheus what Ceph's clients do with images: the first by name of those that serve and ask for it.
+    /// The gateway that exports the image metrics of Ceph's clients to Prometheus: the first by name of those that
+    /// serve and ask for them.
     package var followerOfCephClients: String? {
         seen.filter { $0.value.report.followsCephClients && silence(of: $0.key) == nil }.keys.min()
     }

@@ -3,7 +3,8 @@ import CRUSH
 import ClusterMap
 import Wire
 
-/// What the cluster has on a host: OSDs according to the hierarchy, monitors by address or name, and the gateway by its key.
+/// What the cluster has on a host: OSDs according to the hierarchy, monitors by address or name, and the gateway by its
+/// key.
 package struct HostTable {
     package struct Host {
         package var name: String
@@ -14,7 +15,7 @@ package struct HostTable {
         package var gateway: EntityName?
         /// The addresses of its OSDs.
         fileprivate var addresses: Set<String> = []
-        /// Those that had an OSD which is down.
+        /// The last addresses of its OSDs that are down.
         fileprivate var formerAddresses: Set<String> = []
 
         /// Whether a machine of this name is this host.

@@ -22,7 +22,6 @@ public struct Invitation: Hashable, Sendable {
         return "\(places)/\(guest.text.dropFirst(Self.prefix.count))/\(secret.text)"
     }
 
-    /// An invitation with these values.
     package init(monitors: [Endpoint], guest: EntityName, secret: Secret) {
         (self.monitors, self.guest, self.secret) = (monitors, guest, secret)
     }

@@ -17,9 +17,9 @@ package enum MachineChange: Hashable {
 extension OSDMap {
     /// The host of the CRUSH map to which new OSDs of a machine are added. Its name is the full name of the machine.
     ///
-    /// Release 41c5f7b used the name up to the first dot, which several machines may share. Such a host still belongs
-    /// to the machine, unless its OSDs are known to be on other machines that would have had the same name. If a
-    /// machine was renamed before monitors noticed such changes, the result is the host that has all its OSDs.
+    /// Older versions used the name up to the first dot, which several machines may share. Such a host still belongs to
+    /// the machine, unless its OSDs are known to be on other machines that would have had the same name. If a machine
+    /// was renamed before monitors noticed such changes, the result is the host that has all its OSDs.
     package func host(ofMachine machine: String) -> String {
         if crush.bucket(named: machine) != nil { return machine }
         let short = Self.shortened(machine)
@@ -40,12 +40,13 @@ extension OSDMap {
         crush.osds(in: host).compactMap { osds[$0]?.machine }
     }
 
-    /// The change when an OSD that is up reports that it runs on another machine. `said` contains what others have
+    /// The change when an OSD that is up reports that it runs on another machine. `reported` contains what others have
     /// reported about their machines since this OSD came up: an older report may come from a process that has ended.
     ///
-    /// The place does not change if an administrator has chosen it, or if no machine was known for the OSD. Equal names
-    /// do not prove that two OSDs are on one machine, because two machines may have the same name. Equal addresses do.
-    package func change(of osd: OSDID, to machine: String, said: [OSDID: String]) -> MachineChange {
+    /// The location does not change if an administrator has chosen it, or if no machine was known for the OSD. Equal
+    /// names do not prove that two OSDs are on one machine, because two machines may have the same name. Equal
+    /// addresses do.
+    package func change(of osd: OSDID, to machine: String, reported: [OSDID: String]) -> MachineChange {
         let places = crush.parents(of: crush.disk(of: osd))
         guard let before = osds[osd]?.machine, places.count == 1, let host = places.first, isHost(host),
             host.name == before || host.name == Self.shortened(before)
@@ -58,10 +59,10 @@ extension OSDMap {
             return there.isEmpty && isHost(other) ? .undecided : .none
         }
         var isSure = true
-        for other in crush.osds(in: host) where other != osd && said[other] != machine {
+        for other in crush.osds(in: host) where other != osd && reported[other] != machine {
             guard let record = osds[other] else { continue }
             // The host continues to exist without this disk.
-            if record.isUp, said[other] != nil, !areOnOneMachine(other, osd) { return .move(from: host, to: name) }
+            if record.isUp, reported[other] != nil, !areOnOneMachine(other, osd) { return .move(from: host, to: name) }
             // An OSD that is down and out is not waited for.
             if record.isUp || record.isIn { isSure = false }
         }

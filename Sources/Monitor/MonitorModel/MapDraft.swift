@@ -74,18 +74,18 @@ package struct MapDraft {
         if records[MonitorRecords.place(osd)] != nil { setRecord(MonitorRecords.place(osd), to: nil) }
     }
 
-    /// Replaces the CRUSH map. If one of its rules chooses disks, each OSD gets one: the rule would not find the others,
-    /// and groups would lack copies.
+    /// Replaces the CRUSH map. If one of its rules chooses disks, each OSD gets one: the rule would not find the
+    /// others, and PGs would lack copies.
     package mutating func setCRUSH(_ crush: CRUSHMap) {
         var crush = crush
-        // If the map has no room for more buckets, it stays as it is.
+        // If the map cannot hold more buckets, it stays as it is.
         if crush.lacksDisks { try? crush.completeDisks() }
         if crush == map.crush { return }
         map.crush = crush
         increment.crush = crush
     }
 
-    /// Changes exceptions of groups. An empty list, or `OSDID.none` for a primary, removes the entry.
+    /// Changes exceptions of PGs. An empty list, or `OSDID.none` for a primary, removes the entry.
     package mutating func set(_ changes: PGExceptions) {
         map.exceptions.apply(changes)
         increment.exceptions.gather(changes)
@@ -108,8 +108,8 @@ package struct MapDraft {
     package mutating func set(_ flags: MapFlags) {
         map.flags = flags
         increment.flags = flags
-        // OSDs that do not know flags would see an epoch without changes. They would take it for one that the monitor
-        // has lost, and exit.
+        // OSDs that do not know flags would see an epoch without changes. They would mistake it for one that the
+        // monitor has lost, and exit.
         increment.nextPool = map.nextPool
     }
 
@@ -129,7 +129,8 @@ package struct MapDraft {
         set(pool)
     }
 
-    /// Skips the numbers of pools, and of snapshots in each pool, that may have been given out in this many lost epochs.
+    /// Skips the numbers of pools, and of snapshots in each pool, that may have been given out in this many lost
+    /// epochs.
     package mutating func skipNumbers(ofEpochs epochs: UInt32) {
         let count = UInt64(epochs) * UInt64(MonitorBounds.waitingChanges)
         map.nextPool = PoolID(map.nextPool.rawValue + Int64(min(count, MonitorBounds.poolsLeftOut)))
@@ -173,7 +174,8 @@ package struct MapDraft {
     /// Throws when the increment exceeds a limit of its readers: if it were stored, no daemon could ever get past it.
     package mutating func finish() throws(WireError) -> MapLogEntry {
         if movesUpmaps { set(map.staleUpmaps) }
-        // OSDs take an epoch without changes for one that the monitor has lost. So this one contains a value that has not changed.
+        // OSDs mistake an epoch without changes for one that the monitor has lost. So this one contains a value that
+        // has not changed.
         if increment.isEmpty, !recordChanges.isEmpty { increment.nextPool = map.nextPool }
         increment.resultChecksum = map.checksum()
         let entry = MapLogEntry(

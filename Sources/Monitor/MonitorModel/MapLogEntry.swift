@@ -7,14 +7,13 @@ public struct MapLogEntry: Sendable {
     public var increment: Bytes
     /// The resulting map. Everyone can compute it from the increment and the previous map.
     public var map: OSDMap
-    /// False when all groups stay as they are. An epoch that replaces a lost one may have moved them.
+    /// False when all PGs stay as they are. An epoch that replaces a lost one may have moved them.
     public var mayMoveGroups: Bool
     /// Changes of records that only monitors see, which belong to this epoch.
     public var records: [RecordChange]
     /// The voting monitors from the next epoch on; nil if they do not change.
     public var monitors: [MonitorRecord]?
 
-    /// An entry with these values.
     public init(
         increment: Bytes, map: OSDMap, mayMoveGroups: Bool, records: [RecordChange] = [],
         monitors: [MonitorRecord]? = nil

@@ -2,7 +2,7 @@ import ClusterMap
 import Protocol
 import Wire
 
-/// The limits of a monitor, in one place. `Protocol.MonitorLimits` has the limits of messages.
+/// All limits of a monitor. `Protocol.MonitorLimits` has the limits of messages.
 public enum MonitorBounds {
     /// Changes that wait while an epoch is being stored. A command that exceeds this is refused, and can be repeated.
     public static let waitingChanges = 4096
@@ -57,7 +57,7 @@ public enum MonitorBounds {
     /// Bytes of a monitor's name.
     public static let name = MapLimits.monitorName
 
-    /// Groups that end in one epoch. Clients of these groups, and of those that take them over, wait during a merge.
+    /// PGs that end in one epoch. Clients of these PGs, and of those that take them over, wait during a merge.
     public static let mergesAtATime: UInt32 = 32
 
     /// Checks the relations between the limits.
@@ -68,13 +68,13 @@ public enum MonitorBounds {
     }
 }
 
-/// The times after which a monitor acts, in milliseconds of its monotonic clock.
+/// The timeouts of a monitor, in milliseconds of its monotonic clock.
 public struct MonitorTimes: Hashable, Sendable {
     /// When an OSD is marked down.
     public var life = FailureTimeouts()
     /// An OSD that is down for this long is marked out, so that its data is copied elsewhere; 0 for never.
     public var downOut: UInt64 = 600_000
-    /// Groups that are paused for this long, and still not ready to be merged, serve again.
+    /// PGs that are paused for this long, and still not ready to be merged, serve again.
     public var mergeGrace: UInt64 = 3_000
     /// After that, they are not paused again for this long.
     public var mergePause: UInt64 = 15_000

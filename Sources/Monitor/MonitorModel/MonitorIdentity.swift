@@ -7,7 +7,6 @@ public struct MonitorIdentity: Hashable, Sendable {
     /// Where it listens.
     public var endpoint: Endpoint
 
-    /// An identity with these values.
     public init(name: String, endpoint: Endpoint) {
         self.name = name
         self.endpoint = endpoint

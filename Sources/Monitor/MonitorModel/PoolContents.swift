@@ -1,12 +1,12 @@
 import ClusterMap
 import Protocol
 
-/// The contents of a pool, as reported by the primaries of its groups.
+/// The contents of a pool, as reported by the primaries of its PGs.
 package struct PoolContents {
     package var objects: UInt64 = 0
     /// Each byte counted once.
     package var bytes: UInt64 = 0
-    /// False while some groups have not reported.
+    /// False while some PGs have not reported.
     package var isWhole = true
 }
 

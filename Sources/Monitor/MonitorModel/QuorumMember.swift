@@ -24,7 +24,6 @@ public struct QuorumMember: Hashable, Sendable {
     /// Where it listens, as it reports itself.
     public var place: Endpoint?
 
-    /// A member with these values.
     package init(
         monitor: MonitorRecord, isMember: Bool, isReady: Bool, leads: Bool, clockSkew: Int64, release: String? = nil,
         level: FormatLevel? = nil, diskFree: UInt8? = nil, copies: [Endpoint] = [], place: Endpoint? = nil

@@ -4,7 +4,8 @@ import Wire
 
 /// Parts of messages. Text from peers becomes safe to print in one line.
 package enum Text {
-    /// Cuts a message to the limit of a reply. A longer one could not be decoded, and its sender would repeat the request forever.
+    /// Cuts a message to the limit of a reply. A longer one could not be decoded, and its sender would repeat the
+    /// request forever.
     package static func cut(_ message: String) -> String {
         guard message.utf8.count > MonitorLimits.message else { return message }
         let end = String.UnicodeScalarView(message.unicodeScalars.prefix(MonitorLimits.message / 4 - 3))

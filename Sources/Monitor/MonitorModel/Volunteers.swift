@@ -41,13 +41,14 @@ extension ClusterView {
 
     /// The voting monitors from now on, with their addresses; nil if nothing changes.
     package var quorumToBe: [MonitorRecord]? {
-        // This is called often, and hardly ever is a monitor waiting or has moved.
+        // A fast path: this is called often, and a monitor is rarely waiting or has moved.
         guard quorum.contains(where: { $0.isMember ? $0.newPlace != nil : $0.isReady }) else { return nil }
         var deciding = quorum.filter(\.isMember)
         let before = deciding
         var waiting: [QuorumMember] = []
         for new in quorum where !new.isMember && new.isReady {
-            // A monitor that has lost its disk, or was set back to an older copy, gets its place back without being a volunteer.
+            // A monitor that has lost its disk, or was rolled back to an older copy, gets its vote back without being a
+            // volunteer.
             let isBack = deciding.contains { $0.monitor.isAt(new.monitor.endpoint, as: new.monitor.name) }
             guard isBack || records.isVolunteer(new.monitor) else { continue }
             guard let index = deciding.firstIndex(where: { $0.monitor.isAlike(new.monitor) }) else {

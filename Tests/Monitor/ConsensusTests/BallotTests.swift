@@ -2,13 +2,13 @@ import Consensus
 import Testing
 
 @Suite struct BallotTests {
-    @Test func theRoundCountsFirst() {
+    @Test func ballotsAreOrderedByRoundFirst() {
         #expect(Ballot(round: 1, member: MemberID(2)) < Ballot(round: 2, member: MemberID(1)))
         #expect(Ballot(round: 2, member: MemberID(1)) < Ballot(round: 2, member: MemberID(2)))
     }
 
-    /// It began to lead, and ended before anybody heard of that; the others have a leader of the same round.
-    @Test func whoHasPromisedItselfTheSameRoundFollows() throws {
+    /// The member began to lead, and stopped before the others heard of it. They have a leader of the same round.
+    @Test func memberWithOwnBallotOfSameRoundFollows() throws {
         let quorum = SimulatedQuorum(seed: 4), third = MemberID(3)
         quorum.isQuiet = true
         quorum.stop(third)

@@ -15,13 +15,13 @@ import Wire
         ]
     }()
 
-    @Test(arguments: messages) func whatIsSaidIsRead(_ message: ConsensusMessage) throws {
+    @Test(arguments: messages) func messageRoundTrips(_ message: ConsensusMessage) throws {
         let bytes = message.encoded
         #expect(try ConsensusMessage(decoding: bytes) == message)
         for end in 0..<bytes.count {
             #expect(throws: WireError.self) { try ConsensusMessage(decoding: bytes[0..<end]) }
         }
-        // Whatever a flipped bit makes is refused or read, and never ends the process.
+        // A damaged message is either decoded or rejected. It never crashes the process.
         for position in 0..<bytes.count {
             var damaged = bytes.array
             damaged[position] ^= 0xff
@@ -29,7 +29,7 @@ import Wire
         }
     }
 
-    @Test func whatLeavesNoRoomIsRefused() {
+    @Test func outOfRangeValuesAreRejected() {
         let last = Ballot(round: .max, member: MemberID(1))
         #expect(throws: WireError.self) {
             try ConsensusMessage(decoding: ConsensusMessage.collect(last, run: 1).encoded)
@@ -40,15 +40,16 @@ import Wire
         #expect(Members((1...8).map { MemberID($0) }) == nil)
     }
 
-    /// Release 0.1 reads heartbeats up to where the new words begin: those are in an envelope that it may leave.
-    @Test func heartbeatsAreReadByTheReleaseBefore() throws {
+    /// Release 0.1 reads heartbeats up to the watermarks. These are at the end of a versioned envelope, so it skips
+    /// them.
+    @Test func heartbeatsAreReadableByPreviousRelease() throws {
         let members = Members([MemberID(1), MemberID(2)])!
         var core = ConsensusCore(
             me: MemberID(1), run: 5, state: ConsensusState(committed: Epoch(9), members: members), now: 0)
-        let said = core.tick(now: 1000).lazy.compactMap { action -> QuorumHeartbeat? in
+        let sent = core.tick(now: 1000).lazy.compactMap { action -> QuorumHeartbeat? in
             if case .send(.beat(let beat), _) = action { beat } else { nil }
         }.first
-        var beat = try #require(said)
+        var beat = try #require(sent)
         (beat.word, beat.yours) = (nil, nil)
         let old = ConsensusMessage.beat(beat).encoded
         beat.word = PromiseWatermark(promised: beat.promised, accepted: Epoch(9))
@@ -57,12 +58,12 @@ import Wire
         #expect(try ConsensusMessage(decoding: new) == .beat(beat))
         var reader = ByteReader(new)
         let body = try reader.versioned("as release 0.1 reads it", supported: 1) { r, _ throws(WireError) in
-            // Without the length, and the two that are not there.
+            // Without the envelope's header and the two absent watermarks.
             try r.readRaw(old.count - 6 - 2)
         }
         try reader.expectEnd()
         #expect(body == old[6..<(old.count - 2)])
-        // What that release says lacks both.
+        // A heartbeat of that release has neither watermark.
         let theirs = Bytes.encoding { $0.versioned(1) { $0.writeRaw(body) } }
         (beat.word, beat.yours) = (nil, nil)
         #expect(try ConsensusMessage(decoding: theirs) == .beat(beat))

@@ -1,4 +1,4 @@
-/// Virtual time: events in order of their time, and of their making where times are equal.
+/// Virtual time: events in order of their time, or of their insertion if times are equal.
 struct EventQueue<Event> {
     private struct Item {
         var time: UInt64
@@ -8,7 +8,7 @@ struct EventQueue<Event> {
         func isBefore(_ other: Item) -> Bool { (time, number) < (other.time, other.number) }
     }
 
-    /// A heap: no item is before the one at half its place.
+    /// A heap: no item is before its parent.
     private var items: [Item] = []
     private var number: UInt64 = 0
     /// Microseconds.
@@ -17,10 +17,10 @@ struct EventQueue<Event> {
     mutating func after(_ microseconds: UInt64, _ event: Event) {
         number += 1
         items.append(Item(time: now + microseconds, number: number, event: event))
-        var place = items.count - 1
-        while place > 0, items[place].isBefore(items[(place - 1) / 2]) {
-            items.swapAt(place, (place - 1) / 2)
-            place = (place - 1) / 2
+        var index = items.count - 1
+        while index > 0, items[index].isBefore(items[(index - 1) / 2]) {
+            items.swapAt(index, (index - 1) / 2)
+            index = (index - 1) / 2
         }
     }
 
@@ -30,21 +30,21 @@ struct EventQueue<Event> {
         let last = items.removeLast()
         guard !items.isEmpty else { return first.event }
         items[0] = last
-        var place = 0
+        var index = 0
         while true {
-            var least = place
-            for child in [2 * place + 1, 2 * place + 2] where child < items.count && items[child].isBefore(items[least])
+            var least = index
+            for child in [2 * index + 1, 2 * index + 2] where child < items.count && items[child].isBefore(items[least])
             {
                 least = child
             }
-            guard least != place else { return first.event }
-            items.swapAt(place, least)
-            place = least
+            guard least != index else { return first.event }
+            items.swapAt(index, least)
+            index = least
         }
     }
 }
 
-/// Random numbers of a seed (SplitMix64).
+/// A seeded random number generator (SplitMix64).
 struct SeededGenerator: RandomNumberGenerator {
     private var state: UInt64
     init(seed: UInt64) { state = seed &* 0x9e37_79b9_7f4a_7c15 ^ 0x1234_5678 }

@@ -1,9 +1,9 @@
 import Consensus
 import Wire
 
-/// A member's disk: writes reach it in order, and a power cut leaves a beginning of them that has at least what was flushed.
+/// A member's disk. Writes reach it in order. A power cut keeps a prefix of them that includes all flushed ones.
 struct SimulatedDisk {
-    /// What a store has after some writes.
+    /// The contents of a store after some writes.
     struct Content {
         var state: ConsensusState
         /// Everything that was decided, from the first epoch on.
@@ -18,27 +18,27 @@ struct SimulatedDisk {
     }
 
     private(set) var durable: Content
-    /// With all writes.
+    /// The contents including unflushed writes.
     private(set) var newest: Content
     private var writes: [Write] = []
-    /// Writes whose flush is done, all time.
+    /// The total number of flushed writes.
     private var flushed = 0
     private(set) var count = 0
 
-    /// One with epoch 1, which is there from the beginning. Without members it learns from others who decides.
+    /// Creates a disk that contains epoch 1. Without `members`, the monitor learns the membership from others.
     init(first: Entry, members: Members? = nil) {
         durable = Content(state: ConsensusState(committed: Epoch(1), members: members), log: [first])
         newest = durable
     }
 
-    /// What a copy has that is made now.
+    /// A copy of the durable contents.
     var copy: SimulatedDisk {
         var copy = self
         (copy.newest, copy.writes, copy.flushed, copy.count) = (durable, [], 0, 0)
         return copy
     }
 
-    /// What the member has said at most while this was all that its disk had.
+    /// The highest promise and epoch that the member can have reported with these durable contents.
     var word: PromiseWatermark {
         let state = durable.state
         return PromiseWatermark(
@@ -52,7 +52,7 @@ struct SimulatedDisk {
         Self.apply(write, to: &newest)
     }
 
-    /// The first `count` writes of all time would survive.
+    /// Makes the first `count` writes durable, counted from the disk's creation.
     mutating func flush(_ count: Int) {
         guard count > flushed else { return }
         for write in writes.prefix(count - flushed) { Self.apply(write, to: &durable) }

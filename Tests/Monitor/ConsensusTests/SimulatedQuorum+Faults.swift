@@ -13,7 +13,7 @@ extension SimulatedQuorum {
             for id in ids { stop(id) }
             for id in ids { start(id) }
         case 4, 5:
-            // One way only, often.
+            // Links are often cut in one direction only.
             for _ in 0..<3 { cut.insert([id, ids.randomElement(using: &random)!]) }
         case 6: cut = []
         case 7:
@@ -30,17 +30,18 @@ extension SimulatedQuorum {
             occurred(.jump)
             host.offset += UInt64.random(in: 0...10_000, using: &random)
         case 11, 12:
-            // Its disk may be lost when every epoch is on another, too: with one lost disk at a time a majority has one that has it.
+            // A disk may be lost if every epoch is also on another. With one lost disk at a time, every majority still
+            // has each epoch.
             if mayLose(id) { loseDisk(id) }
         case 13, 14: host.saved = host.disk.copy
         case 15, 16: if mayLose(id) { restore(id, asClone: random.chance(1, in: 2)) }
         default: try changeMembers()
         }
-        // Who has lost its disk is replaced soon.
+        // A member that has lost its disk is replaced soon.
         if members.ids.contains(where: { self.host($0).isGone }) { try changeMembers() }
     }
 
-    /// True while all that this one has can be lost.
+    /// True if this member's disk can be lost without losing a decided epoch.
     private func mayLose(_ id: MemberID) -> Bool {
         let lost = members.ids.filter { host($0).isGone || host($0).isRestored }
         return members.contains(id) && members.ids.count > 2 && lost.isEmpty && sinceChange > 0

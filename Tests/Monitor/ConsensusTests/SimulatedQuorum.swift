@@ -1,23 +1,23 @@
 import Consensus
 import Wire
 
-/// Monitors under a seed: the machine over a network that loses, repeats, delays and reorders, on disks that are slow, forget
-/// what was not flushed and are lost, with clocks that run unevenly, while members come and go.
+/// A seeded simulation of `ConsensusCore`. The network loses, duplicates, delays and reorders messages. Disks are slow,
+/// lose unflushed writes and fail. Clocks drift, and members come and go.
 ///
-/// It checks all along that no epoch has two values and that no read gives less than was answered before, and at the end that
-/// everybody has all that was decided.
+/// It checks throughout that no epoch has two values and that no read is older than an earlier answer. At the end, it
+/// checks that every member has all decided epochs.
 final class SimulatedQuorum {
-    /// What is broken on purpose: the checks must notice.
+    /// A rule that is broken on purpose. The checks must notice.
     enum Omission: CaseIterable {
         /// Promises do not reach the disk.
         case promises
         /// Accepted entries do not reach the disk.
         case accepted
-        /// A new leader does not hear what others have accepted.
+        /// A new leader does not learn what others have accepted.
         case collect
-        /// Who lost its disk goes on under the same number.
+        /// A member that has lost its disk keeps its number.
         case newNumber
-        /// Clocks run unevenly beyond what leases allow for.
+        /// Clocks drift more than leases allow for.
         case evenClocks
         /// Members do not remember what others have promised.
         case memory
@@ -43,17 +43,18 @@ final class SimulatedQuorum {
         var core: ConsensusCore?
         var disk: SimulatedDisk
         var run: UInt64 = 0
-        /// Thousandths, and milliseconds.
+        /// The clock's drift in thousandths, and its offset in milliseconds.
         var drift = 0
         var offset: UInt64 = 0
         var heldUpUntil: UInt64 = 0
         var diskDelay: UInt64 = 500
         var lastFlush: UInt64 = 0
-        /// Writes under way, which end in this order, also when a process was held up; and how many the disk had with each.
+        /// Writes in flight, each with the disk's write count. They complete in this order, even if the process was
+        /// paused.
         var writes: [(run: UInt64, write: ConsensusWrite, count: Int)] = []
         var proposed: (epoch: Epoch, number: UInt64)?
         var isGone = false
-        /// A copy of its disk, older than what others remember; and whether it runs with one.
+        /// A copy of its disk that is older than what others remember, and whether the host runs on such a copy.
         var saved: SimulatedDisk?
         var isRestored = false
         /// The member that this is a clone of.
@@ -65,24 +66,25 @@ final class SimulatedQuorum {
     let omission: Omission?
     var random: SeededGenerator
     var events = EventQueue<Event>()
-    /// By number; the first is nobody.
+    /// Indexed by member number; index 0 is unused.
     var hosts: [Host] = []
     var cut: Set<[MemberID]> = []
     var loss = 0
     /// What was decided, from epoch 1 on.
     private(set) var chosen = [Entry(value: Bytes(repeating: 0, count: 8))]
     private(set) var members: Members
-    /// Epochs decided since the members changed: one shows that a majority of them has all.
+    /// The number of epochs decided since the membership changed. One proves that a majority of the new members is up
+    /// to date.
     private(set) var sinceChange = 1
-    /// The newest epoch that somebody was told of.
+    /// The newest epoch that was reported to a client.
     private var answered = Epoch.none
     private(set) var rare: [Rare: Int] = [:]
     private var lastNumber: UInt64 = 0
     private var nextRun: UInt64 = 0
-    /// Some clocks jump: leases mean nothing then.
+    /// Some clocks jump, so leases guarantee nothing.
     let hasLyingClocks: Bool
     var isQuiet = false
-    /// Nobody proposes anything any more.
+    /// No more entries are proposed.
     private var hasEnded = false
     private(set) var steps = 0
 
@@ -108,10 +110,10 @@ final class SimulatedQuorum {
 
     func host(_ id: MemberID) -> Host { hosts[Int(id.rawValue)] }
     var ids: [MemberID] { all.filter { host($0).original == nil } }
-    /// With clones.
+    /// Includes clones.
     private var all: [MemberID] { (1..<hosts.count).map { MemberID(UInt32($0)) }.filter { !host($0).isGone } }
-    /// Who runs in a place.
-    private func member(_ place: MemberID) -> MemberID { host(place).original ?? place }
+    /// The member that a host runs as.
+    private func member(_ hostID: MemberID) -> MemberID { host(hostID).original ?? hostID }
 
     func start(_ id: MemberID) {
         let host = host(id), drift = omission == .evenClocks ? 300 : 24
@@ -134,7 +136,7 @@ final class SimulatedQuorum {
         host(id).disk.cutPower(using: &random)
     }
 
-    /// Its disk is gone for good, and another begins in its place.
+    /// Destroys a member's disk, and starts a replacement.
     func loseDisk(_ id: MemberID) {
         stop(id)
         occurred(.lostDisk)
@@ -147,10 +149,10 @@ final class SimulatedQuorum {
         start(MemberID(UInt32(hosts.count - 1)))
     }
 
-    /// Its disk is set back to an older copy, or a clone of it with one begins beside it.
+    /// Rolls a member's disk back to an older copy, or starts a clone with that copy next to it.
     func restore(_ id: MemberID, asClone: Bool) {
         guard let saved = host(id).saved else { return }
-        // What one has not heard of it cannot remember: the copy must be older than that.
+        // Members remember only the promises that they have heard of, so the copy must be older than those.
         let others = members.ids.filter { $0 != id && !host($0).isGone }
         guard others.allSatisfy({ host($0).disk.durable.state.words[id].map { saved.word.lacks($0) } ?? false }) else {
             return
@@ -170,7 +172,7 @@ final class SimulatedQuorum {
         start(id)
     }
 
-    /// It has learnt that it has forgotten what it promised.
+    /// Handles a member that has detected that its disk has lost promises.
     private func hasForgotten(_ id: MemberID) {
         occurred(.forgot)
         guard host(id).original == nil else {
@@ -221,7 +223,7 @@ final class SimulatedQuorum {
         }
     }
 
-    /// What comes to a process that is held up is there when it goes on.
+    /// Defers an event for a paused process until the process resumes.
     private func isLate(_ id: MemberID, _ event: Event) -> Bool {
         guard host(id).heldUpUntil > events.now else { return false }
         events.after(host(id).heldUpUntil - events.now, event)
@@ -265,7 +267,7 @@ final class SimulatedQuorum {
     private func send(_ message: ConsensusMessage, from: MemberID, to: MemberID) {
         var message = message
         if random.chance(1, in: 32) { message = try! ConsensusMessage(decoding: message.encoded) }
-        // What is forgotten on purpose would be found out.
+        // The watermarks would reveal what is forgotten on purpose.
         if case .beat(var beat) = message, omission != nil {
             if omission != .memory { beat.word = nil }
             beat.yours = nil
@@ -277,10 +279,10 @@ final class SimulatedQuorum {
         }
         repeat {
             if random.chance(loss, in: 100) { continue }
-            // Most are quick; some come after many others.
+            // Most messages are fast, but some are overtaken by many others.
             let delay = random.chance(1, in: 20) ? 400_000 : 2000 as UInt64
-            for place in all where member(place) == to {
-                events.after(UInt64.random(in: 50...delay, using: &random), .deliver(message, from: from, to: place))
+            for hostID in all where member(hostID) == to {
+                events.after(UInt64.random(in: 50...delay, using: &random), .deliver(message, from: from, to: hostID))
             }
         } while random.chance(1, in: 40)
     }
@@ -310,7 +312,7 @@ final class SimulatedQuorum {
         guard let proposed = host.proposed, proposed.epoch == epoch else { return }
         host.proposed = nil
         if proposed.number == SimulatedDisk.number(entry.value) {
-            // Whoever asked is told.
+            // The client gets its reply.
             answered = max(answered, epoch)
         } else {
             occurred(.lostProposal)
@@ -351,7 +353,7 @@ final class SimulatedQuorum {
         }
     }
 
-    /// Ends all faults; from then on everything must go on, and all members must come to know all.
+    /// Ends all faults. From then on, the quorum must make progress, and all members must learn all epochs.
     func heal() {
         isQuiet = true
         cut = []

@@ -5,10 +5,10 @@ import Testing
 import Wire
 
 @Suite struct ConsensusSimulationTests {
-    /// `NACRE_SEEDS` has more of them tried.
+    /// `NACRE_SEEDS` raises the number of seeds.
     static let seeds = Seeded.rounds(100)
 
-    /// Runs a seed to its end; what was found, and the rare ways that it took.
+    /// Runs a seed to its end. Returns the failure, if any, and the rare branches that it took.
     static func run(_ seed: UInt64, _ omission: SimulatedQuorum.Omission? = nil) -> (
         String?, [SimulatedQuorum.Rare: Int]
     ) {
@@ -22,9 +22,9 @@ import Wire
         }
     }
 
-    @Test func decisionsStandWhateverHappens() async { await Self.check(seeds: min(Self.seeds, 6)) }
+    @Test func decisionsSurviveFaults() async { await Self.check(seeds: min(Self.seeds, 6)) }
 
-    @Test(.whenOptimised) func decisionsStandUnderManySeeds() async { await Self.check(seeds: Self.seeds) }
+    @Test(.whenOptimised) func decisionsSurviveFaultsWithManySeeds() async { await Self.check(seeds: Self.seeds) }
 
     private static func check(seeds: Int) async {
         await withTaskGroup(of: [SimulatedQuorum.Rare: Int].self) { group in
@@ -44,14 +44,15 @@ import Wire
             if getenv("NACRE_SEEDS") != nil {
                 print(rare.map { "\($0.key) \($0.value)" }.sorted().joined(separator: ", "))
             }
-            // A few seeds do not come everywhere.
+            // A few seeds do not reach every branch.
             for branch in SimulatedQuorum.Rare.allCases where seeds >= 1000 {
                 #expect(rare[branch, default: 0] > 0, "no seed came to '\(branch)'")
             }
         }
     }
 
-    /// What a rule of the quorum is for shows when it is left out. Only where seeds are asked for: it takes many.
+    /// Leaving out any rule of the quorum must cause a failure. This takes many seeds, so it runs only with
+    /// `NACRE_SEEDS`.
     @Test(.enabled(if: getenv("NACRE_SEEDS") != nil, "needs NACRE_SEEDS"), arguments: SimulatedQuorum.Omission.allCases)
     func omissionsAreNoticed(_ omission: SimulatedQuorum.Omission) {
         let noticed = (0..<UInt64(Self.seeds)).first { Self.run($0, omission).0 != nil }

@@ -7,7 +7,7 @@ import Protocol
 import Testing
 import Wire
 
-/// Who may ask a monitor what, the switch to authentication, and tickets.
+/// Permissions for monitor commands, enabling authentication, and tickets.
 @Suite struct AccessTests {
     private func grants(_ world: World, to session: SessionID) -> [TicketGrant] {
         world.sent.compactMap {
@@ -22,8 +22,8 @@ import Wire
         #expect(try world.command(client, 1, "auth get-or-create", arguments).errno == 0)
     }
 
-    /// In a cluster without keys everybody may do everything. Where there are keys, nobody is believed who has shown none.
-    @Test(arguments: [true, false]) func whoHasShownNoKeyIsBelievedWhereThereAreNone(needsKeys: Bool) throws {
+    /// In a cluster without keys, every peer may do everything. With keys, unauthenticated peers are not trusted.
+    @Test(arguments: [true, false]) func unauthenticatedPeerIsTrustedOnlyWithoutKeys(needsKeys: Bool) throws {
         let world = try World()
         for (number, command) in ["auth prepare", "auth require"].enumerated() where needsKeys {
             #expect(try world.command(world.open(.client), UInt64(number) + 1, command).errno == 0)
@@ -60,8 +60,8 @@ import Wire
         #expect(try world.command(client, 1, "osd pool selfmanaged-snap create", ["pool": "rbd"]).errno == EACCES)
     }
 
-    /// They would take the data from images of others.
-    @Test func whoMayWriteToANamespaceRemovesSnapshotsOfThatAlone() throws {
+    /// Removing another namespace's snapshot would delete data of its images.
+    @Test func namespaceWriterRemovesOnlyItsOwnSnapshots() throws {
         let world = try World()
         for name in ["a", "b"] {
             try make(world, "client.\(name)", mon: "allow r", osd: "profile rbd pool=rbd namespace=\(name)")
@@ -74,7 +74,7 @@ import Wire
             return try world.command(
                 clients[client], number, "osd pool selfmanaged-snap \(word)", more.merging(["pool": "rbd"]) { $1 })
         }
-        // Of a program that does not say, and in three namespaces.
+        // One snapshot from a client that sends no namespace, then snapshots in three namespaces.
         #expect(try ask(2, "create", [:]).output == Bytes("1"))
         #expect(try ask(2, "create", ["namespace": ""]).output == Bytes("2"))
         #expect(try ask(0, "create", ["namespace": "b"]).errno == EACCES)
@@ -90,7 +90,7 @@ import Wire
         }
     }
 
-    @Test func rightsThatAreTakenAwayEndAtOnce() throws {
+    @Test func revokedRightsEndAtOnce() throws {
         let world = try World()
         try make(world, "client.x", mon: "allow r")
         let (client, administrator) = (world.open(.client, as: "client.x"), world.open(.client))
@@ -99,8 +99,8 @@ import Wire
         #expect(try world.command(client, 2, "status").errno == EACCES)
     }
 
-    /// It began before authentication was enabled, and comes back with a key.
-    @Test func aSessionMayWhatItsConnectionHasProven() throws {
+    /// The session began before authentication was enabled, and resumes with a key.
+    @Test func resumedSessionHasRightsOfItsConnection() throws {
         let world = try World()
         try make(world, "client.x", mon: "allow r")
         let client = world.open(.client)
@@ -112,7 +112,7 @@ import Wire
         #expect(try world.command(client, 2, "auth ls").errno == EACCES)
     }
 
-    @Test func onlyAnOSDSpeaksForItself() throws {
+    @Test func osdBootsOnlyWithItsOwnKey() throws {
         let world = try World()
         let osd = try world.newOSD()
         try make(world, "osd.0", mon: "profile osd")
@@ -123,8 +123,8 @@ import Wire
         #expect(world.map.isUp(osd.id))
     }
 
-    /// The answers that are kept for a resend hold keys.
-    @Test func nobodyIsGivenTheAnswersOfOthers() throws {
+    /// The replies that are cached for a resend contain keys.
+    @Test func cachedRepliesAreNotSharedBetweenEntities() throws {
         let world = try World()
         try make(world, "client.admin", mon: "allow *")
         try make(world, "client.x", mon: "allow r")
@@ -134,10 +134,10 @@ import Wire
         #expect(try world.command(other, 77, "auth get-or-create", ["entity": "client.new"]).errno == EACCES)
     }
 
-    // MARK: What would shut out
+    // MARK: Lockout
 
-    /// Nobody could undo it.
-    @Test func oneIsLeftWhoMayChangeKeys() throws {
+    /// Removing the last administrator could not be undone.
+    @Test func lastAdministratorCannotBeRemoved() throws {
         let world = try World()
         let client = world.open(.client)
         for (number, word) in ["prepare", "require"].enumerated() {
@@ -150,7 +150,7 @@ import Wire
             #expect(try world.command(client, 4, "auth caps", less).errno == EPERM)
             let refused = try world.command(client, 5, "auth import", input: keyring)
             #expect(refused.errno == EPERM && refused.message.hasPrefix("nobody but client.admin may change keys"))
-            // Who may only look is no help.
+            // An entity that may not change keys does not count.
             try make(world, "client.viewer", mon: "allow rw")
         }
         try make(world, "client.root", mon: "allow *")
@@ -159,7 +159,7 @@ import Wire
         #expect(try world.command(client, 8, "auth rm", admin).errno == 0)
     }
 
-    @Test func anOSDIsGivenTheKeyThatTakesThePlaceOfItsOwn() throws {
+    @Test func rotatedKeyIsSentToItsOSD() throws {
         let world = try World()
         let osds = try world.threeUp()
         let client = world.open(.client)
@@ -177,7 +177,7 @@ import Wire
             if case .keyring(let text) = $0.message { ($0.session, text) } else { nil }
         }
         #expect(given.count == 1 && given[0].0 == osds[0].session && given[0].1.contains(key))
-        // One of an earlier release, and one that is not connected.
+        // osd.1 runs an earlier release, and osd.0 is not connected.
         world.core.sessionInterrupted(osds[0].session)
         for (number, osd) in ["osd.1", "osd.0"].enumerated() {
             let refused = try world.command(client, UInt64(10 + number), "auth rotate", ["entity": osd])
@@ -185,9 +185,9 @@ import Wire
         }
     }
 
-    // MARK: The switch
+    // MARK: Enabling authentication
 
-    @Test func osdsHaveTheirKeysBeforeAnybodyNeedsOne() throws {
+    @Test func osdsGetKeysBeforeKeysAreRequired() throws {
         let world = try World()
         let osds = try world.threeUp()
         for osd in osds { world.receive(osd.statistics(world.map), from: osd.session) }
@@ -206,29 +206,29 @@ import Wire
         #expect(try AccessReport(json: try world.command(client, 3, "auth prepare").output).waiting.isEmpty)
         #expect(grants(world, to: osds[0].session).map(\.isRequired) == [false])
         #expect(try world.command(client, 4, "auth require").errno == 0)
-        // Those who have a key hear of it at once.
+        // Daemons that have a key are notified at once.
         #expect(grants(world, to: osds[0].session).map(\.isRequired) == [false, true])
         #expect(try world.command(client, 5, "auth release").errno == 0)
         #expect(grants(world, to: osds[0].session).map(\.isRequired) == [false, true, false])
     }
 
-    /// Daemons of earlier releases end their session at a message that they do not know, and would do so again and again.
-    @Test func noKeyIsGivenToWhoCannotTakeIt() throws {
+    /// Daemons of earlier releases close their session on an unknown message, and would do so repeatedly.
+    @Test func keyIsNotSentToOlderDaemon() throws {
         let world = try World()
         let osds = try world.threeUp()
-        guard case .statistics(var said) = osds[0].statistics(world.map) else { throw WireError("no statistics") }
-        said.takesKey = false
-        world.receive(.statistics(said), from: osds[0].session)
+        guard case .statistics(var reported) = osds[0].statistics(world.map) else { throw WireError("no statistics") }
+        reported.takesKey = false
+        world.receive(.statistics(reported), from: osds[0].session)
         world.receive(osds[1].statistics(world.map), from: osds[1].session)
         let report = try AccessReport(json: try world.command(world.open(.client), 1, "auth prepare").output)
         #expect(report.waiting == ["osd.0", "osd.1", "osd.2"])
-        // One that says only later that it can is given its key then.
+        // An OSD that reports its support later gets its key then.
         world.receive(osds[2].statistics(world.map), from: osds[2].session)
         let given = world.sent.compactMap { if case .keyring = $0.message { $0.session } else { nil } }
         #expect(given == [osds[1].session, osds[2].session])
     }
 
-    @Test func otherHostsNeedKeysForEver() throws {
+    @Test func reachableClusterCannotDisableAuthentication() throws {
         let world = try World()
         let osd = try world.newOSD()
         var boot = osd.boot
@@ -243,7 +243,7 @@ import Wire
         #expect(!MonitorGatekeeper(monitor: "a") { world.core.records }.admitsUnproven)
     }
 
-    @Test func aNewOSDBringsItsKey() throws {
+    @Test func newOSDRegistersItsKey() throws {
         let world = try World()
         let client = world.open(.client)
         let uuid = "00000000-0000-4000-8000-000000000001"
@@ -253,17 +253,17 @@ import Wire
         #expect(try world.command(client, 2, "osd new", arguments).errno == 0)
         #expect(
             try KeyReport(json: try world.command(client, 3, "auth get-key", ["entity": "osd.0"]).output).key == secret)
-        // Who knows the number of a disk is not given its OSD.
+        // Knowing a disk's UUID is not enough to take over its OSD.
         let other = try #require(Secret(Bytes(repeating: 6, count: 32))).text
         #expect(try world.command(client, 4, "osd new", arguments.merging(["key": other]) { $1 }).errno == EEXIST)
-        // With an OSD its key goes: another disk may get the number.
+        // The key is removed with its OSD, because another disk may get the id.
         #expect(try world.command(client, 5, "osd purge", ["ids": "0", "yes-i-really-mean-it": "true"]).errno == 0)
         #expect(try world.command(client, 6, "osd new", arguments.merging(["key": other]) { $1 }).errno == 0)
     }
 
     // MARK: Tickets
 
-    @Test func osdsOpenTheTicketsOfClients() throws {
+    @Test func osdsAcceptClientTickets() throws {
         let world = try World()
         let osd = try world.newOSD()
         let client = world.open(.client)
@@ -277,31 +277,32 @@ import Wire
         #expect(ticket.serviceKeys.isEmpty, "clients cannot open tickets")
         #expect(try ServiceKeys(decoding: keys.serviceKeys).keys.count == 3)
         #expect(!ticket.label.isEmpty && ticket.secret.count == 32)
-        // What the one shows the other takes, and knows who it is.
-        let (door, visitor) = (TicketGatekeeper(), TicketGatekeeper())
-        try door.adopt(keys)
-        try visitor.adopt(ticket)
-        let shown = try #require(visitor.credential(for: .osd))
-        let admitted = try #require(door.admission(for: shown.label))
+        // The OSD accepts the client's ticket, and learns its identity.
+        let (osdGatekeeper, clientGatekeeper) = (TicketGatekeeper(), TicketGatekeeper())
+        try osdGatekeeper.adopt(keys)
+        try clientGatekeeper.adopt(ticket)
+        let shown = try #require(clientGatekeeper.credential(for: .osd))
+        let admitted = try #require(osdGatekeeper.admission(for: shown.label))
         #expect(admitted.secret == shown.secret && admitted.peer.entity == "client.x")
         #expect(admitted.peer.capabilities.rights(in: "rbd").everywhere == .read)
-        #expect(visitor.admission(for: shown.label) == nil)
-        // Every hour the keys take turns. The ticket is good until its key is gone, and as long as the OSD hears of nothing.
+        #expect(clientGatekeeper.admission(for: shown.label) == nil)
+        // The service keys rotate every hour. A ticket is valid until its key is dropped and the OSD has learned of
+        // that.
         for isGood in [true, false] {
             world.holdUp(3_600_000)
-            #expect(door.admission(for: shown.label) != nil)
+            #expect(osdGatekeeper.admission(for: shown.label) != nil)
             world.receive(.wantTickets, from: daemon)
-            try door.adopt(try #require(grants(world, to: daemon).last))
-            #expect((door.admission(for: shown.label) != nil) == isGood)
-            // Who is connected has to come again by then.
-            #expect(door.isStillValid(admitted.peer) == isGood)
+            try osdGatekeeper.adopt(try #require(grants(world, to: daemon).last))
+            #expect((osdGatekeeper.admission(for: shown.label) != nil) == isGood)
+            // A connected client must authenticate again by then.
+            #expect(osdGatekeeper.isStillValid(admitted.peer) == isGood)
         }
         world.receive(.wantTickets, from: user)
-        try visitor.adopt(try #require(grants(world, to: user).last))
-        #expect(try door.admission(for: #require(visitor.credential(for: .osd)).label) != nil)
+        try clientGatekeeper.adopt(try #require(grants(world, to: user).last))
+        #expect(try osdGatekeeper.admission(for: #require(clientGatekeeper.credential(for: .osd)).label) != nil)
     }
 
-    @Test func theGatekeeperKnowsAllKeys() throws {
+    @Test func gatekeeperKnowsAllKeys() throws {
         let world = try World()
         try make(world, "client.x", mon: "allow r")
         let gatekeeper = MonitorGatekeeper(monitor: "a") { world.core.records }
@@ -316,8 +317,8 @@ import Wire
         #expect(!gatekeeper.admitsUnproven && gatekeeper.credential(for: .monitor) != nil)
     }
 
-    /// One that was set back does not know the others.
-    @Test func aMonitorThatRefusesAKeyIsShownItsOwn() throws {
+    /// A monitor that was rolled back does not know the keys of the others.
+    @Test func monitorThatRejectsKeyIsOfferedItsOwn() throws {
         let world = try World()
         let client = world.open(.client)
         try world.command(client, 1, "auth prepare")
@@ -333,7 +334,7 @@ import Wire
         #expect(shown("10.0.0.1:6789") == "mon.b")
         here.answered(at: "10.0.0.1:6789", isRefusal: true)
         #expect(shown("10.0.0.1:6789") == "mon.a" && shown("10.0.0.2:6789") == "mon.b")
-        // Where that is refused, too, they take turns.
+        // If that key is rejected too, the two keys alternate.
         here.answered(at: "10.0.0.1:6789", isRefusal: true)
         #expect(shown("10.0.0.1:6789") == "mon.b")
         #expect(here.admission(for: Bytes("mon.c")) == nil && here.takeRefusedMonitor() && !here.takeRefusedMonitor())

@@ -10,7 +10,7 @@ import Wire
 @Suite struct AuthCommandTests {
     private func entities(_ reply: CommandReply) throws -> [EntityReport] { try [EntityReport](json: reply.output) }
 
-    @Test func anEntityIsMadeShownChangedAndRemoved() throws {
+    @Test func entityIsCreatedShownChangedAndRemoved() throws {
         let world = try World()
         let client = world.open(.client)
         let caps = ["entity": "client.x", "caps mon": "profile rbd", "caps osd": "profile rbd pool=vms"]
@@ -18,7 +18,7 @@ import Wire
         #expect(made.count == 1 && made[0].caps.isEmpty)
         let secret = try #require(Secret(text: made[0].key))
         #expect(secret.bytes.count == 16)
-        // The same again, and without capabilities.
+        // Repeating the command returns the same key, even without capabilities.
         #expect(try entities(try world.command(client, 2, "auth get-or-create", caps)) == made)
         #expect(try entities(try world.command(client, 3, "auth get-or-create", ["entity": "client.x"])) == made)
         let other = caps.merging(["caps osd": "profile rbd pool=vmsx"]) { $1 }
@@ -41,7 +41,7 @@ import Wire
         #expect(try world.command(client, 11, "auth get", ["entity": "client.x"]).errno == ENOENT)
     }
 
-    @Test func aKeyHasTheTypeThatIsAskedForAndKeepsIt() throws {
+    @Test func keyKeepsRequestedType() throws {
         let world = try World()
         let client = world.open(.client)
         func secret(_ number: UInt64, _ words: String, _ type: String?) throws -> Secret? {
@@ -81,14 +81,14 @@ import Wire
             ("auth get-or-create", ["entity": "client.q", "caps mon": "allo r"], EINVAL),
             ("auth get-or-create", ["entity": "client.q", "caps foo": "allow r"], EINVAL), ("auth import", [:], EINVAL),
         ] as [(String, [String: String], Int32)])
-    func whatIsWrongIsRefused(words: String, arguments: [String: String], errno: Int32) throws {
+    func invalidArgumentsAreRejected(words: String, arguments: [String: String], errno: Int32) throws {
         let world = try World()
         let epoch = world.map.epoch
         let reply = try world.command(world.open(.client), 1, words, arguments)
         #expect(reply.errno == errno && !reply.message.isEmpty && world.map.epoch == epoch)
     }
 
-    @Test func keyringsComeInAndGoOut() throws {
+    @Test func keyringsAreImportedAndExported() throws {
         let world = try World()
         let client = world.open(.client)
         let text = """
@@ -106,7 +106,7 @@ import Wire
         let without = "[client.c]\nkey = AQBBCilrOcb1MBAA6TAzOsxue55GqLAaPDAx1A=="
         let refused = try world.command(client, 3, "auth import", input: Bytes(text + without))
         #expect(refused.errno == EINVAL && refused.message.contains("client.c has no caps"))
-        // An entity of its own, with the key of the file.
+        // `auth add` takes the key from the file.
         let added = ["entity": "client.c", "caps mon": "allow r"]
         #expect(try world.command(client, 4, "auth add", added, input: Bytes(without)).errno == 0)
         #expect(try world.command(client, 5, "auth add", added, input: Bytes(without)).errno == 0)
@@ -118,7 +118,7 @@ import Wire
                 == "AQBBCilrOcb1MBAA6TAzOsxue55GqLAaPDAx1A==")
     }
 
-    /// Maps are for everybody, keys are not.
+    /// Every peer may read maps, but not keys.
     @Test func keysAreStoredWithTheEpochAndNeverInMaps() throws {
         let world = try World()
         let client = world.open(.client)
@@ -130,7 +130,7 @@ import Wire
         for (_, message) in world.sent {
             guard case .maps(let update) = message else { continue }
             for bytes in update.increments + [update.full ?? .empty] { #expect(!bytes.array.contains(secret)) }
-            // OSDs take an epoch in which nothing changes for one that was lost.
+            // OSDs would mistake an empty epoch for a lost one.
             for bytes in update.increments { #expect(try !OSDMap.Increment(decoding: bytes).isEmpty) }
         }
         try world.restart()
@@ -138,7 +138,7 @@ import Wire
         #expect(try entities(try world.command(after, 1, "auth get", ["entity": "client.x"]))[0].key == made[0].key)
     }
 
-    @Test func whatWasNotStoredIsForgottenWithItsEpoch() throws {
+    @Test func uncommittedKeyIsLostWithItsEpoch() throws {
         let world = try World()
         world.commitsAtOnce = false
         world.ask(world.open(.client), 1, "auth get-or-create", ["entity": "client.x"])

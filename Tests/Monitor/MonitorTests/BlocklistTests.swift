@@ -5,9 +5,9 @@ import Protocol
 import Testing
 import Wire
 
-/// Runs of clients that are shut out.
+/// The blocklist of client instances and addresses.
 @Suite struct BlocklistTests {
-    @Test func entriesAreAddedListedRemovedAndRunOut() throws {
+    @Test func entriesAreAddedListedRemovedAndExpired() throws {
         let world = try World()
         let client = world.open(.client)
         let epoch = world.map.epoch
@@ -19,7 +19,7 @@ import Wire
         #expect(world.map.blocklist[0xff] == world.wallSeconds + 3600)
         let listed = try [BlocklistReport](json: try world.command(client, 3, "osd blocklist ls").output)
         #expect(listed.map(\.addr) == ["client.ff", "client.ab12"])
-        // Its time is over, as members see in an epoch of their own.
+        // The entry expires in an epoch of its own, so that OSDs see it.
         let before = world.map.epoch
         world.advance(9_000)
         #expect(world.map.blocklist.count == 2)
@@ -65,13 +65,13 @@ import Wire
     }
 
     @Test(arguments: ["10.0.9.0", "10.0.9.0/0", "10.0.9.0/33", "10.0.9.0:5/24", "fd00::/129", "host/24"])
-    func whatIsNoRangeIsRefused(text: String) throws {
+    func invalidRangeIsRejected(text: String) throws {
         let world = try World()
         #expect(try world.command(world.open(.client), 1, "osd blocklist range add", ["range": text]).errno == EINVAL)
     }
 
-    /// To empty a full list and to begin it anew changes more entries than an epoch may name: it takes two.
-    @Test func aFullListIsClearedAndBegunAnew() throws {
+    /// Clearing a full list and adding an entry exceeds the changes that one epoch may hold, so it takes two.
+    @Test func fullListIsClearedAndRefilled() throws {
         let world = try World { map in
             for client in 1...UInt64(MapLimits.blocklist) { map.blocklist[client] = 1 << 40 }
         }
@@ -87,7 +87,7 @@ import Wire
         #expect(Array(world.map.blocklist.keys) == [0xabcdef])
     }
 
-    @Test func theListTravelsAndIsStored() throws {
+    @Test func blocklistIsEncodedAndStored() throws {
         let world = try World()
         let client = world.open(.client)
         try world.command(client, 1, "osd blocklist add", ["client": "client.7"])
@@ -104,7 +104,7 @@ import Wire
             (["client": "1", "expire": "99999999999"], EINVAL), (["client": "10.0.9.0/24"], EINVAL),
             (["client": "10.0.9.9:6800"], EINVAL), (["client": "1", "addr": "10.0.9.9:0/1"], EINVAL),
         ] as [([String: String], Int32)])
-    func whatIsNoClientIsRefused(arguments: [String: String], errno: Int32) throws {
+    func invalidClientIsRejected(arguments: [String: String], errno: Int32) throws {
         let world = try World()
         let epoch = world.map.epoch
         let reply = try world.command(world.open(.client), 1, "osd blocklist add", arguments)

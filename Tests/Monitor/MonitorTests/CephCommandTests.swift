@@ -17,7 +17,7 @@ import Wire
 
     // MARK: Addresses
 
-    /// Drivers cut the nonce off, and pass the rest on. Without `v2:`, port 6789 would mean the first protocol.
+    /// Drivers strip the nonce and pass the rest on. Without `v2:`, port 6789 would mean msgr1.
     @Test(arguments: [(6789, "10.0.0.1:3300"), (7000, "10.0.0.1:7000")] as [(UInt16, String)])
     func monitorsHaveAddressesThatClientsCanUse(port: UInt16, place: String) throws {
         let caller = CephCaller(try admitting(port: port))
@@ -25,7 +25,7 @@ import Wire
             let answer = try caller.command(#"{"prefix":"\#(prefix)","format":"json"}"#)
             #expect(answer.output.contains(#""addr":"\#(place)/0""#), "\(answer.output)")
         }
-        let status = try caller.command(#"{"prefix":"mon_status","format":"json"}"#, isTold: true)
+        let status = try caller.command(#"{"prefix":"mon_status","format":"json"}"#, isTell: true)
         #expect(status.output.contains(#""public_addr":"\#(place)/0""#))
         #expect(status.output.contains(#"{"type":"v2","addr":"\#(place)","nonce":0}"#))
         let dump = try caller.command(#"{"prefix":"mon dump"}"#), stat = try caller.command(#"{"prefix":"mon stat"}"#)
@@ -33,7 +33,7 @@ import Wire
         #expect(stat.output.contains("1 mons at {a=v2:\(place)/0}"))
     }
 
-    @Test func ourOwnAnswersKeepTheirAddresses() throws {
+    @Test func nativeRepliesKeepTheirAddresses() throws {
         let world = try admitting()
         let reply = try world.command(world.open(.client), 2, "mon dump", ["form": "nacre data"])
         let json = try CephReport(json: reply.output).json
@@ -42,7 +42,7 @@ import Wire
 
     // MARK: The blocklist
 
-    @Test func theBlocklistHasCephsForm() throws {
+    @Test func blocklistHasCephFormat() throws {
         let world = try admitting(), caller = CephCaller(world)
         func change(_ action: String, _ address: String, _ more: String = "") throws {
             let json = #"{"prefix":"osd blocklist","blocklistop":"\#(action)","addr":"\#(address)"\#(more)}"#
@@ -75,7 +75,7 @@ import Wire
         #"{"prefix":"osd pool create","pool":"p","pg_num":8,"pgp_num":4}"#, #"{"prefix":"osd new","uuid":"x"}"#,
         #"{"prefix":"osd blocklist","blocklistop":"clear","addr":"10.0.0.1"}"#,
     ])
-    func whatWouldBeDroppedIsRefused(json: String) throws {
+    func unsupportedArgumentsAreRejected(json: String) throws {
         let world = try World(), epoch = world.map.epoch
         let answer = try CephCaller(world).command(json)
         #expect(answer.errno == EINVAL && !answer.message.isEmpty && world.map.epoch == epoch)
@@ -88,7 +88,7 @@ import Wire
         #expect(world.map.pool(named: "p")?.groupCount == 8 && world.map.pool(named: "p")?.size == 2)
     }
 
-    @Test func aValueIsNoCommand() throws {
+    @Test func valueIsNotMistakenForCommand() throws {
         let caller = CephCaller(try World())
         try caller.command(#"{"prefix":"config-key set","key":"k","val":"get_command_descriptions"}"#)
         #expect(try caller.command(#"{"prefix":"config-key get","key":"k"}"#).output == "get_command_descriptions")
@@ -96,7 +96,7 @@ import Wire
 
     // MARK: Pools
 
-    /// The errno of a change of a pool.
+    /// Sends a pool operation, and returns its errno.
     private func changePool(
         _ caller: CephCaller, _ action: UInt32, pool: Int64 = 0, name: String = "", rule: Int16 = -1
     ) throws -> Int32 {
@@ -112,7 +112,7 @@ import Wire
         return -(try answer.readI32())
     }
 
-    @Test func poolsAreChangedAsIsAsked() throws {
+    @Test func poolOperationsAreApplied() throws {
         let world = try World(), caller = CephCaller(world)
         try caller.command(#"{"prefix":"osd crush rule create-replicated","name":"r","root":"default","type":"host"}"#)
         let rule = try #require(world.map.crush.rule(named: "r")).id.rawValue
@@ -122,12 +122,12 @@ import Wire
         #expect(pool.rule == rule)
         // A snapshot of the whole pool.
         #expect(try changePool(caller, 0x11, pool: pool.id.rawValue, name: "s") == EOPNOTSUPP)
-        // A pool that is gone is no error.
+        // Deleting a pool that does not exist is not an error.
         for _ in 0..<2 { #expect(try changePool(caller, 2, pool: pool.id.rawValue) == 0) }
         #expect(world.map.pool(named: "p") == nil)
     }
 
-    @Test func theSpaceOfAPoolIsItsOwn() throws {
+    @Test func spaceIsReportedPerPool() throws {
         let world = try World()
         for osd in try world.threeUp() { world.receive(osd.leading(world.map, .activeClean), from: osd.session) }
         let caller = CephCaller(world), pool = try #require(world.map.pool(named: "rbd")).id
@@ -144,19 +144,19 @@ import Wire
 
     // MARK: The manager
 
-    @Test func theManagerShowsGroupsAndDoesNothingElse() throws {
+    @Test func managerHandlesOnlyPGCommands() throws {
         let manager = CephCaller(try World(), atManager: true)
         let json = #"{"prefix":"pg ls","pool":1,"states":["inconsistent"],"format":"json"}"#
-        #expect(try manager.command(json, isTold: true).output.contains(#""pg_stats":[]"#))
+        #expect(try manager.command(json, isTell: true).output.contains(#""pg_stats":[]"#))
         for prefix in ["rbd task add remove", "auth ls", "osd pause"] {
-            let answer = try manager.command(#"{"prefix":"\#(prefix)"}"#, isTold: true)
+            let answer = try manager.command(#"{"prefix":"\#(prefix)"}"#, isTell: true)
             #expect(answer.errno == EINVAL && answer.message == "No handler found for '\(prefix)'")
         }
     }
 
     // MARK: Rights
 
-    @Test(arguments: ["allow r", "profile bootstrap-osd"]) func theMapNeedsTheRightToRead(capability: String) throws {
+    @Test(arguments: ["allow r", "profile bootstrap-osd"]) func osdMapNeedsReadPermission(capability: String) throws {
         let world = try World()
         try world.command(world.open(.client), 1, "auth add", ["entity": "client.x", "caps mon": capability])
         let caller = CephCaller(world, as: "client.x", isProven: true)

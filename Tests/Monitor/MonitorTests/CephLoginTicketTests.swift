@@ -4,7 +4,7 @@ import Protocol
 import Testing
 import Wire
 
-/// How one of Ceph's clients shows that a number is its own.
+/// How a Ceph client proves that it owns a global id.
 @Suite struct CephLoginTicketTests {
     private func prepared(_ level: FormatLevel = .newest) throws -> World {
         let world = try World { $0.flags.level = level }
@@ -16,7 +16,7 @@ import Wire
         CephLoginTickets(monitor: World.identity.name, world.map, world.core.records)
     }
 
-    @Test func aTicketIsForOneEntityAndOneNumber() throws {
+    @Test func ticketIsBoundToEntityAndID() throws {
         let tickets = self.tickets(try prepared())
         let ticket = tickets.ticket(for: "client.vms", number: 4001)
         #expect(tickets.isOwner("client.vms", of: 4001, showing: ticket))
@@ -30,7 +30,7 @@ import Wire
         #expect(!tickets.isOwner("client.vms", of: 4001, showing: ticket[0..<8]))
     }
 
-    @Test func aTicketLastsWhileOneOfItsKeysDoes() throws {
+    @Test func ticketIsValidUntilBothKeysRotate() throws {
         let world = try prepared(), client = world.open(.client)
         let ticket = tickets(world).ticket(for: "client.vms", number: 4001)
         world.holdUp(7_200_000)
@@ -40,7 +40,7 @@ import Wire
         #expect(!tickets(world).isOwner("client.vms", of: 4001, showing: ticket))
     }
 
-    /// A client that has logged in at an earlier release keeps its number through the upgrade.
+    /// A client that authenticated with an earlier release keeps its id through the upgrade.
     @Test func belowLevel3NoTicketIsNeeded() throws {
         let world = try prepared(.second)
         #expect(tickets(world).isOwner("client.vms", of: 4001, showing: .empty))

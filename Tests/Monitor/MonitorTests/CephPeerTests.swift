@@ -6,16 +6,16 @@ import Protocol
 import Testing
 import Wire
 
-/// What a monitor makes of the questions of Ceph's clients.
+/// How a monitor handles the requests of Ceph's clients.
 @Suite struct CephPeerTests {
     private let address = CephAddress(.any, CephAddress.Host("127.0.0.1") ?? .none, port: 0, nonce: 7)
 
-    /// What the monitor that leads is asked for a command with this number of the client's.
+    /// Sends a command with the client's `tid`, and returns the request that goes to the leader.
     private func ask(_ json: String, _ tid: UInt64, _ session: SessionID, _ peers: inout CephPeers) throws
         -> CommandRequest
     {
         let front = Bytes.encoding { w in
-            // Versions of an older protocol, and the cluster.
+            // The version fields of an older protocol, and the fsid.
             w.writeRaw(Bytes(repeating: 0, count: 18 + 16))
             w.writeArray([json]) { $0.writeString($1) }
         }
@@ -28,23 +28,23 @@ import Wire
         return request
     }
 
-    /// The monitor that leads remembers what it has answered to a client, which is the same on each of its connections.
-    @Test func anotherQuestionHasAnotherNumber() throws {
+    /// The leader caches its replies per client, across all connections of that client.
+    @Test func requestNumberIsStableAcrossConnections() throws {
         let map = OSDMap(cluster: UniqueID(high: 1, low: 2), crush: .newCluster(failureDomain: .osd))
         var peers = CephPeers(World.identity, map)
         let client = CephClient(number: 4001, address: address, dialed: address)
-        let shutOut = #"{"prefix":"osd blocklist","blocklistop":"add","addr":"127.0.0.1:0/99"}"#
+        let blocklist = #"{"prefix":"osd blocklist","blocklistop":"add","addr":"127.0.0.1:0/99"}"#
         let pools = #"{"prefix":"osd pool create","pool":"vms","pg_num":8}"#
         peers.opened(SessionID(1), by: client)
         let first = try ask(pools, 1, SessionID(1), &peers)
         #expect(first.words == ["osd", "pool", "create"] && first.arguments["pg_num"] == "8")
         peers.opened(SessionID(2), by: client)
-        let again = try ask(pools, 1, SessionID(2), &peers), other = try ask(shutOut, 2, SessionID(2), &peers)
+        let again = try ask(pools, 1, SessionID(2), &peers), other = try ask(blocklist, 2, SessionID(2), &peers)
         #expect(again.number == first.number && other.number != first.number)
         #expect(other.words == ["osd", "blocklist", "add"] && other.arguments["client"] == "client.7f00000100000063")
     }
 
-    @Test func aLineForTheLogIsWrittenAsWithCeph() throws {
+    @Test func logCommandTakesCephArguments() throws {
         let map = OSDMap(cluster: UniqueID(high: 1, low: 2), crush: .newCluster(failureDomain: .osd))
         var peers = CephPeers(World.identity, map)
         peers.opened(SessionID(1), by: CephClient(number: 4001, address: address, dialed: address))
@@ -56,8 +56,8 @@ import Wire
         #expect(last.words == ["log", "last"] && last.arguments["num"] == "5")
     }
 
-    /// `ceph tell mon.a` speaks to that monitor alone.
-    @Test func aMonitorThatIsToldAnswersForItself() throws {
+    /// `ceph tell mon.a` addresses only that monitor.
+    @Test func tellIsAnsweredByAddressedMonitor() throws {
         let map = OSDMap(cluster: UniqueID(high: 1, low: 2), crush: .newCluster(failureDomain: .osd))
         var peers = CephPeers(World.identity, map)
         let session = SessionID(1)
@@ -77,8 +77,8 @@ import Wire
         #expect(answer.kind == CephMessage.Kind.managerCommandAnswer.rawValue && answer.tid == 3)
     }
 
-    /// A client whose OSD has died asks for the next map, once, and mostly before the monitors have decided on it.
-    @Test func aMapThatIsAskedForTooEarlyIsSentWhenItIsThere() throws {
+    /// A client whose OSD has died requests the next map once, usually before the monitors have committed it.
+    @Test func futureMapIsSentOnceCommitted() throws {
         var map = OSDMap(cluster: UniqueID(high: 1, low: 2), crush: .newCluster(failureDomain: .osd))
         var peers = CephPeers(World.identity, map)
         let session = SessionID(1)
@@ -92,7 +92,7 @@ import Wire
         }
         let early = try peers.received(CephMessage(.subscribe, tid: 1, front: front), from: session, leads: true)
         #expect(early.isEmpty)
-        /// How many maps the client is sent with the next epoch.
+        /// The number of maps that the client gets with the next epoch.
         func sentWithTheNext() -> Int {
             map.epoch = map.epoch.next
             return peers.follow(map, nil).count
@@ -100,14 +100,14 @@ import Wire
         #expect(sentWithTheNext() == 1 && sentWithTheNext() == 0)
     }
 
-    /// `ceph -w` waits for it.
-    @Test func theLogIsFollowed() throws {
+    /// `ceph -w` waits for the log.
+    @Test func logSubscriberGetsNewLines() throws {
         let world = try World()
         let osds = try world.threeUp()
         var peers = CephPeers(World.identity, world.map)
         let session = SessionID(1)
         peers.opened(session, by: CephClient(number: 4001, address: address, dialed: address))
-        #expect(peers.tellLog(in: world.core.records).isEmpty)
+        #expect(peers.sendLog(in: world.core.records).isEmpty)
         let front = Bytes.encoding { w in
             w.writeArray(["log-info"]) { w, name in
                 w.writeString(name)
@@ -116,9 +116,9 @@ import Wire
             }
         }
         #expect(try peers.received(CephMessage(.subscribe, tid: 1, front: front), from: session, leads: true).isEmpty)
-        /// How many lines the client is sent, and up to which version.
-        func told() throws -> [UInt64] {
-            try peers.tellLog(in: world.core.records).flatMap { action throws -> [UInt64] in
+        /// The number of lines that the client gets, and the last version.
+        func sentLines() throws -> [UInt64] {
+            try peers.sendLog(in: world.core.records).flatMap { action throws -> [UInt64] in
                 guard case .send(let message, session) = action else { return [] }
                 #expect(message.kind == CephMessage.Kind.log.rawValue)
                 var reader = ByteReader(message.front)
@@ -127,18 +127,18 @@ import Wire
                 return [UInt64(try reader.readU32()), version]
             }
         }
-        // Three lines are there. One shows that the client is heard.
-        #expect(try told() == [1, 3])
-        #expect(try told() == [])
+        // The log has three lines. The client gets one, which confirms its subscription.
+        #expect(try sentLines() == [1, 3])
+        #expect(try sentLines() == [])
         world.receive(osds[0].failure(of: osds[2]), from: osds[0].session)
-        #expect(try told() == [1, 4])
+        #expect(try sentLines() == [1, 4])
         peers.closed(session)
         world.receive(.boot(osds[2].boot), from: osds[2].session)
-        #expect(try told() == [])
+        #expect(try sentLines() == [])
     }
 
     /// `ceph ping mon.a` waits for half a minute.
-    @Test func aMonitorSaysThatItIsThere() throws {
+    @Test func monitorAnswersPing() throws {
         let world = try World()
         var peers = CephPeers(World.identity, world.map)
         let session = SessionID(1)

@@ -14,7 +14,7 @@ import Wire
         return try world.command(world.open(.client), number, "config set", ["who": who, "name": name, "value": value])
     }
 
-    /// The settings in the only message; nil without one.
+    /// The settings in the only message; nil if there is no message.
     private func values(_ messages: [CephMessage]) throws -> [String: String]? {
         guard let message = messages.first else { return nil }
         #expect(messages.count == 1 && message.kind == CephMessage.Kind.settings.rawValue)
@@ -26,7 +26,7 @@ import Wire
         return values
     }
 
-    @Test func theMostSpecificValueIsSent() throws {
+    @Test func mostSpecificValueIsSent() throws {
         let world = try World()
         try set(world, "global", "rbd_default_data_pool", "data")
         try set(world, "global", "rbd_default_order", "21")
@@ -40,7 +40,7 @@ import Wire
         #expect(try values(CephCaller(world, as: "client.vms").subscribe("config")) == expected)
     }
 
-    @Test func changesAreSentToThoseWhomTheyConcern() throws {
+    @Test func changesAreSentToAffectedClients() throws {
         let world = try World(), caller = CephCaller(world)
         #expect(try values(caller.subscribe("config")) == [:])
         try set(world, "client.vms", "rbd_cache", "false")
@@ -52,7 +52,7 @@ import Wire
         #expect(try values(caller.followRecords()) == ["rbd_qos_iops_limit": "50"])
     }
 
-    @Test func noSettingSeemsToDoMoreThanItDoes() throws {
+    @Test func ineffectiveSettingsAreFlaggedOrRejected() throws {
         let world = try World()
         let kept = try set(world, "client", "rbd_default_order", "20")
         #expect(kept.errno == 0 && kept.message.hasPrefix("rbd_default_order applies only to Ceph's clients"))

@@ -6,14 +6,14 @@ import Protocol
 import Testing
 import Wire
 
-/// What has happened in the cluster.
+/// The cluster log.
 @Suite struct ClusterLogTests {
     private func log(_ world: World, _ arguments: [String: String] = [:]) throws -> [LogReport] {
         let client = world.open(.client, incarnation: 8000 + UInt64(world.sent.count))
         return try [LogReport](json: try world.command(client, 1, "log last", arguments).output)
     }
 
-    @Test func osdsThatComeAndGoStandThere() throws {
+    @Test func osdStateChangesAreLogged() throws {
         let world = try World()
         let osds = try world.threeUp()
         world.receive(osds[0].failure(of: osds[2]), from: osds[0].session)
@@ -26,7 +26,7 @@ import Wire
         #expect(try log(world) == lines)
     }
 
-    @Test func theHealthIsFollowed() throws {
+    @Test func healthChangesAreLogged() throws {
         let world = try World()
         let osds = try world.threeUp()
         func pass() {
@@ -46,7 +46,7 @@ import Wire
         let lines = try log(world).map(\.message)
         #expect(lines.contains("Health check cleared: OSD_DOWN (was: 1 osds down)"))
         #expect(lines.last == "Cluster is now healthy")
-        // Where no epoch comes to take them along, they get one.
+        // If no other epoch carries the lines, they get an epoch of their own.
         let epoch = world.map.epoch
         for _ in 0..<10 { pass() }
         #expect(world.map.epoch == epoch.next)
@@ -54,7 +54,7 @@ import Wire
         #expect(try log(world).map(\.message) == lines)
     }
 
-    @Test func whoChangedWhatIsKeptWithoutSecrets() throws {
+    @Test func auditLogOmitsSecrets() throws {
         let world = try World()
         let client = world.open(.client)
         try world.command(client, 1, "pool create", ["pool": "vms", "pg_num": "8"])
@@ -72,7 +72,7 @@ import Wire
         #expect(try log(world).last?.message == "the disks of pearl are replaced")
     }
 
-    @Test func theOldestLinesMakeRoom() throws {
+    @Test func oldestLinesAreDropped() throws {
         let world = try World()
         let client = world.open(.client)
         for number in 0..<520 { try world.command(client, UInt64(number + 1), "log", ["logtext": "line \(number)"]) }

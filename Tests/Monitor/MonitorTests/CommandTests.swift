@@ -5,9 +5,9 @@ import Protocol
 import Testing
 import Wire
 
-/// What commands do, refuse and answer.
+/// The effects, errors and replies of commands.
 @Suite struct CommandTests {
-    @Test func disksGetTheLowestFreeNumberOnce() throws {
+    @Test func newOSDGetsLowestFreeIDOnce() throws {
         let world = try World()
         let osds = [try world.newOSD(), try world.newOSD(), try world.newOSD(host: "nautilus")]
         #expect(osds.map(\.id.rawValue) == [0, 1, 2])
@@ -111,7 +111,7 @@ import Wire
             ("pool delete", ["pool": "rbd", "yes-i-really-really-mean-it": "true"], EPERM, "twice"),
             ("make coffee", [:], EINVAL, "'make coffee'"),
         ] as [(String, [String: String], Int32, String)])
-    func badInputIsNamed(_ words: String, _ arguments: [String: String], _ errno: Int32, _ part: String) throws {
+    func badInputIsExplained(_ words: String, _ arguments: [String: String], _ errno: Int32, _ part: String) throws {
         let world = try World()
         _ = try world.threeUp()
         let client = world.open(.client)
@@ -123,8 +123,8 @@ import Wire
         #expect(world.map.encoded == before)
     }
 
-    /// An answer over the limit could not be decoded, and the client would ask for it for ever.
-    @Test func longAnswersAreCut() throws {
+    /// The client could not decode a reply over the limit, and would retry forever.
+    @Test func longRepliesAreTruncated() throws {
         let world = try World()
         let ids = (0..<950).map(String.init).joined(separator: " ")
         #expect(ids.utf8.count <= MonitorLimits.word)
@@ -134,7 +134,7 @@ import Wire
         #expect((try? Message(decoding: message.encoded.joined)) != nil)
     }
 
-    @Test func poolsComeChangeAndGo() throws {
+    @Test func poolsAreCreatedChangedAndDeleted() throws {
         let world = try World()
         let client = world.open(.client)
         try world.command(client, 1, "osd pool create", ["pool": "images", "size": "2", "pg_num": "8"])
@@ -154,8 +154,8 @@ import Wire
         #expect(listed.map(\.minSize) == [2, 2])
     }
 
-    /// Each command is done to the pool of these bytes, also where another looks the same.
-    @Test func poolsAreToldApartByTheBytesOfTheirNames() throws {
+    /// Pool names are compared by their bytes, even if two names look the same.
+    @Test func poolNamesAreComparedByBytes() throws {
         let world = try World()
         let client = world.open(.client)
         let (one, two) = ("caf\u{e9}", "cafe\u{301}")
@@ -171,8 +171,8 @@ import Wire
         #expect(world.map.poolsInOrder.map(\.name) == ["rbd", Name(two)])
     }
 
-    /// A `min_size` of 1 would let one disk of three acknowledge writes, and 2 of 2 stops with each OSD that restarts.
-    @Test func anotherSizeOfAPoolBringsItsMinSize() throws {
+    /// A `min_size` of 1 would let one disk of three acknowledge writes. With 2 of 2, every OSD restart would stop I/O.
+    @Test func changingPoolSizeAdjustsMinSize() throws {
         let world = try World()
         let client = world.open(.client)
         func set(_ number: UInt64, _ variable: String, _ value: String) throws -> String {
@@ -182,13 +182,13 @@ import Wire
         #expect(world.map.pool(named: "rbd")?.minSize == 1)
         #expect(try set(2, "size", "3") == "set pool 'rbd' size to 3 and min_size to 2")
         #expect(world.map.pool(named: "rbd")?.minSize == 2)
-        // What was chosen stays when nothing else changes.
+        // An explicit `min_size` stays if the size does not change.
         #expect(try set(3, "min_size", "3") == "set pool 'rbd' min_size to 3")
         #expect(try set(4, "size", "3") == "set pool 'rbd' size to 3")
         #expect(world.map.pool(named: "rbd")?.minSize == 3)
     }
 
-    @Test func aCommandSentAgainIsNotExecutedAgain() throws {
+    @Test func resentCommandIsNotExecutedAgain() throws {
         let world = try World()
         let client = world.open(.client, incarnation: 42)
         let first = try world.command(client, 1, "pool create", ["pool": "images"])
@@ -198,7 +198,7 @@ import Wire
         let other = world.open(.client, incarnation: 43)
         #expect(
             try world.command(other, 1, "pool create", ["pool": "images"]).message == "pool 'images' already exists")
-        // While it is being stored, too.
+        // The same holds while the command's epoch is being stored.
         world.commitsAtOnce = false
         let request = CommandRequest(number: 2, words: ["pool", "create"], arguments: ["pool": "more"])
         world.receive(.command(request), from: back)
@@ -213,7 +213,7 @@ import Wire
         #expect(world.map.epoch == epoch.next && world.pending == nil)
     }
 
-    @Test func repliesAreKeptForTheNewestOnly() throws {
+    @Test func onlyNewestRepliesAreCached() throws {
         let world = try World()
         let client = world.open(.client)
         let names = ["srcpool": "rbd", "destpool": "images"]

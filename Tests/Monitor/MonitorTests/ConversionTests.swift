@@ -49,7 +49,7 @@ import Wire
         #expect(allowed([.done, .done, .done, .done], world, osds) == [])
     }
 
-    @Test func aHostWaitsUntilItsGroupsAreClean() throws {
+    @Test func hostWaitsUntilItsPGsAreClean() throws {
         let (world, osds) = try cluster()
         #expect(allowed([.notBegun, .notBegun, .notBegun, .notBegun], groups: [.active], world, osds) == [])
     }

@@ -9,13 +9,13 @@ import NIOPosix
 import Testing
 import Wire
 
-/// The monitor as a process runs it: its directory, its port, and a client over TCP.
+/// The monitor daemon with its directory, its port, and a client over TCP.
 @Suite struct DaemonTests {
     private func configuration(_ directory: Scratch, port: UInt16 = 0) -> MonitorConfiguration {
         MonitorConfiguration(directory: directory.path + "/mon", listen: Endpoint(host: "127.0.0.1", port: port))
     }
 
-    /// Asks a command as a client of its own.
+    /// Sends a command as a new client.
     private func ask(
         _ endpoint: Endpoint, _ words: String, _ arguments: [String: String] = [:]
     ) async throws -> (errno: Int32, message: String) {
@@ -30,7 +30,7 @@ import Wire
         return (reply.errno, reply.message)
     }
 
-    @Test func whatWasAnsweredIsThereAfterARestart() async throws {
+    @Test func acknowledgedChangeSurvivesRestart() async throws {
         let scratch = try Scratch()
         let first = MonitorDaemon(configuration(scratch))
         let serving = try await first.start()
@@ -45,8 +45,8 @@ import Wire
         #expect(await second.ended() == nil)
     }
 
-    /// Everybody's keys are in it.
-    @Test func othersCannotReadTheMaps() async throws {
+    /// The store contains all keys.
+    @Test func otherUsersCannotReadStore() async throws {
         let scratch = try Scratch()
         let daemon = MonitorDaemon(configuration(scratch))
         _ = try await daemon.start()
@@ -56,7 +56,7 @@ import Wire
         await daemon.stop()
     }
 
-    /// A monitor's directory whose log has a damaged record; the path of the log.
+    /// Creates a monitor's directory whose log has a damaged record. Returns the path of the log.
     private func damagedLog(in scratch: Scratch) async throws -> String {
         let first = MonitorDaemon(configuration(scratch))
         let serving = try await first.start()
@@ -73,11 +73,11 @@ import Wire
         return maps + "/" + log
     }
 
-    /// RocksDB opens a log without what follows a damaged record, and epochs would be made anew that others know.
-    @Test func aLogThatEndsBeforeWhatWasToldIsRefused() async throws {
+    /// RocksDB drops everything after a damaged record. The monitor would then reuse epochs that others already know.
+    @Test func logMissingPublishedEpochsIsRejected() async throws {
         let scratch = try Scratch()
         let log = try await damagedLog(in: scratch)
-        // Also the second time: the first must not leave a log that looks whole.
+        // The second start fails too: the first must not leave a log that looks intact.
         for _ in 0..<2 {
             let error = await #expect(throws: MonitorError.self) {
                 try await MonitorDaemon(configuration(scratch)).start()
@@ -86,7 +86,7 @@ import Wire
             #expect(error?.description.contains("epochs") == true)
             #expect(error?.description.contains(scratch.path + "/mon/maps") == true)
         }
-        // Who can mend the log finds everything that was in it.
+        // Once the log is repaired, everything in it is available again.
         try flipABit(inTheMiddleOf: log)
         let second = MonitorDaemon(configuration(scratch))
         let again = try await second.start()
@@ -94,8 +94,8 @@ import Wire
         await second.stop()
     }
 
-    /// There is no better copy, and somebody says that what follows is lost.
-    @Test func whatIsLeftOfTheMapsIsGoneOnFromWhenThatIsSaid() async throws {
+    /// There is no better copy, and the administrator declares the later epochs lost.
+    @Test func damagedLogIsUsedOnceLossIsAccepted() async throws {
         let scratch = try Scratch()
         _ = try await damagedLog(in: scratch)
         var accepting = configuration(scratch)
@@ -123,9 +123,9 @@ import Wire
         try file.close()
     }
 
-    /// A monitor of an earlier version has no such file, and a crash may cut off the last write to it.
+    /// A monitor of an earlier version has no such file, and a crash may tear the last write to it.
     @Test(arguments: [nil, 0, 4096] as [UInt64?])
-    func aMonitorStartsWithoutTheNoteOfItsNewestEpoch(_ torn: UInt64?) async throws {
+    func monitorStartsWithoutNewestEpochFile(_ torn: UInt64?) async throws {
         let scratch = try Scratch()
         let first = MonitorDaemon(configuration(scratch))
         let serving = try await first.start()
@@ -147,7 +147,7 @@ import Wire
         #expect(access(newest, F_OK) == 0)
     }
 
-    @Test func aDirectoryInUseIsNamedWithItsProcess() async throws {
+    @Test func directoryInUseIsReportedWithItsProcess() async throws {
         let scratch = try Scratch()
         let first = MonitorDaemon(configuration(scratch))
         _ = try await first.start()
@@ -159,7 +159,7 @@ import Wire
         await first.stop()
     }
 
-    @Test func aPortInUseIsNamed() async throws {
+    @Test func portInUseIsReported() async throws {
         let scratch = try Scratch()
         let other = try Scratch()
         let first = MonitorDaemon(configuration(scratch))
@@ -170,7 +170,7 @@ import Wire
         #expect(error?.errno == EADDRINUSE)
         #expect(error?.description.contains("\(serving.endpoint)") == true)
         await first.stop()
-        // The directory that could not be served is free again.
+        // The failed monitor has released its directory.
         let again = MonitorDaemon(configuration(other))
         _ = try await again.start()
         await again.stop()
@@ -194,8 +194,8 @@ import Wire
         #expect(missing?.errno == ENOENT)
     }
 
-    /// A creation that was cut off told nobody anything, so it begins anew.
-    @Test func anInterruptedCreationBeginsAnew() async throws {
+    /// An interrupted creation has published nothing, so it starts over.
+    @Test func interruptedCreationStartsOver() async throws {
         let scratch = try Scratch()
         #expect(mkdir(scratch.path + "/mon", 0o755) == 0)
         #expect(mkdir(scratch.path + "/mon/maps", 0o755) == 0)
@@ -207,7 +207,7 @@ import Wire
         #expect(access(scratch.path + "/mon/creating", F_OK) != 0)
     }
 
-    @Test func addressesOfOthersAreRefused() async throws {
+    @Test func wildcardAddressIsRejected() async throws {
         let scratch = try Scratch()
         var wide = configuration(scratch)
         wide.listen = Endpoint(host: "0.0.0.0", port: 0)
@@ -216,7 +216,7 @@ import Wire
     }
 }
 
-/// A directory that is gone with the test.
+/// A temporary directory that is removed after the test.
 final class Scratch {
     let path: String
 

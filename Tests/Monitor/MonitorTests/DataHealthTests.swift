@@ -4,15 +4,15 @@ import Protocol
 import Testing
 import Wire
 
-/// What status and health say of objects: how many copies are not there, which are bad, how fast they come back.
+/// What status and health report about objects: missing copies, damaged copies, and the recovery rate.
 @Suite struct DataHealthTests {
     private func status(_ world: World) throws -> ClusterStatus {
         let client = world.open(.client, incarnation: 9000 + UInt64(world.sent.count))
         return try ClusterStatus(json: try world.command(client, 1, "status").output)
     }
 
-    /// What the OSD says of the groups that it leads, changed for the first of them.
-    private func said(
+    /// The OSD's statistics of the PGs for which it is primary. `change` edits the first of them.
+    private func makeStatistics(
         _ osd: TestOSD, _ world: World, _ state: PGStatistics.State = .activeClean,
         first change: (inout PGStatistics) -> Void = { _ in }
     ) -> OSDStatistics {
@@ -28,11 +28,11 @@ import Wire
         return statistics
     }
 
-    @Test func copiesThatAreNotThereAreCounted() throws {
+    @Test func missingCopiesAreCounted() throws {
         let world = try World()
         let osds = try world.threeUp()
-        for osd in osds.dropFirst() { world.receive(.statistics(said(osd, world)), from: osd.session) }
-        let degraded = said(osds[0], world) { group in
+        for osd in osds.dropFirst() { world.receive(.statistics(makeStatistics(osd, world)), from: osd.session) }
+        let degraded = makeStatistics(osds[0], world) { group in
             group.state = [.active, .degraded, .recovering]
             group.counts.degraded = 5
             group.counts.misplaced = 3
@@ -47,14 +47,14 @@ import Wire
                 == "Degraded data redundancy: 5/1920 objects degraded (0.260 %), 1 pgs degraded")
     }
 
-    @Test func theRateIsThatOfTheLastSecondsAndTheTimeLeftFollows() throws {
+    @Test func recentRecoveryRateGivesTimeLeft() throws {
         let world = try World()
         let osds = try world.threeUp()
-        for osd in osds { world.receive(.statistics(said(osd, world)), from: osd.session) }
+        for osd in osds { world.receive(.statistics(makeStatistics(osd, world)), from: osd.session) }
         #expect(try status(world).pgmap.data.recoverySecondsLeft == nil)
         for second in 1...30 {
             world.nowMilliseconds += 1000
-            var report = said(osds[0], world) { $0.counts.degraded = 300 }
+            var report = makeStatistics(osds[0], world) { $0.counts.degraded = 300 }
             // Slow at first, then two objects of 4 MiB a second.
             report.recoveredObjects = UInt64(second < 10 ? 0 : 2 * (second - 10))
             report.recoveredBytes = report.recoveredObjects << 22
@@ -65,18 +65,18 @@ import Wire
         #expect(data.recoverySecondsLeft == 150)
     }
 
-    @Test func damagedGroupsAreNamedUntilTheyAreHealed() throws {
+    @Test func damagedPGsAreReportedUntilRepaired() throws {
         let world = try World()
         let osds = try world.threeUp()
-        for osd in osds { world.receive(.statistics(said(osd, world)), from: osd.session) }
+        for osd in osds { world.receive(.statistics(makeStatistics(osd, world)), from: osd.session) }
         #expect(try status(world).health.status == .ok)
-        var damaged = said(osds[0], world) { group in
+        var damaged = makeStatistics(osds[0], world) { group in
             group.state = [.active, .clean, .inconsistent]
             (group.scrubErrors, group.inconsistent) = (3, 2)
             group.counts.unfound = 1
         }
         let name = "\(damaged.groups[0].group)"
-        // Only what has changed is said.
+        // An incremental report has only the PGs that changed.
         damaged.isWhole = false
         damaged.groups.removeLast(damaged.groups.count - 1)
         world.receive(.statistics(damaged), from: osds[0].session)
@@ -92,19 +92,19 @@ import Wire
         let dump = try PGDump(
             json: try world.command(world.open(.client, incarnation: 1), 1, "pg dump").output)
         #expect(dump.pgStats.first { $0.pgid == name }?.statSum?.numScrubErrors == 3)
-        var healed = said(osds[0], world)
+        var healed = makeStatistics(osds[0], world)
         healed.isWhole = false
         healed.groups.removeLast(healed.groups.count - 1)
         world.receive(.statistics(healed), from: osds[0].session)
         #expect(try status(world).health.status == .ok)
     }
 
-    /// An OSD that says nonsense breaks nothing.
-    @Test func hugeNumbersAreShownAndNothingElse() throws {
+    /// Absurd statistics from an OSD must not crash the monitor.
+    @Test func hugeCountsDoNotOverflow() throws {
         let world = try World()
         let osds = try world.threeUp()
         for osd in osds {
-            var report = said(osd, world) { group in
+            var report = makeStatistics(osd, world) { group in
                 group.counts.objects = .max
                 group.counts.bytes = .max
                 group.counts.copies = 1

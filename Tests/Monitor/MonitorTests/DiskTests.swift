@@ -4,7 +4,7 @@ import Protocol
 import Testing
 import Wire
 
-/// The cluster names a disk that fails, hangs or returns wrong data.
+/// The cluster reports a disk that fails, hangs or returns wrong data.
 @Suite struct DiskTests {
     private let world: World
     private let osds: [TestOSD]
@@ -22,7 +22,7 @@ import Wire
         world.receive(.statistics(statistics), from: osds[2].session)
     }
 
-    @Test func aFailedDiskIsNamedUntilItsOSDIsRemoved() throws {
+    @Test func failedDiskIsReportedUntilItsOSDIsRemoved() throws {
         report { $0.diskFault = DiskFault(.failed, "a write failed: Input/output error") }
         let trouble = "its disk /dev/sdb failed: a write failed: Input/output error"
         #expect(world.notes.contains("osd.2 is marked down in epoch \(world.map.epoch): \(trouble)"))
@@ -35,7 +35,7 @@ import Wire
         #expect(try world.details(of: "OSD_DISK_FAILED") == nil)
     }
 
-    @Test func aDiskThatHangsIsNamedUntilItWorks() throws {
+    @Test func hangingDiskIsReportedUntilItRecovers() throws {
         report { $0.diskFault = DiskFault(.hangs, "a read takes 30 s") }
         #expect(
             try world.details(of: "OSD_DISK_FAILED") == ["osd.2 on pearl: its disk /dev/sdb hangs: a read takes 30 s"])

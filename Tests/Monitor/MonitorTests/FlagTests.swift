@@ -4,13 +4,13 @@ import Protocol
 import Testing
 import Wire
 
-/// What `osd set` stops, and what quotas do.
+/// The flags of `osd set`, and quotas.
 @Suite struct FlagCommandTests {
     private func health(_ world: World, _ client: SessionID, _ number: UInt64) throws -> HealthReport {
         try HealthReport(json: try world.command(client, number, "health").output)
     }
 
-    @Test func flagsAreSetShownAndTakenAway() throws {
+    @Test func flagsAreSetShownAndUnset() throws {
         let world = try World()
         let client = world.open(.client)
         #expect(try world.command(client, 1, "osd set", ["key": "noout"]).message == "noout is set")
@@ -26,8 +26,8 @@ import Wire
         #expect(refusal.errno == 22 && refusal.message.contains("noout"))
     }
 
-    /// They would take an epoch with nothing new for one that the monitor has lost, and end.
-    @Test func daemonsThatKnowNoFlagsFindSomethingNew() throws {
+    /// Such daemons would mistake an empty epoch for one that the monitor has lost, and exit.
+    @Test func flagEpochIsNotEmptyForOlderDaemons() throws {
         let world = try World()
         let client = world.open(.client)
         for (number, words) in ["osd set", "osd unset"].enumerated() {
@@ -39,7 +39,7 @@ import Wire
         }
     }
 
-    @Test func nobodyIsTakenForDeadButWhoSaysSo() throws {
+    @Test func nodownMarksOnlyLeavingOSDsDown() throws {
         let world = try World()
         let osds = try world.threeUp()
         let client = world.open(.client)
@@ -53,7 +53,7 @@ import Wire
         #expect(!world.map.isUp(osds[2].id), "what is known of it holds")
     }
 
-    @Test func whoStartsStaysDownOrOut() throws {
+    @Test func noupAndNoinHoldBackBootingOSD() throws {
         let world = try World()
         let client = world.open(.client)
         try world.command(client, 1, "osd set", ["key": "noup"])
@@ -68,7 +68,7 @@ import Wire
         #expect(world.map.osds[osd.id]?.isIn == true)
     }
 
-    @Test func whatIsDownForLongStaysIn() throws {
+    @Test func nooutKeepsDownOSDIn() throws {
         let world = try World()
         let osds = try world.threeUp()
         let client = world.open(.client)
@@ -89,19 +89,19 @@ import Wire
 
     // MARK: Quotas
 
-    /// Every group has so much, as its primary says.
+    /// The primaries report this usage for every PG.
     private func fill(_ world: World, _ osds: [TestOSD], objects: UInt64, bytes: UInt64) {
         for osd in osds {
-            guard case .statistics(var said) = osd.leading(world.map, .activeClean) else { continue }
-            for index in said.groups.indices {
-                (said.groups[index].counts.objects, said.groups[index].counts.bytes) = (objects, bytes)
+            guard case .statistics(var reported) = osd.leading(world.map, .activeClean) else { continue }
+            for index in reported.groups.indices {
+                (reported.groups[index].counts.objects, reported.groups[index].counts.bytes) = (objects, bytes)
             }
-            world.receive(.statistics(said), from: osd.session)
+            world.receive(.statistics(reported), from: osd.session)
         }
         world.advance(100)
     }
 
-    @Test func aPoolThatHoldsItsQuotaIsMarkedUntilItHasRoom() throws {
+    @Test func poolAtQuotaIsMarkedUntilUsageDrops() throws {
         let world = try World()
         let osds = try world.threeUp()
         let client = world.open(.client)
@@ -117,7 +117,7 @@ import Wire
         #expect(try health(world, client, 2).checks["POOL_FULL"]?.detail.first?.message.contains("'rbd'") == true)
         fill(world, osds, objects: 1, bytes: 512)
         #expect(isReached() == false)
-        // Who is over a new limit is told so at once.
+        // A pool that exceeds a new quota is marked at once.
         let fewer = ["pool": "rbd", "field": "max_objects", "val": "64"]
         #expect(try world.command(client, 3, "osd pool set-quota", fewer).errno == 0)
         #expect(isReached() == true)

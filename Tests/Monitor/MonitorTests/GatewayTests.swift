@@ -4,7 +4,7 @@ import Protocol
 import Testing
 import Wire
 
-/// Which gateways there are, whom they serve, and which are missed.
+/// Tracking of gateways, their clients and their failures.
 @Suite struct GatewayTests {
     private func report(_ name: String = "opal", _ images: [String] = []) -> GatewayReport {
         var report = GatewayReport(name: name, addresses: ["127.0.0.1:10809"])
@@ -12,9 +12,9 @@ import Wire
         return report
     }
 
-    /// What a gateway says, in a session of its own; the session.
+    /// Sends a gateway's report in a new session, and returns the session.
     @discardableResult
-    private func say(_ report: GatewayReport, _ world: World, as entity: String? = nil) throws -> SessionID {
+    private func sendReport(_ report: GatewayReport, _ world: World, as entity: String? = nil) throws -> SessionID {
         let session = world.open(.client, incarnation: UInt64(1000 + world.sent.count), as: entity)
         #expect(try world.command(session, 1, "gateway report", input: report.encoded).errno == 0)
         return session
@@ -31,7 +31,7 @@ import Wire
         return try [GatewayLine](json: try world.command(client, 1, "gateway ls").output)
     }
 
-    /// Time in which gateways say again how they are.
+    /// Advances the time while these gateways keep reporting.
     private func pass(_ seconds: Int, _ world: World, _ living: [(GatewayReport, SessionID)]) throws {
         for second in 0..<seconds {
             if second % 15 == 0 {
@@ -43,10 +43,10 @@ import Wire
         }
     }
 
-    @Test func oneThatServesIsListedWithItsClients() throws {
+    @Test func servingGatewayIsListedWithItsClients() throws {
         let world = try World()
-        try say(report("opal", ["rbd/vm1", "rbd/vm2"]), world)
-        try say(report("pearl"), world)
+        try sendReport(report("opal", ["rbd/vm1", "rbd/vm2"]), world)
+        try sendReport(report("pearl"), world)
         let lines = try gateways(world)
         #expect(lines.map(\.name) == ["opal", "pearl"] && lines.map(\.state) == ["serves", "serves"])
         #expect(lines[0].exports?.map(\.image) == ["rbd/vm1", "rbd/vm2"])
@@ -57,19 +57,19 @@ import Wire
         #expect(try status(world).health.checks["GATEWAY_DOWN"] == nil)
     }
 
-    /// An epoch for each report would be told to everybody.
-    @Test func reportsThatSayNothingNewMakeNoEpoch() throws {
+    /// An epoch for each report would be sent to all subscribers.
+    @Test func unchangedReportsCreateNoEpoch() throws {
         let world = try World()
-        let session = try say(report(), world)
+        let session = try sendReport(report(), world)
         let epoch = world.map.epoch
         try pass(120, world, [(report("opal", ["rbd/vm1"]), session)])
         #expect(world.map.epoch == epoch)
         #expect(try gateways(world)[0].exports?.count == 1)
     }
 
-    @Test func oneThatIsStoppedIsNotMissed() throws {
+    @Test func stoppedGatewayIsNotReportedDown() throws {
         let world = try World()
-        let session = try say(report(), world)
+        let session = try sendReport(report(), world)
         var last = report()
         last.isLeaving = true
         try world.command(session, 2, "gateway report", input: last.encoded)
@@ -80,10 +80,10 @@ import Wire
         #expect(try !status(world).text.contains("gateways"))
     }
 
-    @Test func oneThatIsSilentIsMissedUntilItIsBackUnderAnyLeader() throws {
+    @Test func silentGatewayStaysDownAcrossLeaderChange() throws {
         let world = try World()
-        let pearl = try say(report("pearl"), world)
-        world.core.sessionClosed(try say(report(), world))
+        let pearl = try sendReport(report("pearl"), world)
+        world.core.sessionClosed(try sendReport(report(), world))
         try pass(55, world, [(report("pearl"), pearl)])
         #expect(try status(world).health.checks["GATEWAY_DOWN"] == nil)
         #expect(try gateways(world).map(\.state) == ["awaited", "serves"])
@@ -95,52 +95,52 @@ import Wire
 
         try world.restart()
         #expect(try status(world).health.checks["GATEWAY_DOWN"]?.summary.count == 1)
-        try say(report(), world)
+        try sendReport(report(), world)
         #expect(try status(world).health.checks["GATEWAY_DOWN"] == nil)
     }
 
-    /// A host that has lost its power closes no connection.
-    @Test func oneThatSaysNothingIsMissedThoughItsSessionIsThere() throws {
+    /// A host that has lost power does not close its connections.
+    @Test func silentGatewayIsDownDespiteOpenSession() throws {
         let world = try World()
-        try say(report(), world)
+        try sendReport(report(), world)
         world.advance(45_000)
         #expect(try gateways(world)[0].state == "serves")
         world.advance(20_000)
         #expect(try status(world).health.checks["GATEWAY_DOWN"] != nil)
     }
 
-    @Test func anotherLeaderGivesAllTheTimeToComeBack() throws {
+    @Test func newLeaderRestartsGracePeriod() throws {
         let world = try World()
-        for name in ["opal", "pearl", "ruby"] { try say(report(name), world) }
+        for name in ["opal", "pearl", "ruby"] { try sendReport(report(name), world) }
         world.advance(40_000)
         try world.restart()
         world.advance(50_000)
         #expect(try status(world).health.checks["GATEWAY_DOWN"] == nil)
         #expect(try gateways(world).allSatisfy { $0.state == "awaited" })
-        let sessions = try ["opal", "pearl", "ruby"].map { (report($0), try say(report($0), world)) }
+        let sessions = try ["opal", "pearl", "ruby"].map { (report($0), try sendReport(report($0), world)) }
         try pass(120, world, sessions)
         #expect(try status(world).health.checks["GATEWAY_DOWN"] == nil)
     }
 
-    @Test func administratorsCanHaveMorePatience() throws {
+    @Test func gracePeriodIsConfigurable() throws {
         let world = try World()
         let client = world.open(.client)
         try world.command(client, 1, "config set", ["who": "mon", "name": "mon_gateway_grace", "value": "600"])
-        world.core.sessionClosed(try say(report(), world))
+        world.core.sessionClosed(try sendReport(report(), world))
         world.advance(590_000)
         #expect(try status(world).health.checks["GATEWAY_DOWN"] == nil)
         world.advance(20_000)
         #expect(try status(world).health.checks["GATEWAY_DOWN"] != nil)
     }
 
-    @Test func oneWhoseKeyWasChangedIsRefusedUntilItHasTheNewOne() throws {
+    @Test func gatewayWithRotatedKeyIsReportedRefused() throws {
         let world = try World()
         let client = world.open(.client)
         let name = "client.nbd.opal"
         try world.command(client, 1, "auth get-or-create", ["entity": name, "caps mon": "profile rbd"])
-        let session = try say(report(), world, as: name)
+        let session = try sendReport(report(), world, as: name)
         #expect(try world.command(client, 2, "auth rotate", ["entity": name]).errno == 0)
-        // As long as its session lasts it serves.
+        // The gateway serves as long as its session lasts.
         try pass(60, world, [(report(), session)])
         #expect(try status(world).health.checks["GATEWAY_REFUSED"] == nil)
         world.core.sessionClosed(session)
@@ -153,9 +153,9 @@ import Wire
         let log = try [LogReport](json: try world.command(client, 3, "log last").output)
         #expect(log.contains { $0.message == "Health check failed: 1 gateways refused (key): opal (GATEWAY_REFUSED)" })
 
-        world.core.sessionClosed(try say(report(), world, as: name))
+        world.core.sessionClosed(try sendReport(report(), world, as: name))
         #expect(try status(world).health.checks["GATEWAY_REFUSED"] == nil)
-        // With that key it would be let in.
+        // Its current key would be accepted.
         world.advance(65_000)
         #expect(try gateways(world)[0].state == "silent")
         // Without a key it is not expected back.
@@ -163,27 +163,27 @@ import Wire
         #expect(try gateways(world).isEmpty)
     }
 
-    @Test func oneThatIsGoneForGoodIsForgotten() throws {
+    @Test func removedGatewayIsForgotten() throws {
         let world = try World()
         let client = world.open(.client)
-        let session = try say(report(), world)
+        let session = try sendReport(report(), world)
         #expect(try world.command(client, 1, "gateway rm", ["name": "opal"]).errno == 16)
         #expect(try world.command(client, 2, "gateway rm", ["name": "pearl"]).errno == 2)
         world.core.sessionClosed(session)
         #expect(try world.command(client, 3, "gateway rm", ["name": "opal"]).errno == 0)
         #expect(try gateways(world).isEmpty)
-        // It was not gone.
-        try say(report(), world)
+        // The gateway was still alive.
+        try sendReport(report(), world)
         #expect(try gateways(world).map(\.state) == ["serves"])
     }
 
     @Test func takeoversAreInTheLog() throws {
         let world = try World()
-        var news = report("pearl", ["rbd/vm1"])
-        news.takeovers = [.init(image: "rbd/vm1", former: "nbd@opal:812\u{9b}")]
-        let session = try say(news, world)
-        // The answer was lost, and it asks again.
-        try world.command(session, 1, "gateway report", input: news.encoded)
+        var takeover = report("pearl", ["rbd/vm1"])
+        takeover.takeovers = [.init(image: "rbd/vm1", former: "nbd@opal:812\u{9b}")]
+        let session = try sendReport(takeover, world)
+        // The reply was lost, and the gateway resends the report.
+        try world.command(session, 1, "gateway report", input: takeover.encoded)
         let client = world.open(.client)
         let log = try [LogReport](json: try world.command(client, 1, "log last").output)
         let lines = log.map(\.message).filter { $0.contains("rbd/vm1") }
@@ -192,25 +192,25 @@ import Wire
         #expect(!audit.contains { $0.message.contains("gateway") })
     }
 
-    @Test func nobodySpeaksForAnotherThatServes() throws {
+    @Test func otherEntityCannotReportForServingGateway() throws {
         let world = try World()
         let client = world.open(.client)
         for name in ["client.opal", "client.other"] {
             try world.command(
                 client, UInt64(world.sent.count), "auth get-or-create", ["entity": name, "caps mon": "allow r"])
         }
-        try say(report(), world, as: "client.opal")
+        try sendReport(report(), world, as: "client.opal")
         var last = report("opal", ["rbd/other"])
-        try say(last, world, as: "client.other")
+        try sendReport(last, world, as: "client.other")
         last.isLeaving = true
-        try say(last, world, as: "client.other")
+        try sendReport(last, world, as: "client.other")
         #expect(try gateways(world).map(\.entity) == ["client.opal"])
         #expect(try gateways(world)[0].exports == [])
         let stranger = world.open(.client, as: "client.nobody")
         #expect(try world.command(stranger, 1, "gateway report", input: last.encoded).errno == 13)
     }
 
-    @Test func whatCannotBeReadIsRefused() throws {
+    @Test func malformedReportIsRejected() throws {
         let world = try World()
         let client = world.open(.client)
         #expect(try world.command(client, 1, "gateway report", input: Bytes("x")).errno == 22)
@@ -221,8 +221,8 @@ import Wire
         #expect(try GatewayReport(decoding: long.encoded).addresses.count == MonitorLimits.gatewayAddresses)
     }
 
-    /// Each number would be there as often as there are gateways.
-    @Test func oneGatewayTellsOfCephsClients() throws {
+    /// Otherwise each figure would appear once per gateway.
+    @Test func onlyOneGatewayReportsCephClients() throws {
         let world = try World()
         let osds = try world.threeUp()
         for osd in osds.prefix(2) {
@@ -233,7 +233,7 @@ import Wire
         }
         let client = world.open(.client, incarnation: 9000)
         var number: UInt64 = 0
-        func told(_ gateway: String?) throws -> [String] {
+        func reportedImages(_ gateway: String?) throws -> [String] {
             number += 1
             let reply = try world.command(
                 client, number, "osd images", gateway.map { ["gateway": $0] } ?? [:])
@@ -242,18 +242,18 @@ import Wire
                 String(try r.readBytes(atMost: MonitorLimits.images))
             }.sorted()
         }
-        #expect(try told(nil) == ["osd.0", "osd.1"])
-        #expect(try told("opal") == [])
+        #expect(try reportedImages(nil) == ["osd.0", "osd.1"])
+        #expect(try reportedImages("opal") == [])
         let sessions = [9001, 9002, 9003].map { world.open(.client, incarnation: $0) }
         for (name, session) in zip(["opal", "pearl", "agate"], sessions) {
             var report = report(name)
-            // It is of an earlier release, and never asks.
+            // agate runs an earlier release, which never asks.
             report.followsCephClients = name != "agate"
             #expect(try world.command(session, 1, "gateway report", input: report.encoded).errno == 0)
         }
-        #expect(try told("opal") == ["osd.0", "osd.1"])
-        #expect(try told("pearl") == [])
+        #expect(try reportedImages("opal") == ["osd.0", "osd.1"])
+        #expect(try reportedImages("pearl") == [])
         world.core.sessionClosed(sessions[0])
-        #expect(try told("pearl") == ["osd.0", "osd.1"])
+        #expect(try reportedImages("pearl") == ["osd.0", "osd.1"])
     }
 }

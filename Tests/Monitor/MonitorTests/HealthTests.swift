@@ -4,7 +4,7 @@ import Protocol
 import Testing
 import Wire
 
-/// What status says, and why.
+/// The cluster status and its health checks.
 @Suite struct HealthTests {
     private func status(_ world: World) throws -> ClusterStatus {
         let client = world.open(.client, incarnation: 9000 + UInt64(world.sent.count))
@@ -15,7 +15,7 @@ import Wire
         status.pgmap.pgsByState.map { "\($0.count) \($0.stateName)" }
     }
 
-    @Test func anEmptyClusterSaysWhatItNeeds() throws {
+    @Test func emptyClusterReportsWhatItNeeds() throws {
         let world = try World()
         let status = try status(world)
         #expect(status.fsid == "11112222-3333-4444-5555-666677778888")
@@ -29,7 +29,7 @@ import Wire
         #expect(status.monmap.mons.map { "\($0.name) \($0.addr)" } == ["a 127.0.0.1:6789"])
     }
 
-    @Test func groupsAreUnknownUntilTheirPrimaryReportsThem() throws {
+    @Test func pgsAreUnknownUntilPrimaryReports() throws {
         let world = try World()
         let osds = try world.threeUp()
         #expect(try states(status(world)) == ["64 unknown"])
@@ -42,8 +42,8 @@ import Wire
         #expect(healthy.pgmap.bytesTotal == 30 << 30 && healthy.pgmap.bytesUsed == 3 << 30)
     }
 
-    /// What served before another monitor led serves still, and nobody is led to give anything up meanwhile.
-    @Test func missingReportsAreNoAlarm() throws {
+    /// PGs keep serving when the leader changes, and no message may suggest giving up data meanwhile.
+    @Test func newLeaderWaitsForReportsBeforeWarning() throws {
         let world = try World()
         var osds = try world.threeUp()
         let gone = try world.newOSD()
@@ -59,7 +59,7 @@ import Wire
             #expect(reply.errno == 11 && reply.message.contains("waits for the reports of osd.0, osd.1, osd.2: try"))
             #expect(!reply.message.contains("really"))
         }
-        // Who says something, but not how its groups are, does not serve them.
+        // An OSD that reports, but not the states of its PGs, does not serve them.
         for index in osds.indices {
             osds[index].session = world.open(.osd(osds[index].id), incarnation: osds[index].incarnation)
         }
@@ -75,7 +75,7 @@ import Wire
         #expect(try status(world).health.checks["PG_AVAILABILITY"] != nil)
     }
 
-    @Test func aDownOSDIsNamedWithWhatWaitsForIt() throws {
+    @Test func downOSDIsReportedWithWaitingPGs() throws {
         let world = try World()
         let osds = try world.threeUp()
         for osd in osds { world.receive(osd.leading(world.map, .activeClean), from: osd.session) }
@@ -99,7 +99,7 @@ import Wire
         #expect(dump.pgStats.allSatisfy { $0.waitingFor == [2] && $0.acting.count == 2 })
     }
 
-    @Test func whatAPrimarySaidOfAnOlderActingSetDoesNotCount() throws {
+    @Test func reportOfOlderActingSetIsIgnored() throws {
         let world = try World()
         let osds = try world.threeUp()
         let old = world.map
@@ -113,7 +113,7 @@ import Wire
         #expect(peering.pgmap.waiting.allSatisfy { $0.reason.hasPrefix("is peering on osd.") })
     }
 
-    @Test func statisticsOfAnotherRunDoNotCount() throws {
+    @Test func statisticsOfOtherIncarnationAreIgnored() throws {
         let world = try World()
         var osds = try world.threeUp()
         osds[0].incarnation += 1
@@ -122,7 +122,7 @@ import Wire
     }
 
     @Test(arguments: [(8, nil), (86, "OSD_NEARFULL"), (96, "OSD_FULL")] as [(UInt64, String?)])
-    func fullOSDsAreNamed(_ percent: UInt64, _ check: String?) throws {
+    func fullOSDsAreReported(_ percent: UInt64, _ check: String?) throws {
         let world = try World()
         let osds = try world.threeUp()
         for osd in osds { world.receive(osd.leading(world.map, .activeClean), from: osd.session) }
@@ -142,8 +142,8 @@ import Wire
         }
     }
 
-    /// Whatever OSDs say of their disks, the monitor lives on and answers.
-    @Test func numbersThatNoDiskHasAreBounded() throws {
+    /// The monitor survives and answers, whatever sizes OSDs report.
+    @Test func impossibleDiskSizesAreClamped() throws {
         let world = try World()
         let osds = try world.threeUp()
         let disks: [(capacity: UInt64, used: UInt64)] = [(1, 1 << 63), (.max, .max), (0, .max)]
@@ -156,8 +156,8 @@ import Wire
         #expect(reply.errno == 0)
     }
 
-    /// What to do is said however many OSDs are full, and none of them is left uncounted.
-    @Test func whatToDoStandsBehindTheLongestList() throws {
+    /// The advice is shown however many OSDs are full, and all of them are counted.
+    @Test func adviceSurvivesTruncatedDetail() throws {
         let world = try World()
         let osds = try (0..<MonitorBounds.healthDetails + 2).map { _ in try world.newOSD() }
         for osd in osds { world.receive(.boot(osd.boot), from: osd.session) }
@@ -169,8 +169,8 @@ import Wire
         #expect(full.advice?.hasPrefix("writes that need space are refused") == true)
     }
 
-    /// A small store takes nothing more before its share in use is that of a full one.
-    @Test func whoTakesNoMoreDataIsFull() throws {
+    /// A small store rejects data before its usage reaches the full ratio.
+    @Test func osdThatRejectsDataIsFull() throws {
         let world = try World()
         let osds = try world.threeUp()
         for osd in osds { world.receive(osd.leading(world.map, .activeClean), from: osd.session) }
@@ -181,19 +181,19 @@ import Wire
         #expect(checks["OSD_FULL"]?.detail.first?.message == "osd.1 is 90 % full" && checks["OSD_NEARFULL"] == nil)
     }
 
-    /// Peers that answer late are named by those who wait for them, and so are writes that take long.
-    @Test func slowPeersAndWritesAreNamed() throws {
+    /// OSDs report peers that answer late, and writes that take long.
+    @Test func slowPeersAndWritesAreReported() throws {
         let world = try World()
         let osds = try world.threeUp()
         for osd in osds { world.receive(osd.leading(world.map, .activeClean), from: osd.session) }
-        func say(_ slow: [(Int, UInt32)], writes: UInt32, by index: Int) {
+        func report(_ slow: [(Int, UInt32)], writes: UInt32, by index: Int) {
             guard case .statistics(var statistics) = osds[index].leading(world.map, .activeClean) else { return }
             statistics.slowPeers = slow.map { OSDStatistics.SlowPeer(osd: OSDID(Int32($0)), milliseconds: $1) }
             (statistics.slowWrites, statistics.oldestWrite) = (writes, writes == 0 ? 0 : 35)
             world.receive(.statistics(statistics), from: osds[index].session)
         }
-        say([(2, 1200)], writes: 3, by: 0)
-        say([(2, 3400)], writes: 0, by: 1)
+        report([(2, 1200)], writes: 3, by: 0)
+        report([(2, 3400)], writes: 0, by: 1)
         var health = try status(world).health
         #expect(health.status == .warning)
         let pings = try #require(health.checks["OSD_SLOW_PING_TIME_BACK"])
@@ -203,14 +203,14 @@ import Wire
         let writes = try #require(health.checks["SLOW_OPS"])
         #expect(writes.summary.message == "3 slow ops, oldest one blocked for 35 sec" && writes.summary.count == 3)
         #expect(writes.detail.map(\.message) == ["osd.0 has 3 slow ops, oldest one blocked for 35 sec"])
-        // Who is down is not slow, and who has become fast again is not either.
+        // An OSD that is down or has recovered is not reported as slow.
         world.receive(osds[0].failure(of: osds[2]), from: osds[0].session)
-        say([], writes: 0, by: 0)
+        report([], writes: 0, by: 0)
         health = try status(world).health
         #expect(health.checks["OSD_SLOW_PING_TIME_BACK"] == nil && health.checks["SLOW_OPS"] == nil)
     }
 
-    @Test func tooFewHostsAreSaid() throws {
+    @Test func tooFewHostsAreReported() throws {
         let world = try World(failureDomain: .host)
         let osds = try world.threeUp()
         for osd in osds { world.receive(osd.leading(world.map, .undersized), from: osd.session) }

@@ -26,7 +26,7 @@ import Wire
 
     private func hosts() throws -> [HostReport] { try [HostReport](json: try ask("host ls").output) }
 
-    @Test func hostsAreListedWithWhatTheyHave() throws {
+    @Test func hostsAreListedWithOSDsAndUsage() throws {
         for host in ["pearl", "pearl", "opal"] { _ = try join(host) }
         let found = try hosts()
         #expect(found.map(\.host) == ["opal", "pearl"])
@@ -36,7 +36,7 @@ import Wire
         #expect(found.table.split(separator: "\n").last == "pearl  up     0-1   -        -         64  2 GiB  20 GiB")
     }
 
-    @Test func aHostIsDrainedWhenTheOthersHaveRoom() throws {
+    @Test func hostIsDrainedWhenOthersHaveCapacity() throws {
         for host in ["pearl", "opal", "onyx"] { _ = try join(host) }
         var reply = try ask("host drain", ["host": "pearl"])
         #expect(
@@ -53,17 +53,18 @@ import Wire
         #expect(try ask("host drain", ["host": "garnet"]).errno == 2)
     }
 
-    /// What others hold, and what comes to them, must fit. Versions at snapshots arrive whole, however much they share now.
-    @Test(arguments: [0, 199 << 20] as [UInt64]) func aHostIsNotDrainedWhenOthersWouldBeFull(shared: UInt64) throws {
+    /// The other OSDs must have capacity for their own data and the moved data. Snapshot clones are copied in full,
+    /// however much they share now.
+    @Test(arguments: [0, 199 << 20] as [UInt64]) func hostIsNotDrainedWhenOthersWouldBeFull(shared: UInt64) throws {
         let osds = try ["pearl", "opal", "onyx", "ruby"].map { try join($0, used: 8 << 30) }
         for osd in osds {
-            guard case .statistics(var said) = osd.leading(world.map, .activeClean) else { continue }
-            said.used = 8 << 30
-            for index in said.groups.indices {
-                said.groups[index].counts.bytes = (200 << 20) - shared
-                said.groups[index].counts.sharedBytes = shared
+            guard case .statistics(var reported) = osd.leading(world.map, .activeClean) else { continue }
+            reported.used = 8 << 30
+            for index in reported.groups.indices {
+                reported.groups[index].counts.bytes = (200 << 20) - shared
+                reported.groups[index].counts.sharedBytes = shared
             }
-            world.receive(.statistics(said), from: osd.session)
+            world.receive(.statistics(reported), from: osd.session)
         }
         let reply = try ask("host drain", ["host": "pearl"])
         #expect(reply.errno == 28 && reply.message.contains("% full: add OSDs"), "\(reply.message)")

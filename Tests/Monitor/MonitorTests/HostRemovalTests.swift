@@ -6,7 +6,7 @@ import Protocol
 import Testing
 import Wire
 
-/// `host rm`: what the host could read opens nothing after it, and no other daemon is shut out at any moment.
+/// `host rm`: every key that the host could read becomes invalid, and no other daemon is ever locked out.
 @Suite struct HostRemovalTests {
     private let world: World
     private var osds: [TestOSD] = []
@@ -50,23 +50,23 @@ import Wire
         return try HostRemovalReport(json: reply.output)
     }
 
-    /// The keys with which an entity is let in, by two attempts.
+    /// The keys that are accepted for an entity in two attempts.
     private func keys(_ entity: String) -> Set<Secret?> {
         Set([gatekeeper.admission(for: Bytes(entity))?.secret, gatekeeper.admission(for: Bytes(entity))?.secret])
     }
 
-    private func say(_ indices: [Int]) {
+    private func report(_ indices: [Int]) {
         for index in indices { world.receive(osds[index].leading(world.map, .activeClean), from: osds[index].session) }
     }
 
     private func drain() throws {
         let reply = try ask("host drain", ["host": "opal"])
         try #require(reply.errno == 0, "\(reply.message)")
-        say([0, 1, 2, 3])
+        report([0, 1, 2, 3])
     }
 
-    /// Its monitor is called `a`, so only the address tells where it is.
-    @Test func theFirstMonitorBelongsToItsHostAlsoWhenThatIsDead() throws {
+    /// Its monitor is called `a`, so only the address identifies its host.
+    @Test func firstMonitorBelongsToItsHostEvenWhenDown() throws {
         func monitors() throws -> [String: [String]] {
             let hosts = try [HostReport](json: try ask("host ls").output)
             return Dictionary(hosts.map { ($0.host, $0.monitors) }) { $1 }
@@ -78,7 +78,7 @@ import Wire
         #expect(try !world.map.isUp(OSDID(0)) && monitors() == before)
     }
 
-    @Test func aHostLosesItsKeysAndTheOthersGetNewOnes() throws {
+    @Test func removedHostLosesKeysAndOthersAreRotated() throws {
         #expect(try ask("host rm", ["host": "opal"]).message.contains("`nacre host drain opal` first"))
         try drain()
         let names = ["client.admin", "mon.a", "mon.onyx", "osd.0", "osd.2"]
@@ -86,7 +86,7 @@ import Wire
         #expect(try step().waiting == ["its daemons to be shut out"])
         #expect(keys("mon.opal") == [nil] && keys("osd.1") == [nil])
         #expect(names.map(keys) == before, "the host may still hear of new keys")
-        // The spare one of two monitors waits for a third.
+        // Of two remaining monitors, one stops voting until there is a third.
         #expect(world.map.monitors.map(\.name) == ["a"])
         #expect(try step().waiting == ["mon.opal to be shut out"])
         world.monitors.remove(at: 1)
@@ -94,19 +94,19 @@ import Wire
         let administrator = try #require(try step().administrator?.entry?.secret)
         #expect(keys("client.admin") == [administrator])
         #expect(world.map.osds[osds[1].id] == nil && world.map.crush.bucket(named: "opal") == nil)
-        // Both keys of a daemon are good until it has the new one.
+        // Both keys of a daemon are valid until it has the new one.
         for (name, old) in zip(names, before).dropFirst() {
             #expect(keys(name).count == 2 && keys(name).isSuperset(of: old), "\(name) is shut out")
         }
         let handed = world.sent.compactMap { if case .keyring(let text) = $0.message { text } else { nil } }
         #expect(handed.count == 3)
         for index in [0, 2, 3] { world.receive(.wantTickets, from: osds[index].session) }
-        say([0, 2, 3])
+        report([0, 2, 3])
         #expect(keys("osd.0").isDisjoint(with: before[3]) && keys("osd.0").count == 1)
         #expect(try step().waiting.contains("mon.onyx to take its new key"))
         for _ in 0..<10 {
             world.advance(1000)
-            say([0, 2, 3])
+            report([0, 2, 3])
         }
         let last = try step()
         #expect(last.waiting == [] && last.clients == ["client.vms"])
@@ -114,8 +114,8 @@ import Wire
         #expect(try ask("host rm", ["host": "opal"]).errno == ENOENT)
     }
 
-    /// Its connection broke before it was handed the new key: it comes again with the old one, and is handed the new one.
-    @Test func whoHasMissedItsKeyGetsItWhenItIsBack() throws {
+    /// The OSD's connection broke before it got the new key. It reconnects with the old key, and gets the new one.
+    @Test func osdThatMissedItsKeyGetsItOnReconnect() throws {
         try drain()
         _ = try step()
         world.monitors.remove(at: 1)
@@ -133,8 +133,8 @@ import Wire
         #expect(keys("osd.0").count == 1)
     }
 
-    /// It would be waited for without an end, and its old key would open the cluster.
-    @Test func whoIsGoneForGoodIsNotWaitedFor() throws {
+    /// Otherwise the removal would wait forever, and the daemon's old key would stay valid.
+    @Test func removedEntityIsNotWaitedFor() throws {
         try drain()
         _ = try step()
         world.monitors.remove(at: 1)
@@ -145,8 +145,8 @@ import Wire
         #expect(try !step().waiting.contains { $0.contains("osd.3") })
     }
 
-    /// The monitor that waits to decide is started again just now.
-    @Test func aWaitingMonitorThatIsAwayKeepsItsKey() throws {
+    /// The monitor that waits to become a voter is restarting.
+    @Test func absentStandbyMonitorKeepsItsKey() throws {
         try drain()
         let before = keys("mon.onyx")
         _ = try step()
@@ -155,7 +155,7 @@ import Wire
         #expect(keys("mon.onyx").isSuperset(of: before))
     }
 
-    @Test func nobodyIsRemovedWhileAnotherIsAway() throws {
+    @Test func removalIsRefusedWhileOtherDaemonIsDown() throws {
         try drain()
         world.core.sessionInterrupted(osds[2].session)
         #expect(try ask("host rm", ["host": "opal"]).message.contains("osd.2 is not here, and would miss its new key"))

@@ -15,7 +15,7 @@ import Testing
         world.advance(1000)
     }
 
-    /// The fewest hosts that the copies of a group lie on.
+    /// The smallest number of hosts over which any PG is spread.
     private func fewestHosts(_ world: World) throws -> Int? {
         let pool = try #require(world.map.pool(named: "rbd"))
         return world.map.placements(of: pool).map { placement in
@@ -29,7 +29,7 @@ import Testing
         return health.checks["TOO_FEW_HOSTS"]?.summary.message
     }
 
-    @Test func theThirdHostTakesACopyOfAll() throws {
+    @Test func thirdHostGetsCopyOfEveryPG() throws {
         let world = try World(failureDomain: nil)
         for _ in 0..<3 { try join(world, "north") }
         #expect(try warning(world) == nil, "nobody expects one machine to outlive itself")
@@ -42,7 +42,7 @@ import Testing
         #expect(world.notes.contains { $0.contains("copies go to different ones") })
     }
 
-    @Test func aHostThatIsTooSmallDoesNotFillUp() throws {
+    @Test func smallHostIsNotOverfilled() throws {
         let world = try World(failureDomain: nil)
         for host in ["north", "south"] { try join(world, host, used: 9 << 30) }
         try join(world, "west", capacity: 2 << 30, used: 0)
@@ -52,8 +52,8 @@ import Testing
         #expect(!world.map.crush.isOverOSDs(RuleID(0)))
     }
 
-    /// CRUSH would hardly ever choose it, and most groups would have a copy less than before.
-    @Test func aHostThatWeighsNextToNothingIsNotCountedOn() throws {
+    /// CRUSH would hardly ever choose the host, and most PGs would lose a copy.
+    @Test func hostWithTinyWeightIsNotCounted() throws {
         let world = try World(failureDomain: nil)
         for host in ["north", "south"] { try join(world, host, size: 1 << 40, capacity: 1 << 40) }
         try join(world, "west", size: 1 << 30, capacity: 10 << 30)
@@ -63,15 +63,15 @@ import Testing
         #expect(!world.map.crush.isOverOSDs(RuleID(0)))
     }
 
-    @Test func whatSomebodyChoseStays() throws {
+    @Test func explicitFailureDomainIsKept() throws {
         let world = try World(failureDomain: .osd)
         for host in ["north", "south", "west", "east"] { try join(world, host) }
         #expect(world.map.crush.isOverOSDs(RuleID(0)))
         #expect(try warning(world) == nil)
     }
 
-    /// Back to the old rule by hand: the monitor does not insist.
-    @Test func itHappensOnce() throws {
+    /// The monitor changes the rule only once, so an administrator can revert it.
+    @Test func failureDomainChangesOnlyOnce() throws {
         let world = try World(failureDomain: nil)
         let before = world.map.crush
         for host in ["north", "south", "west"] { try join(world, host) }

@@ -8,7 +8,7 @@ import Wire
 
 /// How another host joins.
 @Suite struct InvitationTests {
-    @Test func aTokenSaysAll() throws {
+    @Test func tokenRoundTrips() throws {
         let secret = try #require(Secret(Bytes("0123456789abcdef0123456789abcdef")))
         for places in ["10.1.0.5:6789", "[fd00::1]:6789,node1.example:3300"] {
             let invitation = try #require(Invitation(token: "\(places)/4f3a9c12/\(secret.text)"))
@@ -20,7 +20,7 @@ import Wire
             }
         }
     }
-    @Test func aTokenEndsAfterAnHour() throws {
+    @Test func tokenExpiresAfterOneHour() throws {
         let world = try World(endpoint: Endpoint(host: "10.0.0.1", port: 6789))
         let first = world.open(.client)
         for (number, step) in ["prepare", "require"].enumerated() {

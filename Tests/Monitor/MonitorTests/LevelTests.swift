@@ -4,14 +4,14 @@ import Protocol
 import Testing
 import Wire
 
-/// New forms wait until everyone reads them, and a while longer.
+/// The format level rises only some time after all peers support it.
 @Suite struct LevelTests {
     private static let day: UInt64 = 86_400_000
 
-    /// A cluster that release 0.1 has begun.
+    /// A cluster that was created by release 0.1.
     private func older() throws -> World { try World { $0.flags.level = .first } }
 
-    /// An OSD that was there before comes back with another program.
+    /// Restarts an OSD with a release of this level.
     private func restart(_ osd: TestOSD, _ level: FormatLevel, _ world: World) -> TestOSD {
         world.receive(.leaving(osd.id, incarnation: osd.incarnation), from: osd.session)
         world.core.sessionClosed(osd.session)
@@ -23,7 +23,7 @@ import Wire
         return next
     }
 
-    /// Time in which all OSDs stay alive.
+    /// Advances the time while all OSDs keep reporting.
     private func pass(_ milliseconds: UInt64, _ world: World, _ osds: [TestOSD]) {
         let end = world.nowMilliseconds + milliseconds
         while world.nowMilliseconds < end {
@@ -32,11 +32,11 @@ import Wire
         }
     }
 
-    @Test func aNewClusterHasTheNewestForms() throws {
+    @Test func newClusterHasNewestLevel() throws {
         #expect(try World().map.level == .newest)
     }
 
-    @Test func theLevelRisesADayAfterTheLastOldDaemonHasGone() throws {
+    @Test func levelRisesOneDayAfterLastOldDaemon() throws {
         let world = try older()
         var osds = try world.threeUp()
         osds[2] = restart(osds[2], .first, world)
@@ -53,7 +53,7 @@ import Wire
         #expect(try MapDump(json: try world.command(client, 2, "osd dump").output).requireOsdRelease == "0.2")
     }
 
-    @Test func anOldClientBeginsTheWaitAnewAndARestartedMonitorDoesNot() throws {
+    @Test func oldClientResetsWaitButMonitorRestartDoesNot() throws {
         let world = try older()
         let osds = try world.threeUp()
         pass(Self.day / 2, world, osds)
@@ -75,8 +75,8 @@ import Wire
         #expect(world.map.level == .second)
     }
 
-    /// The time while a host restarts does not count, and what was waited before it does.
-    @Test func aRestartInterruptsTheWait() throws {
+    /// The wait pauses while a host restarts, and then continues.
+    @Test func osdRestartPausesWait() throws {
         let world = try older()
         var osds = try world.threeUp()
         pass(Self.day - 7_200_000, world, osds)
@@ -93,7 +93,7 @@ import Wire
         #expect(world.map.level == .second)
     }
 
-    @Test func whatIsDownMayComeBackWithTheOldProgramUnlessItIsOut() throws {
+    @Test func downOSDBlocksLevelUnlessOut() throws {
         let world = try older()
         let client = world.open(.client)
         try world.command(client, 1, "config set", ["who": "mon", "name": "mon_level_delay", "value": "0"])
@@ -126,11 +126,11 @@ import Wire
         #expect(world.ends.count == 1, "it is not heard: \(world.ends)")
     }
 
-    /// The monitor's own store refuses a program that does not know the level: on one host nobody else could.
-    @Test func theStoreOfAMonitorRefusesOlderPrograms() throws {
+    /// The monitor's store rejects a release that does not know the level. On a single host, no peer could do so.
+    @Test func monitorStoreRejectsOlderReleases() throws {
         let world = try older()
         let key = Bytes("m/identity")
-        // The second byte is the oldest version that has to be known.
+        // The second byte is the minimum version that a reader must support.
         #expect(try world.store.value(key)?[1] == 1)
         let client = world.open(.client)
         try world.command(client, 1, "config set", ["who": "mon", "name": "mon_level_delay", "value": "0"])

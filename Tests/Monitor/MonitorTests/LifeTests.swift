@@ -4,10 +4,10 @@ import Protocol
 import Testing
 import Wire
 
-/// Who is taken for dead where events come in an unlucky order.
+/// Failure detection when events arrive in an unlucky order.
 @Suite struct LifeTests {
-    /// What others said meanwhile is heard before the tick that tells.
-    @Test func aMonitorThatWasHeldUpTakesNobodyForSilent() throws {
+    /// Reports that were queued during the pause arrive before the tick that detects it.
+    @Test func pausedMonitorMarksNoOSDDown() throws {
         let world = try World()
         let osds = try world.threeUp()
         world.nowMilliseconds += 30_000
@@ -19,7 +19,7 @@ import Wire
         #expect(osds.allSatisfy { world.map.isUp($0.id) })
     }
 
-    @Test func aSessionMayBreakWhileTheEpochThatBringsItsOSDIsStored() throws {
+    @Test func sessionLossDuringBootCommitMarksOSDDown() throws {
         let world = try World()
         let osd = try world.newOSD()
         world.commitsAtOnce = false
@@ -32,7 +32,7 @@ import Wire
         #expect(!world.map.isUp(osd.id))
     }
 
-    @Test func theEndOfAnOldSessionSaysNothingOfWhoHasAnother() throws {
+    @Test func closingOldSessionKeepsReconnectedOSDUp() throws {
         let world = try World()
         let osd = try world.threeUp()[0]
         world.core.sessionInterrupted(osd.session)
@@ -46,7 +46,7 @@ import Wire
         #expect(!world.map.isUp(osd.id))
     }
 
-    @Test func whoIsHeardAgainIsNotTakenForDeadWhenNodownEnds() throws {
+    @Test func osdThatReportedAgainStaysUpWhenNodownEnds() throws {
         let world = try World()
         let osds = try world.threeUp()
         let client = world.open(.client)

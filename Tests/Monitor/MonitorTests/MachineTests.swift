@@ -4,7 +4,7 @@ import Protocol
 import Testing
 import Wire
 
-/// Which host of the CRUSH map new OSDs of a machine come to.
+/// Which CRUSH host gets the new OSDs of a machine.
 @Suite struct MachineTests {
     private let world: World
 
@@ -21,7 +21,7 @@ import Wire
         return world.map.crush.parents(of: .init(osd)).map(\.name).joined(separator: " ")
     }
 
-    /// An OSD that 41c5f7b registered, with the name up to the first dot, starts again.
+    /// Restarts an OSD that an older version registered under the machine's name up to the first dot.
     private func restartOld(host: String, on machine: String) throws {
         let osd = try world.newOSD(host: host)
         world.receive(.boot(osd.boot), from: osd.session)
@@ -44,7 +44,7 @@ import Wire
         for placement in map.placements(of: pool) { #expect(Set(placement.up.map { $0.rawValue / 2 }).count == 3) }
     }
 
-    @Test func aHostThatTheMapKnowsKeepsItsName() throws {
+    @Test func existingHostKeepsItsName() throws {
         try restartOld(host: "node1", on: "node1.dc1.example")
         try restartOld(host: "10", on: "10.0.0.5")
         #expect(try register("node1.dc1.example") == "node1")
@@ -53,8 +53,8 @@ import Wire
         #expect(try register("10.0.0.5") == "10")
     }
 
-    /// Before an OSD of a host has started again, the first machine that it fits has it.
-    @Test func aHostOfNoKnownMachineIsTaken() throws {
+    /// Until an OSD of a host has restarted, the first machine with a matching name gets that host.
+    @Test func unclaimedHostGoesToFirstMatchingMachine() throws {
         _ = try world.newOSD(host: "node1")
         try world.command(world.open(.client), 1, "osd crush add-bucket", ["name": "node2", "type": "host"])
         for machine in ["node1", "node2"] {
@@ -64,12 +64,12 @@ import Wire
         }
     }
 
-    @Test func whatAnAdministratorSaysCounts() throws {
+    @Test func explicitHostTakesPrecedence() throws {
         #expect(try register("node1.example", host: "shelf-3") == "shelf-3")
         #expect(try register("node1.example") == "shelf-3", "one machine is one host")
         #expect(try register("node1.example", host: "shelf-4") == "shelf-4")
         #expect(try register("node1.example") == "node1.example")
-        // A disk of another machine in it does not take a host away.
+        // A disk of another machine in a host does not claim that host.
         try restartOld(host: "node2", on: "node9.example")
         #expect(try register("node2.example") == "node2")
     }

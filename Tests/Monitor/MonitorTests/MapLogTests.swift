@@ -3,7 +3,7 @@ import Monitor
 import Testing
 import Wire
 
-/// What the stored log guarantees and notices.
+/// The guarantees of the stored map log, and its detection of damage.
 @Suite struct MapLogTests {
     /// A world whose log has this many epochs.
     private func world(epochs: UInt32) throws -> World {
@@ -19,7 +19,7 @@ import Wire
         return world
     }
 
-    @Test func aLogBeginsOnce() throws {
+    @Test func logIsCreatedOnlyOnce() throws {
         let world = try World()
         let map = NewCluster(cluster: UniqueID(high: 1, low: 2)).firstMap
         let error = #expect(throws: MapLogError.self) { try MapLog.create(in: world.store, name: "b", firstMap: map) }
@@ -33,7 +33,7 @@ import Wire
     }
 
     @Test(arguments: [1, 2, 255, 256, 257, 600] as [UInt32])
-    func whatIsLoadedIsWhatWasStored(_ epochs: UInt32) throws {
+    func loadedMapEqualsStoredMap(_ epochs: UInt32) throws {
         let world = try world(epochs: epochs)
         let before = world.map.encoded
         try world.restart()
@@ -51,8 +51,8 @@ import Wire
         #expect(error?.description.contains("epoch \(epoch)") == true)
     }
 
-    /// OSDs know the epochs up to 300, and images the snapshots that were made in them.
-    @Test func theLogGoesOnBehindEpochsThatAreLost() throws {
+    /// OSDs know the epochs up to 300, and images know the snapshots that were created in them.
+    @Test func logContinuesAfterLostEpochs() throws {
         let world = try World()
         try world.log.goOn(behind: Epoch(300))
         let last = world.log.last
@@ -72,14 +72,14 @@ import Wire
         let snap = try #require(UInt64(String(reply.output)))
         try world.command(client, 2, "pool create", ["pool": "new"])
         let pool = try #require(world.map.pool(named: "new"))
-        // Each of the lost epochs may have given out as many as can wait for one.
+        // Each lost epoch may have allocated as many ids as there can be pending changes.
         let numbers = 300 * MonitorBounds.waitingChanges
         #expect(snap > numbers && pool.id > PoolID(Int64(numbers)))
     }
 
-    /// Of two monitors one decides. When it is gone, the other goes on alone only for who knows its newest epoch, and asking for that
-    /// changes nothing.
-    @Test func whoHasOnlyLearntGoesOnWhereItsEpochIsNamed() throws {
+    /// Of two monitors, one votes. When it is gone, the other continues alone only if the administrator gives its
+    /// newest epoch. A wrong epoch changes nothing.
+    @Test func nonVoterContinuesAloneGivenItsNewestEpoch() throws {
         let network = try MonitorNetwork(["a"])
         try network.add("b", join: ["a"])
         try network.start("b")
@@ -105,16 +105,16 @@ import Wire
         let log = try #require(try MapLog.open(store))
         try log.goOn(behind: newest)
         #expect(log.last > newest)
-        // Groups wait: anything may have happened meanwhile.
+        // No epochs are skipped for OSDs: PGs may have moved meanwhile.
         #expect(try log.leap(from: newest) == nil)
         let last = log.last
-        // The service is started so again.
+        // The service restarts with the same option.
         try log.goOn(behind: newest)
         #expect(log.last == last)
         try network.start("b")
         #expect(try network.command("pool create", ["pool": "second", "pg_num": "1"], at: ["b"]).errno == 0)
 
-        // The one that was gone for good comes back all the same, and has decided something else.
+        // The lost monitor returns after all, and has committed a different history.
         network.cut = [["a", "b"], ["b", "a"]]
         try network.start("a")
         #expect(try network.command("pool create", ["pool": "other", "pg_num": "1"], at: ["a"]).errno == 0)
@@ -124,8 +124,8 @@ import Wire
         for host in network.hosts.values { #expect(host.stops.isEmpty) }
     }
 
-    /// The numbers that are left out are not counted as snapshots, of which a pool may have some thousands.
-    @Test func snapshotsAreMadeBehindManyLostEpochs() throws {
+    /// The skipped ids do not count towards a pool's limit of some thousand snapshots.
+    @Test func snapshotsAreCreatedAfterManyLostEpochs() throws {
         let world = try World()
         try world.log.goOn(behind: Epoch(40_000))
         try world.restart()
@@ -139,7 +139,7 @@ import Wire
         #expect(copy.encoded == world.map.encoded)
     }
 
-    @Test func anIncrementThatDoesNotMakeItsMapIsRefused() throws {
+    @Test func incrementWithWrongChecksumIsRejected() throws {
         let world = try World()
         var increment = OSDMap.Increment(epoch: Epoch(2))
         increment.removedPools = [PoolID(1)]

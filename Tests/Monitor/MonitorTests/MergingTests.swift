@@ -5,11 +5,11 @@ import Protocol
 import Testing
 import Wire
 
-/// How the monitor leads a pool to a smaller `pg_num`: what it waits for, and what it lets go.
+/// How the monitor lowers a pool's `pg_num`: what it waits for, and when it gives up.
 @Suite struct MergingTests {
     private let pool = PoolID(1)
 
-    /// Three OSDs that are up, with all groups of the pool active and clean, and a smaller number of groups asked for.
+    /// Three OSDs that are up, and a pool whose `pg_num` was lowered to `count`.
     private func lowered(to count: UInt32) throws -> (World, [TestOSD]) {
         let world = try World()
         let osds = try world.threeUp()
@@ -19,7 +19,7 @@ import Wire
         return (world, osds)
     }
 
-    private func sayAll(_ world: World, _ osds: [TestOSD], _ change: (inout PGStatistics) -> Void = { _ in }) {
+    private func reportAll(_ world: World, _ osds: [TestOSD], _ change: (inout PGStatistics) -> Void = { _ in }) {
         let map = world.map
         for osd in osds {
             guard case .statistics(var statistics) = osd.leading(map, .activeClean) else { continue }
@@ -37,88 +37,88 @@ import Wire
 
     private func settings(_ world: World) -> Pool { world.map.pools[pool]! }
 
-    @Test func groupsAreMergedInStepsWhenAllStandStill() throws {
+    @Test func pgsMergeInStepsOnceAllArePaused() throws {
         let (world, osds) = try lowered(to: 20)
         #expect(settings(world).groupCount == 64 && settings(world).placementGroupCount == 20)
         #expect(settings(world).lowering == Pool.Lowering(target: 20))
-        // Nothing is known of the groups where they are now.
+        // The PGs have not reported from their new OSDs yet.
         world.advance(200)
         #expect(settings(world).lowering?.pending == nil)
-        sayAll(world, osds)
+        reportAll(world, osds)
         world.advance(200)
         #expect(settings(world).lowering?.pending == 32)
-        // All but one stand still.
-        sayAll(world, osds) { if $0.group.seed == 63 { $0.state = [.peering] } }
+        // All PGs but one are paused.
+        reportAll(world, osds) { if $0.group.seed == 63 { $0.state = [.peering] } }
         world.advance(200)
         #expect(settings(world).groupCount == 64)
-        sayAll(world, osds)
+        reportAll(world, osds)
         #expect(settings(world).groupCount == 32 && settings(world).merge?.epoch == world.map.epoch)
         #expect(settings(world).merge?.versions.count == 64)
         #expect(settings(world).merge?.versions[63] == Version(epoch: Epoch(2), counter: 63))
         #expect(settings(world).lowering?.pending == nil)
-        sayAll(world, osds)
+        reportAll(world, osds)
         world.advance(200)
         #expect(settings(world).lowering?.pending == 20)
-        sayAll(world, osds)
+        reportAll(world, osds)
         #expect(settings(world).groupCount == 20 && settings(world).lowering == nil)
         #expect(settings(world).merge?.versions.count == 24, "twelve groups went into twelve others")
-        sayAll(world, osds)
+        reportAll(world, osds)
         world.advance(1000)
         #expect(settings(world).groupCount == 20 && settings(world).placementGroupCount == 20)
     }
 
-    /// What was said before the groups were quiet, or of an older interval in which they were, says nothing of where they stand.
-    @Test func olderWordsDoNotCount() throws {
+    /// A report from before the pause, or from an earlier pause, does not give a PG's current version.
+    @Test func staleReportsAreIgnored() throws {
         let (world, osds) = try lowered(to: 32)
-        sayAll(world, osds)
+        reportAll(world, osds)
         world.advance(200)
         let epoch = world.map.epoch
         #expect(settings(world).lowering?.pending == 32)
-        sayAll(world, osds) { $0.interval = Epoch(epoch.rawValue - 1) }
+        reportAll(world, osds) { $0.interval = Epoch(epoch.rawValue - 1) }
         world.advance(200)
         #expect(settings(world).groupCount == 64)
     }
 
-    @Test func whatIsNotReadyServesAgainAndIsTriedLater() throws {
+    @Test func unreadyPGsResumeAndAreRetried() throws {
         let (world, osds) = try lowered(to: 32)
-        sayAll(world, osds)
+        reportAll(world, osds)
         world.advance(200)
         #expect(settings(world).lowering?.pending == 32)
         world.advance(4500)
         #expect(settings(world).lowering == Pool.Lowering(target: 32))
         #expect(world.notes.contains { $0.contains("serve again") })
         for _ in 0..<10 {
-            sayAll(world, osds)
+            reportAll(world, osds)
             world.advance(1000)
             #expect(settings(world).lowering?.pending == nil)
         }
         for _ in 0..<12 {
-            sayAll(world, osds)
+            reportAll(world, osds)
             world.advance(1000)
         }
         #expect(settings(world).groupCount == 32)
     }
 
-    @Test func groupsThatAreNotCleanAreLeftAlone() throws {
+    @Test func uncleanPGsAreNotPaused() throws {
         let (world, osds) = try lowered(to: 32)
-        sayAll(world, osds) { if $0.group.seed == 5 { $0.state = [.active, .degraded] } }
+        reportAll(world, osds) { if $0.group.seed == 5 { $0.state = [.active, .degraded] } }
         world.advance(1000)
         #expect(settings(world).lowering?.pending == nil)
     }
 
-    @Test func anOSDThatGoesDownMeanwhileStopsTheMerge() throws {
+    @Test func osdFailureAbortsMerge() throws {
         let (world, osds) = try lowered(to: 32)
-        sayAll(world, osds)
+        reportAll(world, osds)
         world.advance(200)
         world.receive(.leaving(osds[0].id, incarnation: osds[0].incarnation), from: osds[0].session)
-        sayAll(world, Array(osds[1...])) { $0.state = [.active, .undersized, .degraded] }
+        reportAll(world, Array(osds[1...])) { $0.state = [.active, .undersized, .degraded] }
         world.advance(4000)
         #expect(settings(world).groupCount == 64 && settings(world).lowering?.pending == nil)
     }
 
-    @Test func theWishMayChangeOnTheWay() throws {
+    @Test func targetCanChangeDuringMerge() throws {
         let (world, osds) = try lowered(to: 16)
-        sayAll(world, osds)
+        reportAll(world, osds)
         world.advance(200)
         #expect(settings(world).lowering?.pending == 32)
         let client = world.open(.client, incarnation: 99)
@@ -128,13 +128,13 @@ import Wire
         try world.command(client, 2, "osd pool set", ["pool": "rbd", "var": "pg_num", "val": "64"])
         #expect(settings(world).lowering == nil && settings(world).groupCount == 64)
         #expect(settings(world).placementGroupCount == 16)
-        sayAll(world, osds)
+        reportAll(world, osds)
         world.advance(200)
         #expect(settings(world).placementGroupCount == 64, "placement follows")
     }
 
-    /// Groups that come together have no places of their own: replacements of their OSDs go, and new ones are refused.
-    @Test func replacementsOfTheirOSDsGo() throws {
+    /// PGs that will merge have no placement of their own. Their upmaps are removed, and new ones are rejected.
+    @Test func upmapsOfMergingPGsAreRemoved() throws {
         let world = try World()
         _ = try world.threeUp()
         let client = world.open(.client)

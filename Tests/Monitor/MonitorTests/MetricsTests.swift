@@ -4,7 +4,7 @@ import Protocol
 import Testing
 import Wire
 
-/// What Prometheus finds.
+/// The Prometheus metrics.
 @Suite struct MetricsTests {
     /// Names that dashboards and alerts for Ceph read, and that a cluster without gateways has.
     private static let expected = """
@@ -27,7 +27,7 @@ import Wire
         try withExtendedLifetime(world) { try figures(world.core.metrics) }
     }
 
-    /// The value of each line, after a look at its form.
+    /// Checks the format of each line, and returns its value.
     private func figures(_ text: Bytes) throws -> [String: Double] {
         var (found, names): ([String: Double], Set<String>) = ([:], [])
         for line in String(text).split(separator: "\n") {
@@ -47,21 +47,21 @@ import Wire
     private func busyWorld() throws -> World {
         let world = try World()
         for osd in try world.threeUp() {
-            guard case .statistics(var said) = osd.leading(world.map, .activeClean) else { continue }
+            guard case .statistics(var reported) = osd.leading(world.map, .activeClean) else { continue }
             var performance = OSDPerformance()
             performance.commitMilliseconds = 3
             (performance.traffic.reads, performance.traffic.writtenBytes) = (7, 4096)
-            said.performance = performance
-            said.pools = [.init(pool: PoolID(1), traffic: performance.traffic)]
-            said.writes.add(300)
-            said.writes.add(7_000_000)
-            said.place = StoreLocation(directory: "/data", device: "/dev/sdb")
-            world.receive(.statistics(said), from: osd.session)
+            reported.performance = performance
+            reported.pools = [.init(pool: PoolID(1), traffic: performance.traffic)]
+            reported.writes.add(300)
+            reported.writes.add(7_000_000)
+            reported.place = StoreLocation(directory: "/data", device: "/dev/sdb")
+            world.receive(.statistics(reported), from: osd.session)
         }
         return world
     }
 
-    @Test func everyNameThatDashboardsReadIsThere() throws {
+    @Test func allDashboardMetricsAreExported() throws {
         let found = try figures(of: busyWorld())
         let names = Set(found.keys.map { String($0.prefix { $0 != "{" }) })
         for name in Self.expected { #expect(names.contains(name), "\(name) has no figure") }
@@ -75,7 +75,7 @@ import Wire
     }
 
     /// Prometheus refuses the dashboards' joins with node_exporter if a disk has several lines.
-    @Test func aDiskWithSeveralOSDsHasOneLine() throws {
+    @Test func diskWithSeveralOSDsHasOneLine() throws {
         let lines = try figures(of: busyWorld()).keys
         let disks = lines.filter { $0.hasPrefix("ceph_disk_occupation_human{") }
         #expect(disks.count == 1)
@@ -94,8 +94,8 @@ import Wire
         #expect(found["ceph_osd_op_w_latency_count{ceph_daemon=\"osd.1\"}"] == 2)
     }
 
-    /// Some alerts subtract a check from another, and never speak while it has no figure.
-    @Test func checksHaveAFigureWhileTheyFindNothing() throws {
+    /// Some alerts subtract one check from another, and never fire while it has no value.
+    @Test func passingChecksAreExportedAsZero() throws {
         let world = try busyWorld()
         func detail(_ name: String) throws -> Double? {
             try figures(of: world)[
@@ -115,7 +115,7 @@ import Wire
         #expect(String(text.text) == "# HELP a b\n# TYPE a gauge\na{pool=\"a\\\"b\\\\c\\nd é\",other=\"\"} 1\n")
     }
 
-    @Test func aLargeClusterIsToldQuickly() throws {
+    @Test func largeClusterHasBoundedMetrics() throws {
         let world = try World()
         for _ in 0..<100 {
             let osd = try world.newOSD()

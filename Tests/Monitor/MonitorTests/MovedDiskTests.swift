@@ -5,7 +5,8 @@ import Protocol
 import Testing
 import Wire
 
-/// The place of an OSD follows its machine: one that is renamed keeps its number, and a disk that moves goes to the host that has it now.
+/// An OSD's CRUSH location follows its machine. A renamed machine keeps its bucket id, and a moved disk goes to its new
+/// host.
 @Suite struct MovedDiskTests {
     private let world: World
 
@@ -38,7 +39,7 @@ import Wire
         boot.endpoint = Endpoint(host: disk.address, port: boot.endpoint.port)
         world.receive(.subscribe(have: world.map.epoch), from: disk.osd.session)
         world.receive(.boot(boot), from: disk.osd.session)
-        say([disk])
+        report([disk])
     }
 
     private func stop(_ disks: [Disk]) {
@@ -47,8 +48,8 @@ import Wire
         }
     }
 
-    /// They say how they are, as each does every second.
-    private func say(_ disks: [Disk]) {
+    /// The OSDs send their statistics, as they do every second.
+    private func report(_ disks: [Disk]) {
         world.nowMilliseconds += 100
         for disk in disks {
             guard case .statistics(var statistics) = disk.osd.statistics(world.map) else { continue }
@@ -65,7 +66,7 @@ import Wire
         return try HealthReport(json: try world.command(session, 1, "health").output)
     }
 
-    @Test func aRenamedMachineKeepsItsPlace() throws {
+    @Test func renamedMachineKeepsItsPlacement() throws {
         let disks = [try add("pearl", at: "10.0.0.1"), try add("pearl", at: "10.0.0.1")]
         let others = [try add("opal", at: "10.0.0.2"), try add("onyx", at: "10.0.0.3")]
         let pool = try #require(world.map.pool(named: "rbd"))
@@ -76,32 +77,32 @@ import Wire
         start(disks[0])
         #expect(host(disks[0]) == "pearl", "the other may still be on a machine of the old name")
         start(disks[1])
-        say(disks + others)
+        report(disks + others)
         #expect(disks.map(host) == ["garnet", "garnet"])
         #expect(bucket(disks[0])?.id == before)
         #expect(world.map.placements(of: pool).map(\.up) == places, "data moves")
         #expect(try health().checks["OSD_FLAGS"]?.detail.first?.message.hasPrefix("garnet has flags noout") == true)
-        // A disk that comes now is beside the others.
+        // A new disk joins the same host.
         let new = try add("garnet", at: "10.0.0.1")
         #expect(host(new) == "garnet")
     }
 
-    /// One OSD is started again, and the others do not know yet that their machine has another name.
-    @Test func aMachineThatIsRenamedWhileItRunsWaitsForItsLastOSD() throws {
+    /// One OSD restarts, and the others do not know the machine's new name yet.
+    @Test func hostIsRenamedAfterItsLastOSDRestarts() throws {
         let disks = [try add("pearl", at: "10.0.0.1"), try add("pearl", at: "10.0.0.1")]
         stop([disks[0]])
         disks[0].machine = "garnet"
         start(disks[0])
-        for _ in 0..<3 { say(disks) }
+        for _ in 0..<3 { report(disks) }
         #expect(disks.map(host) == ["pearl", "pearl"])
         stop([disks[1]])
         disks[1].machine = "garnet"
         start(disks[1])
-        say(disks)
+        report(disks)
         #expect(disks.map(host) == ["garnet", "garnet"])
     }
 
-    @Test func aDiskGoesToTheMachineThatHasIt() throws {
+    @Test func movedDiskJoinsItsNewHost() throws {
         let (pearl, opal) = (
             [try add("pearl", at: "10.0.0.1"), try add("pearl", at: "10.0.0.1")], try add("opal", at: "10.0.0.2")
         )
@@ -109,7 +110,7 @@ import Wire
         (pearl[0].machine, pearl[0].address) = ("opal", "10.0.0.2")
         start(pearl[0])
         #expect(host(pearl[0]) == "opal" && host(pearl[1]) == "pearl" && host(opal) == "opal")
-        // The last one takes the empty host with it.
+        // The empty host is removed with its last OSD.
         stop([pearl[1]])
         (pearl[1].machine, pearl[1].address) = ("onyx", "10.0.0.3")
         start(pearl[1])
@@ -119,7 +120,7 @@ import Wire
         #expect(world.map.crush.parents(of: onyx.id).map(\.name) == ["default"])
     }
 
-    @Test func aDiskTakesAllItsOSDsAlong() throws {
+    @Test func sharedDiskMovesWithAllItsOSDs() throws {
         let shared = [
             try add("pearl", at: "10.0.0.1", sharing: "a"), try add("pearl", at: "10.0.0.1", sharing: "a"),
         ]
@@ -130,7 +131,7 @@ import Wire
             (disk.machine, disk.address) = ("opal", "10.0.0.2")
             start(disk)
         }
-        say(shared + others)
+        report(shared + others)
         #expect(shared.map { bucket($0)?.id } == [before.id, before.id] && host(shared[0]) == "opal-a")
         #expect(world.map.crush.parents(of: before.id).map(\.name) == ["opal"])
         // If the machine is renamed, its disks are, too.
@@ -139,23 +140,23 @@ import Wire
             disk.machine = "garnet"
             start(disk)
         }
-        say(shared + others)
+        report(shared + others)
         #expect(host(shared[0]) == "garnet-a" && bucket(shared[0])?.id == before.id)
     }
 
-    /// Its machine is new to the cluster, and the old one lives on without it.
-    @Test func aDiskInANewMachineLeavesTheOthers() throws {
+    /// The disk's machine is new to the cluster, and the old machine keeps running.
+    @Test func diskInNewMachineLeavesOldHost() throws {
         let disks = [try add("pearl", at: "10.0.0.1"), try add("pearl", at: "10.0.0.1")]
         stop([disks[0]])
         (disks[0].machine, disks[0].address) = ("opal", "10.0.0.2")
         start(disks[0])
         #expect(host(disks[0]) == "pearl", "what the other said last was said before")
-        say(disks)
-        say(disks)
+        report(disks)
+        report(disks)
         #expect(disks.map(host) == ["opal", "pearl"])
     }
 
-    @Test func aPlaceThatSomebodyChoseStays() throws {
+    @Test func explicitLocationIsKept() throws {
         let disks = [
             try add("pearl", at: "10.0.0.1", host: "shelf"), try add("opal", at: "10.0.0.2"),
             try add("onyx", at: "10.0.0.3"),
@@ -163,15 +164,15 @@ import Wire
         stop([disks[0]])
         (disks[0].machine, disks[0].address) = ("opal", "10.0.0.2")
         start(disks[0])
-        say(disks)
+        report(disks)
         #expect(host(disks[0]) == "shelf")
         #expect(world.map.osds[disks[0].osd.id]?.machine == "opal")
         let check = try #require(try health().checks["OSD_SHARED_MACHINE"])
         #expect(check.detail.map(\.message) == ["the machine at 10.0.0.2 has osd.0 of host shelf, osd.1 of host opal"])
     }
 
-    /// Daemons of earlier releases did not say on what machine they run, and monitors of 0.1 moved nothing when they did.
-    @Test func theFirstStartAfterAnUpgradeMovesNothing() throws {
+    /// Daemons of earlier releases did not report their machine, and monitors of 0.1 moved nothing when they did.
+    @Test func firstStartAfterUpgradeMovesNothing() throws {
         let world = try World(failureDomain: .host)
         let osds = try ["pearl", "opal", "onyx"].map { try world.newOSD(host: $0) }
         let crush = world.map.crush
@@ -185,22 +186,22 @@ import Wire
         #expect(world.map.crush == crush)
     }
 
-    @Test func twoMachinesOfOneNameAreNamed() throws {
+    @Test func duplicateMachineNamesAreReported() throws {
         let disks = [
             try add("debian", at: "10.0.0.1"), try add("debian", at: "10.0.0.2"), try add("pearl", at: "10.0.0.3"),
         ]
         let check = try #require(try health().checks["HOST_NAME_SHARED"])
         #expect(check.detail.map(\.message) == ["machines called debian in host debian are at 10.0.0.1, 10.0.0.2"])
-        // One that gets a name that another has does not join it.
+        // A machine that takes another machine's name does not join its host.
         stop([disks[2]])
         disks[2].machine = "debian"
         start(disks[2])
         #expect(host(disks[2]) == "pearl")
-        // With a name of its own a machine is a host.
+        // A machine with a unique name gets its own host.
         stop([disks[1]])
         disks[1].machine = "opal"
         start(disks[1])
-        for _ in 0..<2 { say(disks) }
+        for _ in 0..<2 { report(disks) }
         #expect(disks.map(host) == ["debian", "opal", "pearl"])
         #expect(try health().checks["OSD_SHARED_MACHINE"] == nil)
     }

@@ -4,7 +4,7 @@ import Protocol
 import Testing
 import Wire
 
-/// Monitors whose addresses change say so themselves, and the others decide it.
+/// A monitor announces its new address, and the quorum commits it.
 @Suite struct MovedMonitorTests {
     private func network(_ names: [String] = ["a", "b", "c"]) throws -> MonitorNetwork {
         let network = try MonitorNetwork(names)
@@ -12,7 +12,7 @@ import Wire
         return network
     }
 
-    /// Where the map has them, as one of them knows it.
+    /// The monitors' ports in the map of one monitor.
     private func ports(_ network: MonitorNetwork, at name: String = "a") -> [UInt16] {
         network.hosts[name]!.monitor!.map.monitors.map(\.endpoint.port)
     }
@@ -21,7 +21,7 @@ import Wire
         try network.command("pool create", ["pool": pool, "pg_num": "1"], at: names).errno == 0
     }
 
-    @Test func oneAfterTheOther() throws {
+    @Test func monitorsMoveOneAtATime() throws {
         let network = try network()
         for (number, name) in ["a", "b", "c"].enumerated() {
             try network.move(name)
@@ -36,14 +36,14 @@ import Wire
         #expect(try decides(network, "new"))
     }
 
-    /// Each is told where the first of them is; in any order.
-    @Test(arguments: [["a", "b", "c"], ["c", "b", "a"], ["b", "c", "a"]]) func allAtOnce(_ order: [String]) throws {
+    /// Each monitor is given the address of the first. The order does not matter.
+    @Test(arguments: [["a", "b", "c"], ["c", "b", "a"], ["b", "c", "a"]]) func allMoveAtOnce(_ order: [String]) throws {
         let network = try network()
         for name in order { network.kill(name) }
         for name in order { try network.move(name, join: name == order[0] ? [] : [order[0]]) }
         #expect(network.run(atMost: 10_000) { ports(network) == [197, 198, 199] } != nil, "\(ports(network))")
         #expect(try decides(network, "new"))
-        // What they were told is not needed again.
+        // That address is not needed again.
         for name in order { network.kill(name) }
         for name in order {
             network.hosts[name]!.join = []
@@ -53,23 +53,23 @@ import Wire
         #expect(try decides(network, "other"))
     }
 
-    /// The others decide while one has not moved yet, or is away.
-    @Test func nothingIsLostWhileOneIsAway() throws {
+    /// The others keep their quorum while one has not moved yet, or is down.
+    @Test func monitorsMoveWhileOneIsDown() throws {
         let network = try network()
         network.kill("c")
         try network.move("a")
         try network.move("b", join: ["a"])
         #expect(network.run(atMost: 10_000) { ports(network) == [197, 198, 99] } != nil)
         #expect(try decides(network, "new"))
-        // It finds one of them by itself only where it is told.
+        // It finds the others only through the address that it is given.
         try network.move("c", join: ["b"])
         #expect(network.run(atMost: 10_000) { ports(network, at: "c") == [197, 198, 199] } != nil)
         network.kill("b")
         #expect(try decides(network, "other", at: ["c"]))
     }
 
-    /// One decides alone, and the other host follows: it is found again by where it said it is.
-    @Test func whoDecidesAloneFindsItsFollower() throws {
+    /// One monitor votes, and the other follows. The follower is found again at the address that it announced.
+    @Test func soleVoterFindsItsFollower() throws {
         let network = try network(["a"])
         let primed = try network.command("auth volunteer", ["name": "b", "address": "127.0.0.1:98"])
         #expect(primed.errno == 0)
@@ -86,8 +86,8 @@ import Wire
         #expect(network.run(atMost: 4000) { ports(network, at: "b") == [297] } != nil)
     }
 
-    /// A monitor has one vote, whatever it says.
-    @Test func nobodyVotesWithTheKeyOfAnother() throws {
+    /// A monitor has one vote, whatever it claims.
+    @Test func monitorCannotVoteWithAnotherKey() throws {
         let network = try network()
         network.kill("a")
         network.kill("b")

@@ -5,9 +5,9 @@ import Protocol
 import Testing
 import Wire
 
-/// Checks of the health that somebody does not want to hear of.
+/// Muted health checks.
 @Suite struct MuteTests {
-    /// Two of three OSDs, and one that is down.
+    /// Three OSDs, of which one is down.
     private func oneDown() throws -> (world: World, osds: [TestOSD], client: SessionID) {
         let world = try World()
         let osds = try world.threeUp()
@@ -20,7 +20,7 @@ import Wire
         return try HealthReport(json: try world.command(client, 1, "health").output)
     }
 
-    /// Time passes in which those that are up say so.
+    /// Advances the time while the OSDs that are up keep reporting.
     private func pass(_ seconds: Int, _ world: World, _ osds: [TestOSD]) {
         for _ in 0..<(seconds / 5) {
             world.advance(5000)
@@ -30,7 +30,7 @@ import Wire
         }
     }
 
-    @Test func whatIsMutedDoesNotCountUntilItsTimeIsOver() throws {
+    @Test func mutedCheckIsIgnoredUntilMuteExpires() throws {
         let (world, osds, client) = try oneDown()
         for code in ["OSD_DOWN", "PG_AVAILABILITY", "PG_DEGRADED"] {
             #expect(
@@ -46,7 +46,7 @@ import Wire
         #expect(later.status == .warning && later.mutes == [])
     }
 
-    @Test func moreThanThereWasCountsAgain() throws {
+    @Test func worseningCheckIsUnmuted() throws {
         let (world, osds, client) = try oneDown()
         try world.command(client, 1, "health mute", ["code": "OSD_DOWN"])
         #expect(try health(world).checks["OSD_DOWN"]?.muted == true)
@@ -54,8 +54,8 @@ import Wire
         #expect(try health(world).checks["OSD_DOWN"]?.muted == false)
     }
 
-    /// Without --sticky a mute is over when what it was for is.
-    @Test(arguments: [true, false]) func aMuteEndsWithItsReason(_ isSticky: Bool) throws {
+    /// Without --sticky, a mute ends when its check clears.
+    @Test(arguments: [true, false]) func muteEndsWhenCheckClearsUnlessSticky(_ isSticky: Bool) throws {
         let (world, osds, client) = try oneDown()
         try world.command(client, 1, "health mute", ["code": "OSD_DOWN", "sticky": isSticky ? "true" : "false"])
         world.receive(.boot(osds[2].boot), from: osds[2].session)
@@ -72,7 +72,7 @@ import Wire
             (["code": "OSD_DOWN", "ttl": "soon"], EINVAL, "h, d or w"),
             (["code": "OSD_DOWN", "ttl": "99999999999999999999w"], EINVAL, "span"),
         ] as [([String: String], Int32, String)])
-    func whatMakesNoSenseIsRefused(_ arguments: [String: String], _ errno: Int32, _ part: String) throws {
+    func invalidArgumentsAreRejected(_ arguments: [String: String], _ errno: Int32, _ part: String) throws {
         let (world, _, client) = try oneDown()
         let reply = try world.command(client, 1, "health mute", arguments)
         #expect(reply.errno == errno && reply.message.contains(part), "\(reply.message)")

@@ -5,7 +5,7 @@ import Protocol
 import Testing
 import Wire
 
-/// What a monitor makes of others that say what no true one would: nothing of it ends it, or keeps it from deciding.
+/// Invalid messages from other monitors neither crash a monitor nor stop the quorum.
 @Suite struct OddMessageTests {
     private func three() throws -> MonitorNetwork {
         let network = try MonitorNetwork(["a", "b", "c"])
@@ -19,8 +19,8 @@ import Wire
         for host in network.hosts.values { #expect(host.stops.isEmpty, "\(host.name), \(context)") }
     }
 
-    /// Of the machine of the monitor with this number.
-    private func agree(_ number: UInt32, _ message: ConsensusMessage) -> Bytes {
+    /// Encodes a consensus message from the monitor with this number.
+    private func consensus(_ number: UInt32, _ message: ConsensusMessage) -> Bytes {
         Bytes.encoding { writer in
             writer.writeU8(2)
             writer.writeU32(number)
@@ -28,8 +28,8 @@ import Wire
         }
     }
 
-    /// b is no leader, and knows the ballot in which a leads.
-    @Test(arguments: ["a", "c"]) func entriesThatDoNotFollowAreDropped(_ victim: String) throws {
+    /// b is not the leader, and knows the ballot in which a leads.
+    @Test(arguments: ["a", "c"]) func invalidEntriesAreDropped(_ victim: String) throws {
         let network = try three()
         #expect(network.leader == "a")
         let epoch = network.hosts[victim]!.monitor!.map.epoch
@@ -44,13 +44,13 @@ import Wire
             for round in 1...4 as ClosedRange<UInt64> {
                 let promise = ConsensusMessage.promise(
                     Ballot(round: round, member: MemberID(1)), committed: epoch, accepted: accepted)
-                network.say(agree(2, promise), from: "b", to: victim)
+                network.inject(consensus(2, promise), from: "b", to: victim)
             }
             for message in [
                 .entries(after: epoch, [entry]), .entries(after: .none, [entry, entry, entry]),
                 .begin(accepted, run: 5), .fetch(after: .none),
             ] as [ConsensusMessage] {
-                network.say(agree(2, message), from: "b", to: victim)
+                network.inject(consensus(2, message), from: "b", to: victim)
             }
         }
         #expect(network.hosts[victim]!.monitor!.map.epoch == epoch)
@@ -59,11 +59,11 @@ import Wire
         try expectDecisions(network, "of \(victim)")
     }
 
-    /// A ballot that is too high for others to follow would end all deciding, also after a restart.
-    @Test func nobodyIsLedToTheLastBallot() throws {
+    /// A ballot that no other can exceed would stop the quorum, even after a restart.
+    @Test func highestBallotDoesNotStopQuorum() throws {
         let network = try three()
         let last = Ballot(round: 1 << 62, member: MemberID(2))
-        for name in ["a", "c"] { network.say(agree(2, .collect(last, run: 5)), from: "b", to: name) }
+        for name in ["a", "c"] { network.inject(consensus(2, .collect(last, run: 5)), from: "b", to: name) }
         network.run(3000)
         for name in ["a", "b", "c"] {
             network.kill(name)
@@ -72,11 +72,11 @@ import Wire
         try expectDecisions(network, "after a ballot of round 2^62")
     }
 
-    /// Every kind of message, with numbers changed to odd ones.
-    @Test(arguments: 1...6 as ClosedRange<UInt64>) func anyMessageWithOddNumbers(_ seed: UInt64) throws {
+    /// Every kind of message, with fields set to extreme values.
+    @Test(arguments: 1...6 as ClosedRange<UInt64>) func extremeValuesDoNotStopQuorum(_ seed: UInt64) throws {
         var random = SplitMix(state: seed)
         let network = try three()
-        // So that all kinds are said.
+        // Makes the monitors send every kind of message.
         #expect(try network.command("pool create", ["pool": "first", "pg_num": "1"], at: ["b"]).errno == 0)
         network.kill("c")
         #expect(try network.command("pool create", ["pool": "second", "pg_num": "1"], at: ["a"]).errno == 0)
@@ -91,7 +91,7 @@ import Wire
         for _ in 0..<20 {
             for (_, sample) in samples {
                 let victim = random.next() % 2 == 0 ? "a" : "c"
-                network.say(changed(sample, &random), from: "b", to: victim)
+                network.inject(changed(sample, &random), from: "b", to: victim)
             }
             network.run(random.next() % 300)
         }
@@ -100,7 +100,7 @@ import Wire
 
     private func changed(_ bytes: Bytes, _ random: inout SplitMix) -> Bytes {
         var array = bytes.array
-        // What decides whose the message is stays.
+        // The bytes that identify the sender are not randomised.
         let start = array[0] == 2 ? 11 : 1
         if array[0] == 2 { array.replaceSubrange(1..<5, with: [2, 0, 0, 0]) }
         for _ in 0...random.next() % 2 where array.count > start {
@@ -113,10 +113,10 @@ import Wire
     }
 }
 
-/// What OSDs and clients say to the monitor that leads, by way of another.
+/// Invalid messages from OSDs and clients, forwarded to the leader by another monitor.
 @Suite struct OddClientTests {
     @Test(arguments: [0, 1, .max, 1 << 31, 1 << 63] as [UInt64])
-    func clientsOfOthersSayOddThings(_ odd: UInt64) throws {
+    func forwardedExtremeValuesAreHarmless(_ odd: UInt64) throws {
         let network = try MonitorNetwork(["a", "b", "c"])
         try #require(network.run(atMost: 4000) { network.leader == "a" } != nil)
         let disk = UniqueID(high: 1, low: 2)
@@ -140,7 +140,7 @@ import Wire
             statistics.groups = [group]
             let failure = OSDFailure(
                 reporter: id, target: OSDID(Int32(bitPattern: small)), incarnation: odd)
-            // An epoch that a monitor can have decided says that this one has lost it.
+            // A plausible epoch would mean that this monitor has lost it.
             let epoch = small == 1 ? Epoch(1) : Epoch(max(small, 1 << 31 + 1))
             for message in [
                 .subscribe(have: epoch), .wantTickets,

@@ -5,7 +5,7 @@ import Protocol
 import Testing
 import Wire
 
-/// A monitor's disk is set back to an older copy, or a machine with one runs beside it: it does not know what it has promised since.
+/// A monitor's disk is rolled back, or a clone runs with an older copy. That monitor has lost its later promises.
 @Suite struct OlderCopyTests {
     private func three() throws -> MonitorNetwork {
         let network = try MonitorNetwork(["a", "b", "c"])
@@ -17,14 +17,14 @@ import Wire
         #expect(try network.command("pool create", ["pool": pool, "pg_num": "1"], at: names).errno == 0)
     }
 
-    /// Too few decide anything.
+    /// Expects that these monitors have no quorum.
     private func expectNoDecision(_ network: MonitorNetwork, at names: [String]) {
         #expect(throws: WireError.self) {
             try network.command("pool create", ["pool": "none", "pg_num": "1"], at: names, within: 5000)
         }
     }
 
-    @Test func itDecidesNothingUntilTheOthersTakeItAnew() throws {
+    @Test func rolledBackMonitorVotesOnlyAfterReadmission() throws {
         let network = try three()
         let copy = try network.copy(of: "b")
         try create(network, "first")
@@ -32,7 +32,7 @@ import Wire
         network.run(1000)
         network.kill("c")
         try network.restore("b", copy)
-        // It could help to decide other epochs in the place of those that it has forgotten.
+        // Its vote could replace the epochs that it has forgotten.
         expectNoDecision(network, at: ["a", "b"])
         #expect(network.hosts["b"]!.notes.contains { $0.contains("is an older copy") })
 
@@ -47,8 +47,8 @@ import Wire
         #expect(pools.isSuperset(of: ["first", "second", "third"]))
     }
 
-    /// Also when those that remember it have started anew since.
-    @Test func whatIsRememberedOutlivesARestart() throws {
+    /// The rollback is detected even if the other monitors have restarted since.
+    @Test func watermarksSurviveRestart() throws {
         let network = try three()
         let copy = try network.copy(of: "b")
         for number in 0..<3 {
@@ -63,8 +63,8 @@ import Wire
         try create(network, "last")
     }
 
-    /// The true one decides as before.
-    @Test func aCloneWithAnOlderDiskIsNamedAndStandsInNobodysWay() throws {
+    /// The original keeps voting.
+    @Test func staleCloneIsReportedAndHarmless() throws {
         let network = try three()
         try network.copy("b", to: "d")
         try create(network, "first")
@@ -84,8 +84,8 @@ import Wire
         expectNoDecision(network, at: ["a", "d"])
     }
 
-    /// A monitor that was only away has forgotten nothing.
-    @Test func whoComesBackWithItsDiskKeepsItsNumber() throws {
+    /// A monitor that was only down has forgotten nothing.
+    @Test func restartedMonitorKeepsItsNumber() throws {
         let network = try three()
         for number in 0..<6 {
             let name = ["a", "b", "c"][number % 3]
@@ -97,9 +97,9 @@ import Wire
         #expect(network.hosts["a"]!.monitor!.map.monitors.map(\.number) == [1, 2, 3])
     }
 
-    // MARK: A copy from a time when the monitor decided alone
+    // MARK: A copy from when the monitor was the only voter
 
-    /// Three monitors, and a disk of the first from before the others came.
+    /// Three monitors, and a copy of the first one's disk from before the others joined.
     private func grown() throws -> (MonitorNetwork, KeyBatch) {
         let network = try MonitorNetwork(["a"], address: "10.0.0.1")
         try create(network, "old")
@@ -120,18 +120,18 @@ import Wire
         String(try network.command("osd pool ls", at: ["a"]).output)
     }
 
-    @Test func itLearnsBeforeItAnswers() throws {
+    @Test func rolledBackMonitorCatchesUpBeforeAnswering() throws {
         let (network, copy) = try grown()
         try network.restore("a", copy)
         #expect(try pools(network).contains("new"))
-        // Nobody can tell where no other is there.
+        // Without another monitor, the rollback cannot be detected.
         network.kill("b")
         network.kill("c")
         try network.restore("a", copy)
         #expect(try !pools(network).contains("new"))
     }
 
-    @Test func itAnswersNobodyOnceItHasHeardOfMore() throws {
+    @Test func monitorRefusesClientsAfterSeeingNewerEpoch() throws {
         let (network, copy) = try grown()
         network.kill("b")
         network.kill("c")
@@ -142,7 +142,7 @@ import Wire
             let client = network.ask("a", "osd pool ls")
             network.run(atMost: 10_000) { network.refusal(client) != nil || network.reply(client) != nil }
             #expect(network.refusal(client)?.contains("knows epoch 50, and the maps of mon.a end at") == true)
-            // It remembers that.
+            // It remembers this across a restart.
             network.run(100)
             network.kill("a")
             try network.start("a")
@@ -155,9 +155,9 @@ import Wire
         #expect(try pools(network).contains("new"))
     }
 
-    /// A monitor that joins knows nobody's key at first. Another one that was refused shows it the key of the new monitor, which may know all
-    /// keys by then.
-    @Test func aKeyThatWasShownTooLateSeparatesNobody() throws {
+    /// A joining monitor knows no keys at first. A monitor that it has rejected then offers it the joining monitor's
+    /// own key, although it may know all keys by then.
+    @Test func lateBorrowedKeyDoesNotPartitionMonitors() throws {
         let (network, _) = try grown()
         network.kill("c")
         for name in ["a", "b"] { network.hosts[name]!.borrows = ["c"] }

@@ -4,7 +4,7 @@ import Protocol
 import Testing
 import Wire
 
-/// OSDs come up with older copies of their disks: the monitors remember how far the journals of these had come.
+/// OSDs boot with older copies of their disks. The monitors detect this from the journal positions that they remember.
 @Suite struct OlderDiskTests {
     private let world: World
     private let osd: TestOSD
@@ -16,8 +16,8 @@ import Wire
 
     private var record: OSDRecord { world.map.osds[osd.id]! }
 
-    /// The OSD says how far its journal has come.
-    private func say(_ journalEnd: UInt64) {
+    /// The OSD reports the end of its journal.
+    private func report(_ journalEnd: UInt64) {
         var statistics = OSDStatistics(
             id: osd.id, incarnation: record.incarnation, epoch: world.map.epoch, capacity: 10, used: 1, groups: [])
         statistics.journalEnd = journalEnd
@@ -26,7 +26,7 @@ import Wire
 
     private func stop() { world.receive(.leaving(osd.id, incarnation: record.incarnation), from: osd.session) }
 
-    /// Its next run, with a disk whose journal ends there.
+    /// Boots the next incarnation, with a journal that ends at `journalEnd`.
     private func start(_ journalEnd: UInt64, known: KnownEpoch? = nil, host: String = "127.0.0.1") {
         var boot = osd.boot
         boot.incarnation = record.incarnation + 1
@@ -34,41 +34,41 @@ import Wire
         (boot.journalEnd, boot.endpoint.host) = (journalEnd, host)
         let session = world.open(.osd(osd.id), incarnation: boot.incarnation)
         world.receive(.boot(boot), from: session)
-        // One that was up goes down first, and asks again.
+        // An OSD that was up is marked down first, and boots again.
         if record.incarnation != boot.incarnation { world.receive(.boot(boot), from: session) }
     }
 
     private var wasSetBack: Bool { record.isUp && record.setBackAt == record.upFrom }
 
-    @Test func groupsAreToldOfAnOlderCopy() throws {
-        say(100)
+    @Test func rollbackIsRecordedInMap() throws {
+        report(100)
         stop()
         start(100)
         #expect(record.isUp && record.setBackAt == .none)
-        say(120)
+        report(120)
         stop()
         start(119)
         #expect(wasSetBack)
         let log = try world.command(world.open(.client), 1, "log last").output
         #expect(String(log).contains("osd.0 comes back with an older copy of its disk"))
-        // What it has from there on is its own.
+        // From then on, this copy counts as current.
         stop()
         start(119)
         #expect(record.isUp && !wasSetBack)
     }
 
-    /// All were stopped at the same time.
-    @Test func whatIsKeptOutlivesTheMonitor() throws {
-        say(100)
+    /// All daemons were stopped at the same time.
+    @Test func journalEndSurvivesMonitorRestart() throws {
+        report(100)
         world.advance(900_000)
         try world.restart()
         start(99)
         #expect(wasSetBack)
     }
 
-    /// The monitor that led goes with the OSD.
-    @Test func whatIsKeptWithAnotherOSDOutlivesTheMonitor() throws {
-        say(100)
+    /// The leader stops together with the OSD.
+    @Test func journalEndIsStoredWithAnotherOSDsEpoch() throws {
+        report(100)
         let other = try world.newOSD()
         world.receive(.boot(other.boot), from: other.session)
         try world.restart()
@@ -76,10 +76,10 @@ import Wire
         #expect(wasSetBack)
     }
 
-    /// A running virtual machine is set back to a snapshot with its memory: the run of the OSD is the same.
-    @Test(arguments: [true, false]) func aMachineThatIsSetBackWithItsMemoryIsNoticed(isSameLeader: Bool) throws {
-        say(100)
-        say(101)
+    /// A running virtual machine is rolled back to a snapshot with its memory, so the OSD's incarnation is the same.
+    @Test(arguments: [true, false]) func rollbackWithMemoryIsDetected(isSameLeader: Bool) throws {
+        report(100)
+        report(101)
         #expect(record.isUp)
         if !isSameLeader {
             #expect(try world.command(world.open(.client), 1, "osd set", ["key": "noout"]).errno == 0)
@@ -95,40 +95,40 @@ import Wire
         (boot.known, boot.journalEnd) = (KnownEpoch(world.map), 100)
         world.receive(.boot(boot), from: session)
         #expect(wasSetBack)
-        // It goes on from there.
+        // The OSD continues from that position.
         world.receive(.statistics(statistics), from: session)
         #expect(record.isUp)
     }
 
-    /// A monitor that was cut off passes on what an OSD has told it before it went to another one.
-    @Test func aReportThatComesLateSaysNothing() {
-        say(100)
+    /// A partitioned monitor forwards a report that the OSD sent before it switched to another monitor.
+    @Test func lateReportIsIgnored() {
+        report(100)
         let session = world.open(.osd(osd.id), incarnation: osd.incarnation)
         var statistics = OSDStatistics(
             id: osd.id, incarnation: osd.incarnation, epoch: world.map.epoch, capacity: 10, used: 1, groups: [])
         statistics.journalEnd = 120
         world.receive(.statistics(statistics), from: session)
-        say(101)
+        report(101)
         #expect(record.isUp)
         statistics.journalEnd = 119
         world.receive(.statistics(statistics), from: session)
         #expect(!record.isUp)
     }
 
-    @Test func anOlderCopyOnAnotherHostIsRefused() {
+    @Test func olderCopyOnAnotherHostIsRejected() {
         let before = KnownEpoch(world.map)
         stop()
         start(90)
-        say(100)
+        report(100)
         stop()
         start(99, host: "10.0.0.2")
         #expect(!record.isUp)
-        // The disk itself may move, also when it was killed before it had noted that it was up.
+        // The disk itself may move, even if the OSD was killed before it recorded that it was up.
         start(100, known: before, host: "10.0.0.2")
         #expect(record.isUp && !wasSetBack)
     }
 
-    @Test func whoDoesNotKnowThatItWasUpComesBackOnItsHost() throws {
+    @Test func osdUnawareOfLastBootReturnsOnSameHost() throws {
         let before = KnownEpoch(world.map)
         stop()
         start(0)
@@ -138,8 +138,8 @@ import Wire
         #expect(record.isUp && record.setBackAt == .none)
     }
 
-    @Test func whatIsDeclaredLostIsNotAskedFor() throws {
-        say(100)
+    @Test func lostOSDIsNotCheckedForRollback() throws {
+        report(100)
         stop()
         let arguments = ["ids": "\(osd.id.rawValue)", "yes-i-really-mean-it": "true"]
         #expect(try world.command(world.open(.client), 1, "osd lost", arguments).errno == 0)

@@ -4,7 +4,7 @@ import Protocol
 import Testing
 import Wire
 
-/// OSDs that come back with epochs that the monitors have made otherwise since, and with disks that are copies.
+/// OSDs that return with epochs that differ from the monitors' epochs, or with copied disks.
 @Suite struct OtherHistoryTests {
     private func check(_ world: World, _ name: String) throws -> [String]? {
         try HealthReport(json: try world.command(world.open(.client), 1, "health detail").output).checks[name]?.detail
@@ -16,7 +16,7 @@ import Wire
         world.sent.compactMap { if case .bootRefused(let reason) = $0.message { reason } else { nil } }
     }
 
-    /// The next run of an OSD that was marked down, which knows an epoch.
+    /// Boots the next incarnation of an OSD that was marked down. It knows the epoch `known`.
     private func comeBack(_ osd: TestOSD, _ known: KnownEpoch?, _ world: World) {
         var boot = osd.boot
         boot.incarnation += 1000
@@ -24,7 +24,7 @@ import Wire
         world.receive(.boot(boot), from: world.open(.osd(osd.id), incarnation: boot.incarnation))
     }
 
-    @Test(arguments: [true, false]) func epochsAreKnownByTheirContent(isSame: Bool) throws {
+    @Test(arguments: [true, false]) func epochsAreComparedByChecksum(isSame: Bool) throws {
         let world = try World()
         let osds = try world.threeUp()
         var known = KnownEpoch(world.map)
@@ -35,7 +35,7 @@ import Wire
         #expect(world.map.isUp(osds[0].id) == isSame)
         guard !isSame else { return }
         #expect(refusals(world).count == 1 && refusals(world)[0].contains("another epoch \(known.epoch)"))
-        // Also for the monitor that leads next.
+        // The next leader reports it too.
         try world.restart()
         let expected =
             "osd.0 knows another epoch \(known.epoch) than the monitors, which were set back to an older copy. It keeps its data and does "
@@ -47,8 +47,8 @@ import Wire
         #expect(try world.map.isUp(osds[0].id) && check(world, "OSD_OTHER_HISTORY") == nil)
     }
 
-    /// Their groups ask everybody before they serve.
-    @Test func whoKnowsEpochsThatAreGivenUpComesBack() throws {
+    /// Their PGs query all OSDs before they serve.
+    @Test func osdThatKnowsAbandonedEpochsBoots() throws {
         let world = try World()
         let osds = try world.threeUp()
         let last = world.map.epoch
@@ -58,8 +58,8 @@ import Wire
         #expect(osds.allSatisfy { world.map.isUp($0.id) } && refusals(world).isEmpty)
     }
 
-    /// The original has ended for a moment, and its clone asks first.
-    @Test func anOlderCopyTakesNoPlace() throws {
+    /// The original has stopped briefly, and its clone boots first.
+    @Test func olderCopyDoesNotReplaceOriginal() throws {
         let world = try World()
         let osds = try world.threeUp(), first = osds[0]
         let before = KnownEpoch(world.map)
@@ -74,8 +74,8 @@ import Wire
         #expect(!world.map.isUp(first.id) && refusals(world).last?.contains("an older copy") == true)
     }
 
-    /// The newcomer ended the original, and each the other without an end where both were started again.
-    @Test func aCopyOnAnotherHostEndsNobody() throws {
+    /// Otherwise the copy would stop the original, and with automatic restarts they would stop each other forever.
+    @Test func copyOnAnotherHostDoesNotStopOriginal() throws {
         let world = try World()
         let osds = try world.threeUp(), first = osds[0]
         var copy = first.boot
@@ -88,7 +88,7 @@ import Wire
             "osd.0 is up at 127.0.0.1:6800, and a process at 10.0.0.2:6800 has its disk, too. One of them is a copy: end that. If "
             + "the host has got another address, wait"
         #expect(try check(world, "OSD_COPY") == [expected])
-        // Its host has another address now, and the old port refuses.
+        // Its host has another address now, and the old port refuses connections.
         for peer in osds[1...] { world.receive(peer.failure(of: first), from: peer.session) }
         world.receive(.boot(copy), from: session)
         #expect(world.map.osds[first.id]?.incarnation == copy.incarnation && world.map.isUp(first.id))

@@ -4,7 +4,7 @@ import Protocol
 import Testing
 import Wire
 
-/// What `nacre top` and the page draw.
+/// The data behind `nacre top` and the web page.
 @Suite struct OverviewTests {
     private func overview(_ world: World) throws -> Overview {
         let client = world.open(.client, incarnation: UInt64(500_000 + world.sent.count))
@@ -17,7 +17,7 @@ import Wire
         return load
     }
 
-    @Test func imagesOfAllGatewaysAreTheBusiestFirst() throws {
+    @Test func imagesOfAllGatewaysAreSortedByLoad() throws {
         let world = try World()
         for (index, loads) in [
             [load("rbd/a", writes: 5, time: 2000, slowest: 9000), load("rbd/b", writes: 7, time: 100, slowest: 1)],
@@ -33,8 +33,8 @@ import Wire
         #expect(images[0].writeMs == 2 && images[0].slowestMs == 812 && images[0].slowestCause == "disks, osd.4 last")
     }
 
-    /// Whatever people have named: nothing breaks a line or reaches the terminal as a command, and lines fit.
-    @Test func aScreenHasItsSize() throws {
+    /// No user-supplied name breaks a line or reaches the terminal as an escape sequence, and all lines fit.
+    @Test func screenFitsItsSize() throws {
         let world = try World()
         var report = GatewayReport(name: "host", addresses: [])
         report.bear((0..<99).map { load("rbd/\u{1b}[2J\u{9b}1mvm 漢字 \($0)", writes: $0, time: 1, slowest: $0) })

@@ -6,7 +6,7 @@ import Protocol
 import Testing
 import Wire
 
-/// Commands that change where groups are: the hierarchy, weights, upmaps, the balancer.
+/// Commands that change the placement of PGs: the hierarchy, weights, upmaps, the balancer.
 @Suite struct PlacementCommandTests {
     /// Eight OSDs on four hosts, all up.
     private func world(_ domain: NewCluster.FailureDomain = .host) throws -> World {
@@ -19,28 +19,28 @@ import Wire
         return world
     }
 
-    @Test func theHierarchyIsBuiltByName() throws {
+    @Test func hierarchyIsBuiltByName() throws {
         let world = try world()
         let client = world.open(.client)
-        func say(_ number: UInt64, _ words: String, _ arguments: [String: String]) throws -> String {
+        func run(_ number: UInt64, _ words: String, _ arguments: [String: String]) throws -> String {
             let reply = try world.command(client, number, words, arguments)
             return "\(reply.errno) \(reply.message)"
         }
         let rack = ["name": "rack0", "type": "rack", "args": "root=default"]
-        #expect(try say(1, "osd crush add-bucket", rack) == "0 added bucket rack0 type rack at default to crush map")
-        #expect(try say(2, "osd crush add-bucket", rack) == "0 bucket 'rack0' already exists")
+        #expect(try run(1, "osd crush add-bucket", rack) == "0 added bucket rack0 type rack at default to crush map")
+        #expect(try run(2, "osd crush add-bucket", rack) == "0 bucket 'rack0' already exists")
         #expect(
-            try say(3, "osd crush move", ["name": "host1", "args": "root=default rack=rack0"])
+            try run(3, "osd crush move", ["name": "host1", "args": "root=default rack=rack0"])
                 == "0 moved item id -3 name 'host1' to location at rack0 in default in crush map")
         #expect(
-            try say(4, "osd crush set", ["ids": "osd.7", "weight": "2.5", "args": "rack=rack0 host=host9"])
+            try run(4, "osd crush set", ["ids": "osd.7", "weight": "2.5", "args": "rack=rack0 host=host9"])
                 == "0 set item id 7 name 'osd.7' weight 2.5 at host9 in rack0 in crush map")
         #expect(
-            try say(5, "osd crush reweight", ["name": "osd.2", "weight": "0.5"])
+            try run(5, "osd crush reweight", ["name": "osd.2", "weight": "0.5"])
                 == "0 reweighted item id 2 name 'osd.2' to 0.5 in crush map")
-        #expect(try say(6, "osd crush rm", ["name": "osd.6"]) == "0 removed item id 6 name 'osd.6' from crush map")
-        #expect(try say(7, "osd crush rm", ["name": "osd.6"]) == "0 'osd.6' does not appear in the crush map")
-        #expect(try say(8, "osd crush rm", ["name": "host3"]).hasPrefix("0 removed item id"))
+        #expect(try run(6, "osd crush rm", ["name": "osd.6"]) == "0 removed item id 6 name 'osd.6' from crush map")
+        #expect(try run(7, "osd crush rm", ["name": "osd.6"]) == "0 'osd.6' does not appear in the crush map")
+        #expect(try run(8, "osd crush rm", ["name": "host3"]).hasPrefix("0 removed item id"))
         let tree = try OSDTree(json: try world.command(client, 9, "osd tree").output)
         #expect(
             tree.nodes.map { "\(String(repeating: " ", count: $0.depth))\($0.name) \($0.crushWeight)" } == [
@@ -49,16 +49,16 @@ import Wire
             ])
         #expect(tree.stray.map(\.name) == ["osd.6"])
         #expect(
-            try say(10, "osd crush add", ["ids": "6", "weight": "1", "args": "host=host9"]).hasPrefix("0 set item"))
+            try run(10, "osd crush add", ["ids": "6", "weight": "1", "args": "host=host9"]).hasPrefix("0 set item"))
         #expect(world.map.crush.bucket(named: "host9")?.items.map(\.id.rawValue) == [7, 6])
-        // Moving to where it is changes nothing of the order that mappings depend on.
+        // Moving an item to its current location keeps the order of items, on which mappings depend.
         let before = world.map.crush
-        _ = try say(11, "osd crush move", ["name": "osd.7", "args": "host=host9"])
+        _ = try run(11, "osd crush move", ["name": "osd.7", "args": "host=host9"])
         #expect(world.map.crush == before)
     }
 
-    /// A balancer's weight sets stay with what they are for; of an OSD in another place nothing is known yet.
-    @Test func weightSetsStayWhenThingsMove() throws {
+    /// A balancer's weight sets move with their buckets. An OSD in a new location gets its plain weight.
+    @Test func weightSetsSurviveMoves() throws {
         let world = try world()
         let client = world.open(.client)
         let sets = """
@@ -85,7 +85,7 @@ import Wire
         #expect(try weights("host0") == [1] && weights("host1") == [1.25, 1, 1])
         #expect(try weights("default") == [3.25, 2.5, 1.5, 1] && weights("host2") == [1.25, 1.25])
         #expect(world.map.crush.bucket(named: "r2") == nil, "nothing above a host that exists is made")
-        // What is as it should be stays as it is.
+        // Commands that change nothing create no epoch.
         let epoch = world.map.epoch
         try world.command(client, 4, "osd crush set", ["ids": "4", "weight": "1", "args": "host=host2"])
         try world.command(client, 5, "osd crush move", ["name": "osd.4", "args": "host=host2 root=default"])
@@ -93,7 +93,7 @@ import Wire
         #expect(world.map.epoch == epoch)
     }
 
-    @Test func classesAndRules() throws {
+    @Test func classRulesPlacePoolsOnTheirClass() throws {
         let world = try world()
         let client = world.open(.client)
         let set = try world.command(client, 1, "osd crush set-device-class", ["class": "ssd", "ids": "0 osd.2 4"])
@@ -113,7 +113,7 @@ import Wire
         #expect(dump.steps[0].itemName == "default~ssd" && dump.steps[1].type == "host" && dump.type == 1)
         let both = try [RuleReport](json: try world.command(client, 10, "osd crush rule dump").output)
         #expect(both.map(\.ruleName) == ["replicated_rule", "fast"])
-        // The pool goes where its rule says.
+        // The pool's placement follows its rule.
         try world.command(client, 11, "pool set", ["pool": "rbd", "var": "crush_rule", "val": "fast"])
         let pool = try #require(world.map.pool(named: "rbd"))
         for placement in world.map.placements(of: pool) {
@@ -146,8 +146,8 @@ import Wire
         #expect(dump.osds[2].primaryAffinity == 0 && dump.osds[1].weight == 0)
     }
 
-    /// Weights are cut to 16 binary places as Ceph's commands cut them, not rounded.
-    @Test func crushWeightsAreCut() throws {
+    /// Weights are truncated to 16 fractional bits, as Ceph's commands do, and not rounded.
+    @Test func crushWeightsAreTruncated() throws {
         let world = try world()
         let client = world.open(.client)
         try world.command(client, 1, "osd crush reweight", ["name": "osd.1", "weight": "1.3"])
@@ -167,7 +167,7 @@ import Wire
         #expect(reply.message == "adjusted tunables profile to bobtail")
         let bobtail = try shown(3)
         #expect(bobtail.profile == "bobtail" && bobtail.chooseTotalTries == 50 && bobtail.chooseleafStable == 0)
-        // Straws stay as they are computed.
+        // The straw calculation keeps its version.
         #expect(bobtail.strawCalcVersion == 1 && world.map.crush.tunables.chooseleafVaryR == 0)
         let epoch = world.map.epoch
         try world.command(client, 4, "osd crush tunables", ["profile": "bobtail"])
@@ -176,8 +176,8 @@ import Wire
         #expect(unknown.errno == EINVAL && unknown.message.contains("argonaut, bobtail, default"), "\(unknown.message)")
     }
 
-    /// Buckets that stand in two others on every level: 2^30 ways down. The answer does not wait for them.
-    @Test func aHierarchyOfManyWaysIsShownInPart() throws {
+    /// On every level, each bucket has two parents, which gives 2^30 paths. The command must not walk them all.
+    @Test func hierarchyWithManyPathsIsTruncated() throws {
         let world = try world()
         let client = world.open(.client)
         var text = world.map.crush.text
@@ -195,7 +195,7 @@ import Wire
         #expect(try world.command(client, 3, "osd df").errno == 0)
     }
 
-    @Test func aGroupIsPutElsewhereAndBack() throws {
+    @Test func upmapIsSetAndCleared() throws {
         let world = try world()
         let client = world.open(.client)
         let group = PGID(pool: PoolID(1), seed: 5)
@@ -213,7 +213,7 @@ import Wire
         #expect(
             world.transcript().filter { $0.hasPrefix("propose") }.last?.contains("1.5 [\(up[0].rawValue)->\(free)]")
                 == true)
-        // Its own host can have it, another copy's host not.
+        // The copy may move within its host, but not to the host of another copy.
         #expect(try put(2, "\(up[0].rawValue) \(neighbour)").errno == 0)
         let wrong = try put(3, "\(up[0].rawValue) \(taken)")
         #expect(wrong.errno == EINVAL && wrong.message.contains("failure domain"), "\(wrong.message)")
@@ -226,8 +226,8 @@ import Wire
         #expect(world.map.placement(of: group).up == up && world.map.exceptions.isEmpty)
     }
 
-    /// What lost its sense leaves the map in the epoch in which it lost it.
-    @Test func upmapsGoWithWhatTheyLeanOn() throws {
+    /// An upmap is removed in the epoch that makes it invalid.
+    @Test func invalidatedUpmapsAreRemoved() throws {
         let world = try world()
         let client = world.open(.client)
         let group = PGID(pool: PoolID(1), seed: 5)
@@ -240,7 +240,7 @@ import Wire
         #expect(world.transcript().contains { $0.hasPrefix("propose") && $0.hasSuffix("1.5 []") })
         try world.command(client, 3, "osd in", ["ids": "\(up[0].rawValue ^ 1)"])
         try world.command(client, 4, "osd pg-upmap-items", ["pgid": "1.5", "ids": ids])
-        // A host of its own for the target does no harm, the host of another copy does.
+        // The target may have a host of its own, but may not share one with another copy.
         let target = up[0].rawValue ^ 1
         let move = ["ids": "\(target)", "weight": "1", "args": "root=default host=host\(up[1].rawValue / 2)"]
         try world.command(client, 5, "osd crush set", move)
@@ -249,7 +249,7 @@ import Wire
         #expect(world.map.exceptions.isEmpty)
     }
 
-    /// An OSD that gets more data again is chosen where an upmap has put a copy beside it.
+    /// CRUSH chooses a returning OSD again, although an upmap has put a copy on the same host.
     @Test(arguments: [
         ("osd out", [:], "osd in", [:]), ("osd reweight", ["weight": "0"], "osd reweight", ["weight": "1"]),
     ])
@@ -267,8 +267,8 @@ import Wire
         #expect(Set(up.map { $0.rawValue / 2 }).count == 3, "\(up)")
     }
 
-    /// A pool keeps its rule where the other one finds no OSD: all its images would stand still.
-    @Test func aRuleWithoutOSDsIsRefused() throws {
+    /// A pool keeps its rule if the new one finds no OSD, because all its images would hang.
+    @Test func ruleWithoutOSDsIsRejected() throws {
         let world = try world()
         let client = world.open(.client)
         let rule = ["name": "byrack", "root": "default", "type": "rack"]
@@ -284,7 +284,7 @@ import Wire
         #expect(try world.command(client, 5, "pool create", ["pool": "new", "rule": "byrack"]).errno == 0)
     }
 
-    @Test func theBalancerLevelsAndDFShowsIt() throws {
+    @Test func balancerEvensOutPGsAndDFShowsIt() throws {
         let world = try world()
         let client = world.open(.client)
         func usage(_ number: UInt64) throws -> OSDUsage {
@@ -313,7 +313,7 @@ import Wire
         #expect(world.map.exceptions.upmapItems.count == done.changes.count)
     }
 
-    @Test func theCrushMapGoesOutAndIn() throws {
+    @Test func crushMapIsExportedAndImported() throws {
         let world = try world()
         let client = world.open(.client)
         let out = try world.command(client, 1, "osd getcrushmap")
@@ -325,7 +325,7 @@ import Wire
         try crush.reweight(OSDID(3), to: CRUSHWeight(3 << 16))
         let set = try world.command(client, 3, "osd setcrushmap", input: crush.compiled)
         #expect(set.errno == 0 && world.map.crush == crush, "\(set.message)")
-        // Text will do.
+        // The text format is accepted too.
         try crush.reweight(OSDID(3), to: .one)
         let text = try world.command(client, 4, "osd setcrushmap", input: Bytes(crush.text))
         #expect(text.errno == 0, "\(text.message)")
@@ -334,12 +334,12 @@ import Wire
         #expect(try OSDMap(decoding: map.output).epoch == world.map.epoch)
     }
 
-    /// Every later change of the hierarchy looks for the number of the next class, and the command comes again after a restart.
-    @Test func aClassMayHaveTheHighestNumber() throws {
+    /// Every later change of the hierarchy computes the next class id, and the command is resent after a restart.
+    @Test func classMayHaveHighestID() throws {
         let world = try world()
         let client = world.open(.client)
         let compiled = world.map.crush.compiled
-        // It ends with the classes of devices, the names of classes, the shadows and the choose arguments: none of each.
+        // The map ends with device classes, class names, shadow buckets and choose arguments, all of them empty.
         let end = Bytes.encoding { w in
             for count in [0, 1] as [UInt32] { w.writeU32(count) }
             w.writeI32(.max)
@@ -358,8 +358,8 @@ import Wire
         #expect(world.map.crush.classes.map(\.name) == ["ssd", "hdd"])
     }
 
-    /// What a pool could not use is refused, with the reason, and changes nothing.
-    @Test func aCrushMapThatAPoolCannotUseIsRefused() throws {
+    /// The error gives the reason, and the map does not change.
+    @Test func crushMapUnusableByPoolIsRejected() throws {
         let world = try world()
         let client = world.open(.client)
         let before = world.map.encoded

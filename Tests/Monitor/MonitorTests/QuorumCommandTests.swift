@@ -5,7 +5,7 @@ import Protocol
 import Testing
 import Wire
 
-/// What administrators ask of several monitors.
+/// Administrative commands for several monitors.
 @Suite struct QuorumCommandTests {
     private func member(
         _ name: String, decides: Bool = true, isHere: Bool = true, ahead: Int64 = 0
@@ -23,7 +23,7 @@ import Wire
         return try HealthReport(json: try world.command(world.open(.client), 1, "health").output)
     }
 
-    @Test func whoDecidesIsShown() throws {
+    @Test func votersAreListed() throws {
         let world = try World()
         let client = world.open(.client)
         let alone = try QuorumReport(json: try world.command(client, 1, "mon dump").output)
@@ -54,7 +54,7 @@ import Wire
     }
 
     /// Neither knows what the other has promised.
-    @Test func aMonitorAndItsCopyDecideNothing() throws {
+    @Test func monitorAndItsCloneDoNotVote() throws {
         let network = try MonitorNetwork(["a", "b", "c"])
         try #require(network.run(atMost: 4000) { network.leader == "a" } != nil)
         try network.copy("b", to: "d")
@@ -72,7 +72,7 @@ import Wire
         #expect(try network.command("pool create", ["pool": "new", "pg_num": "1"], at: ["a", "b"]).errno == 0)
     }
 
-    @Test func aMonitorThatIsAwayIsNamed() throws {
+    @Test func downMonitorIsReported() throws {
         let down = try #require(
             try health([member("a"), member("b"), member("c", isHere: false)]).checks["MON_DOWN"])
         #expect(down.severity == .warning && down.summary.message == "1/3 mons down, quorum a,b")
@@ -89,13 +89,13 @@ import Wire
             ([0, -100], ["mon.b: its clock is 100 s behind, 5 s are allowed"]),
             ([0, 5, -5], []), ([0, .min, .max], nil),
         ] as [([Int64], [String]?)])
-    func clocksThatDifferAreNamed(_ ahead: [Int64], _ lines: [String]?) throws {
+    func clockSkewIsReported(_ ahead: [Int64], _ lines: [String]?) throws {
         let monitors = zip(["a", "b", "c"], ahead).map { member($0, ahead: $1) }
         let found = try health(monitors).checks["MON_CLOCK_SKEW"]?.detail.map(\.message) ?? []
         if let lines { #expect(found == lines) } else { #expect(found.count == 2) }
     }
 
-    @Test func anEvenNumberIsNamed() throws {
+    @Test func evenMonitorCountIsReported() throws {
         let two = try health([member("a"), member("b")]).checks["MON_EVEN"]
         #expect(two?.summary.message == "2 monitors decide, and none of them may fail" && two?.advice != nil)
         let four = try health(["a", "b", "c", "d"].map { member($0) }).checks["MON_EVEN"]
@@ -116,7 +116,7 @@ import Wire
         #expect(world.map.monitors.isEmpty)
     }
 
-    @Test func monitorsComeAndGo() throws {
+    @Test func monitorsAreAddedAndRemoved() throws {
         let world = try World()
         let client = world.open(.client)
         world.monitors = [member("a"), member("b", decides: false), member("c", decides: false)]

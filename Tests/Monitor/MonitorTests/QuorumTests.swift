@@ -6,7 +6,7 @@ import Protocol
 import Testing
 import Wire
 
-/// What several monitors do for each other's clients, and when one of them ends, line by line and without I/O.
+/// Forwarding and failover among several monitors, without I/O.
 @Suite struct QuorumTests {
     private func three() throws -> MonitorNetwork {
         let network = try MonitorNetwork(["a", "b", "c"])
@@ -16,7 +16,7 @@ import Wire
 
     private func pool(_ name: String) -> [String: String] { ["pool": name, "pg_num": "1"] }
 
-    /// All have the same log in the end, and none could not go on.
+    /// Expects that all monitors end up with the same log, and that none has stopped.
     private func expectOneHistory(_ network: MonitorNetwork, of names: [String] = ["a", "b", "c"]) {
         network.run(1000)
         for name in names {
@@ -25,32 +25,32 @@ import Wire
         }
     }
 
-    @Test func aLeaderDiesAndAnotherGoesOn() throws {
+    @Test func newLeaderTakesOverWhenLeaderDies() throws {
         let network = try three()
         #expect(network.leader == "a")
         let subscriber = network.open("c")
         network.hosts["c"]!.monitor!.received(.subscribe(have: .none), from: subscriber)
         #expect(try network.command("pool create", pool("first"), at: ["b"], within: 50).errno == 0)
         network.run(10)
-        // The whole map, and what changed since, by way of the leader.
-        #expect(network.told[subscriber]?.count == 2)
+        // The full map and one increment, forwarded from the leader.
+        #expect(network.sentToClients[subscriber]?.count == 2)
 
         network.kill("a")
         #expect(try network.command("pool create", pool("second"), at: ["c"], within: 2000).errno == 0)
         #expect(network.leader == "b")
-        // It begins anew with who leads now.
+        // The subscriber must start over with the new leader.
         #expect(network.closed.contains(subscriber))
 
         try network.start("a")
         network.run(4000)
-        // Who comes back takes nothing over.
+        // A returning monitor does not take the lead back.
         #expect(network.leader == "b")
         #expect(try network.command("pool get", pool("second"), at: ["a"], within: 50).errno == 0)
         expectOneHistory(network)
     }
 
-    /// An OSD tells all its groups once in a session, also to a monitor that does not know yet who leads.
-    @Test func whatAnOSDReportsMeanwhileIsNotLost() throws {
+    /// An OSD reports all its PGs once per session, even to a monitor that does not know the leader yet.
+    @Test func osdReportDuringElectionIsNotLost() throws {
         let network = try three()
         let disk = UniqueID(high: 1, low: 2), id = OSDID(0)
         let new = ["uuid": disk.description, "host": "pearl", "weight": "0.01"]
@@ -77,8 +77,8 @@ import Wire
         #expect(dump.pgStats.map(\.state) == ["active+clean"])
     }
 
-    /// Who is shut out may not write, and who leads next may take the minute for over.
-    @Test(.whenOptimised) func clocksThatDifferEndNothingTooEarly() throws {
+    /// A blocklisted client must not write, but the next leader's clock may show that the minute is over.
+    @Test(.whenOptimised) func clockSkewDoesNotExpireBlocklistEarly() throws {
         let network = try MonitorNetwork(["a", "b", "c"], ahead: ["b": 300])
         try #require(network.run(atMost: 4000) { network.leader != nil } != nil)
         #expect(network.leader == "a")
@@ -93,8 +93,8 @@ import Wire
         #expect(network.hosts["b"]!.monitor!.map.blocklist.isEmpty)
     }
 
-    /// The old one was heard a moment ago, and is not taken for the new one.
-    @Test func aMonitorWithANewDiskIsAddedAtOnce() throws {
+    /// The old monitor was heard a moment ago, and must not be mistaken for the new one.
+    @Test func monitorWithNewDiskIsAddedAtOnce() throws {
         let network = try three()
         network.kill("b")
         try network.add("b", join: ["a", "c"])
@@ -107,8 +107,8 @@ import Wire
         #expect(network.hosts["a"]!.monitor!.map.monitors.map(\.number) == [1, 3, 12])
     }
 
-    /// Both of its ends have enough others.
-    @Test func aFlappingLinkHoldsNobodyUp() throws {
+    /// Both ends of the link still reach a majority.
+    @Test func flappingLinkDoesNotBlockCommands() throws {
         let network = try three()
         for round in 0..<60 {
             network.cut = round % 2 == 0 ? [["a", "b"], ["b", "a"]] : []
@@ -119,8 +119,8 @@ import Wire
         expectOneHistory(network)
     }
 
-    /// Whenever it dies, and whenever the others look: they do not begin at the same time.
-    @Test func anotherLeadsWithinTwoSeconds() throws {
+    /// This holds whenever the leader dies, and however the ticks of the others are offset.
+    @Test func failoverTakesUnderTwoSeconds() throws {
         for phase in stride(from: 0 as UInt64, to: 200, by: 23) {
             let network = try three()
             network.kill("c")
@@ -134,16 +134,16 @@ import Wire
         }
     }
 
-    /// A follower that is gone holds up nothing.
-    @Test func aFollowerDiesUnnoticed() throws {
+    /// A dead follower delays nothing.
+    @Test func followerFailureCausesNoDelay() throws {
         let network = try three()
         network.run(1000)
         network.kill("c")
         #expect(try network.command("pool create", pool("first"), at: ["b"], within: 50).errno == 0)
     }
 
-    /// Ceph's clients are sent away by this, whether they wait for something or not.
-    @Test func aMonitorKnowsWhenClientsShouldLeave() throws {
+    /// An outage disconnects Ceph's clients, whether or not they have a pending request.
+    @Test func monitorWithoutQuorumReportsOutage() throws {
         let network = try three()
         network.run(1000)
         func outage(_ name: String) -> String? { network.hosts[name]?.monitor?.outage }
@@ -157,7 +157,7 @@ import Wire
         #expect(outage("c") == nil)
     }
 
-    @Test func aMonitorWithoutMetricsSaysWhy() throws {
+    @Test func monitorWithoutMetricsGivesReason() throws {
         let network = try three()
         network.run(1000)
         func metrics(_ name: String) throws -> String { String(try #require(network.hosts[name]?.monitor).metrics) }
@@ -169,13 +169,13 @@ import Wire
         #expect(try metrics("c") == "# mon.c has no metrics of the cluster: there is no quorum\n")
     }
 
-    @Test func aMinorityRefusesWithNames() throws {
+    @Test func minorityRefusesAndListsMissingMonitors() throws {
         let network = try three()
         network.kill("a")
         network.kill("b")
         let early = network.ask("c", "status")
         try #require(network.run(atMost: 2500) { network.refusal(early) != nil } != nil)
-        // From then on it does not wait.
+        // From then on, it refuses at once.
         let late = network.ask("c", "pool create", pool("x"))
         try #require(network.run(atMost: 200) { network.refusal(late) != nil } != nil)
         #expect(network.refusal(late) == "no quorum: mon.c does not reach a at 127.0.0.1:97, b at 127.0.0.1:98")
@@ -184,8 +184,8 @@ import Wire
         #expect(try network.command("pool create", pool("x"), at: ["c"], within: 4000).errno == 0)
     }
 
-    /// Who leads and hears nobody answers nothing, not even what it knows.
-    @Test(.whenOptimised) func whoIsCutOffAnswersNothing() throws {
+    /// A partitioned leader answers nothing, not even reads.
+    @Test(.whenOptimised) func partitionedLeaderAnswersNothing() throws {
         let network = try three()
         for other in ["b", "c"] { network.cut.formUnion([["a", other], [other, "a"]]) }
         #expect(try network.command("pool create", pool("new"), at: ["b", "c"], within: 2500).errno == 0)
@@ -197,11 +197,11 @@ import Wire
         expectOneHistory(network)
     }
 
-    /// What one has accepted is decided or not, as those find it who go on, and for all the same.
-    @Test(arguments: [true, false]) func whatOneHasAcceptedHappensOnceOrNot(_ isFound: Bool) throws {
+    /// The surviving monitors either commit or drop an accepted entry, and all agree on the outcome.
+    @Test(arguments: [true, false]) func acceptedEntryIsCommittedAtMostOnce(_ isFound: Bool) throws {
         let network = try three()
         let before = network.hosts["a"]!.monitor!.map.epoch
-        // Only the leader has it, or one that goes on, too; nobody can say so.
+        // Either only the leader has the entry, or a survivor has it too. No acknowledgement arrives.
         network.cut = isFound ? [["a", "c"], ["b", "a"]] : [["a", "b"], ["a", "c"]]
         let lost = network.ask("a", "pool create", pool("mine"), number: 9)
         network.run(20)
@@ -220,8 +220,8 @@ import Wire
         #expect(network.hosts["a"]!.monitor!.map.pools.values.map(\.name).sorted() == ["mine", "other"])
     }
 
-    /// Another leads when the leader's disk hangs, though the process goes on.
-    @Test func aHangingDiskLeadsNobody() throws {
+    /// Another monitor takes over when the leader's disk hangs, although its process keeps running.
+    @Test func leaderWithHangingDiskIsReplaced() throws {
         let network = try three()
         network.hosts["a"]!.isHanging = true
         #expect(try network.command("pool create", pool("first"), at: ["b"], within: 8000).errno == 0)
@@ -230,8 +230,8 @@ import Wire
         expectOneHistory(network)
     }
 
-    /// Also from the store of a release that kept no changes of records.
-    @Test(arguments: [true, false]) func whoJoinsLearnsMapsAndRecords(_ isOld: Bool) throws {
+    /// This also works with the store of a release that did not log changes of records.
+    @Test(arguments: [true, false]) func joiningMonitorLearnsMapsAndRecords(_ isOld: Bool) throws {
         let network = try MonitorNetwork(["a"])
         #expect(try network.command("auth get-or-create", ["entity": "client.x", "caps mon": "allow r"]).errno == 0)
         #expect(try network.command("auth get-or-create", ["entity": "client.y", "caps mon": "allow r"]).errno == 0)
@@ -252,13 +252,13 @@ import Wire
         #expect(network.hosts["b"]!.monitor!.map.encoded == network.hosts["a"]!.monitor!.map.encoded)
         expectOneHistory(network, of: ["a", "b"])
         #expect(network.hosts["b"]!.history.keys.contains { String($0).hasPrefix("m/record/") })
-        // It decides nothing before it is let.
+        // It does not vote until it is added.
         #expect(network.leader == "a")
-        // Until then it is asked like any other.
+        // It still serves clients like any other monitor.
         #expect(try network.command("pool get", ["pool": "first", "var": "size"], at: ["b"], within: 50).errno == 0)
     }
 
-    @Test func fromOneToThreeAndBack() throws {
+    @Test func quorumGrowsToThreeAndShrinksToOne() throws {
         let network = try MonitorNetwork(["a"])
         #expect(try network.command("pool create", pool("first")).errno == 0)
         #expect(try network.command("mon add", ["names": "b c"]).errno == 2)
@@ -275,16 +275,16 @@ import Wire
         network.run(2000)
         expectOneHistory(network)
 
-        // Also the leader, which is one of them, and answers.
+        // The leader is among the removed monitors, and still replies.
         #expect(network.leader != "a")
         #expect(try network.command("mon rm", ["names": "b c"], at: ["b"]).message.contains("one monitor decides"))
         network.run(3000)
-        // Who decides no more is of use to clients all the same.
+        // A former voter still serves clients.
         #expect(try network.command("pool get", ["pool": "third", "var": "size"], at: ["b"]).errno == 0)
         network.kill("b")
         network.kill("c")
         #expect(try network.command("pool create", pool("fourth"), at: ["a"]).errno == 0)
-        // What those that were members know together decides nothing.
+        // The former members have no quorum among themselves.
         network.kill("a")
         try network.start("b")
         try network.start("c")
@@ -292,8 +292,9 @@ import Wire
         #expect(network.leader == nil)
     }
 
-    /// The power of one goes at each of its writes in turn: before it, or after it and before anybody is told.
-    @Test func nothingThatWasToldIsLostWithThePower() throws {
+    /// One monitor loses power at each of its writes in turn: before the write, or after it but before any
+    /// acknowledgement.
+    @Test func acknowledgedChangesSurvivePowerCuts() throws {
         for victim in ["a", "b"] {
             for write in 0..<14 {
                 let network = try MonitorNetwork(["a", "b", "c"])
@@ -306,7 +307,7 @@ import Wire
                 }
                 network.hosts[victim]!.writesLeft = nil
                 if network.hosts[victim]!.monitor == nil { try network.start(victim) }
-                // Another one may miss now: the one that had to start again counts.
+                // Another monitor may fail now, because the restarted one votes again.
                 network.run(3000)
                 network.kill("c")
                 #expect(try network.command("pool create", pool("last"), within: 6000).errno == 0)

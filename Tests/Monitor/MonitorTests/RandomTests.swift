@@ -6,13 +6,13 @@ import Protocol
 import Testing
 import Wire
 
-/// Any order of what OSDs, clients, time and power cuts do. The seed makes the run; `NACRE_SEED` gives another.
+/// Random sequences of OSD events, commands, ticks and power cuts. The seed determines them; `NACRE_SEED` overrides it.
 @Suite(.whenOptimised) struct RandomTests {
     static let seeds: [UInt64] =
         getenv("NACRE_SEED").flatMap { UInt64(String(cString: $0)) }.map { [$0] } ?? Array(1...4)
 
     @Test(arguments: seeds)
-    func whateverHappensTheMapIsOneLog(seed: UInt64) throws {
+    func randomEventsKeepMapLogConsistent(seed: UInt64) throws {
         let run = try RandomRun(seed: seed)
         for step in 0..<400 {
             try run.step()
@@ -26,7 +26,7 @@ import Wire
     }
 }
 
-/// A monitor, OSDs that come and go, and subscribers that apply what they are told.
+/// A monitor, OSDs that come and go, and subscribers that apply the maps that they receive.
 private final class RandomRun {
     let world: World
     var restarts = 0
@@ -61,7 +61,7 @@ private final class RandomRun {
         clients = [world.open(.client, incarnation: 1), world.open(.client, incarnation: 2)]
     }
 
-    /// A subscriber applies what it gets; nothing in it may be newer than what is stored, and no epoch may be left out.
+    /// A subscriber applies an update. No epoch in it may be uncommitted, and none may be skipped.
     private func hear(_ message: MonitorMessage, _ session: SessionID) {
         guard case .maps(let update) = message, let subscriber = subscribers.first(where: { $0.session == session })
         else { return }
@@ -128,7 +128,7 @@ private final class RandomRun {
         world.receive(.command(request), from: clients[Int(random.next() % 2)])
     }
 
-    /// An OSD of the map boots: a daemon that runs, or another run of it.
+    /// Boots an OSD of the map, in its current incarnation or a new one.
     private func boot() {
         guard let (id, record) = world.map.osdsInOrder.randomElement(using: &random) else { return }
         var osd =
@@ -170,7 +170,7 @@ private final class RandomRun {
         }
     }
 
-    /// Stores what is wanted, and tells what is to tell.
+    /// Commits all proposals, and brings the subscribers up to date.
     func settle() throws {
         while world.pending != nil { try world.commit() }
         world.advance(0)
@@ -182,8 +182,8 @@ private final class RandomRun {
 
     private var checked: (epoch: Epoch, map: OSDMap)?
 
-    /// Replays what is new in the log: epochs go up by one, checksums are true, and no run of an OSD follows another
-    /// without an epoch in which it is down.
+    /// Replays the new part of the log. Epochs must be consecutive, checksums must match, and an OSD must be down for
+    /// an epoch between two incarnations.
     func check(_ context: String) throws {
         var map = try checked?.map ?? OSDMap(decoding: world.firstMap())
         while map.epoch < world.log.last {

@@ -4,7 +4,7 @@ import Protocol
 import Testing
 import Wire
 
-/// When an OSD is taken for dead or given up, and what is asked before.
+/// When an OSD is marked down, out or lost, and the safety checks before that.
 @Suite struct SafetyTests {
     private func silence(_ reporter: TestOSD, _ target: TestOSD) -> OSDFailure {
         OSDFailure(
@@ -12,7 +12,7 @@ import Wire
             evidence: .silent(milliseconds: 6000))
     }
 
-    @Test func silenceNeedsTwoWitnessesAndProofOne() throws {
+    @Test func silenceNeedsTwoReportersAndRefusalOne() throws {
         let world = try World()
         let osds = try world.threeUp()
         world.receive(.failure(silence(osds[0], osds[2])), from: osds[0].session)
@@ -28,9 +28,9 @@ import Wire
         #expect(world.map.osds[osds[1].id]?.isKnownDead == true)
     }
 
-    /// Two OSDs that hear nothing of each other are too few witnesses against either, and groups that have both wait for them.
+    /// Two OSDs that cannot reach each other are too few reporters against either, and PGs that have both are blocked.
     @Test(arguments: [([(0, 1), (1, 0)], 1), ([(0, 1), (0, 2)], 0)])
-    func oneOfThoseThatHearNothingOfEachOtherGoes(_ silent: [(Int, Int)], _ victim: Int) throws {
+    func oneOfPartitionedOSDsIsMarkedDown(_ silent: [(Int, Int)], _ victim: Int) throws {
         let world = try World()
         let osds = try world.threeUp()
         for second in 0..<40 {
@@ -44,8 +44,8 @@ import Wire
         }
     }
 
-    /// The epoch that brings it is being stored when it ends.
-    @Test func whoEndsBeforeItIsUpGoesDownAfterwards() throws {
+    /// The OSD stops while the epoch that marks it up is being stored.
+    @Test func osdThatStopsDuringBootGoesDownAfterwards() throws {
         let world = try World()
         let osd = try world.newOSD()
         world.commitsAtOnce = false
@@ -58,7 +58,7 @@ import Wire
         #expect(!world.map.isUp(osd.id))
     }
 
-    @Test func anotherRunProvesTheEndOfTheOneBefore() throws {
+    @Test func newIncarnationProvesPreviousOneEnded() throws {
         let world = try World()
         var osds = try world.threeUp()
         func goSilent() {
@@ -81,7 +81,7 @@ import Wire
         #expect(world.map.isUp(osds[0].id) && world.map.osds[osds[0].id]?.isRestarted == true)
     }
 
-    @Test func whatIsDownForLongGoesOutAndComesInWhenItIsBack() throws {
+    @Test func longDownOSDGoesOutAndReturnsIn() throws {
         let world = try World()
         let osds = try world.threeUp()
         let client = world.open(.client)
@@ -102,13 +102,13 @@ import Wire
             world.receive(.boot(gone.boot), from: gone.session)
             #expect(try record().isUp)
         }
-        // It was nearly full, and would be again.
+        // It was nearly full, and would be again without its reweight.
         try world.command(client, 1, "osd reweight", ["ids": "2", "weight": "0.5"])
         try goOut()
         try comeBack()
         #expect(try record().reweight == 0x8000)
 
-        // What an administrator says meanwhile lasts.
+        // An administrator's change in the meantime is kept.
         try goOut()
         #expect(try world.command(client, 2, "osd in", ["ids": "2"]).message == "marked in osd.2")
         #expect(try record().reweight == 0x8000)
@@ -122,7 +122,7 @@ import Wire
         #expect(try !record().isIn)
     }
 
-    @Test func whatIsAskedBeforeAnOSDIsTouched() throws {
+    @Test func safetyChecksGuardStopDestroyAndLost() throws {
         let world = try World()
         let osds = try world.threeUp()
         let client = world.open(.client)
@@ -142,9 +142,9 @@ import Wire
         #expect(world.map.osds[osds[2].id]?.lostAt == world.map.epoch)
     }
 
-    /// Its groups would go on with older data of others, as after `osd lost`.
+    /// Its PGs would continue with older data from other OSDs, as after `osd lost`.
     @Test(arguments: ["osd rm", "osd purge"])
-    func whatAGroupMayWaitForIsNotRemovedUnasked(_ words: String) throws {
+    func removingNeededOSDRequiresConfirmation(_ words: String) throws {
         let world = try World()
         let osds = try world.threeUp()
         let client = world.open(.client)
@@ -154,7 +154,7 @@ import Wire
         let refusal = try world.command(client, 1, words, ["ids": "2"])
         #expect(refusal.errno == 11 && refusal.message.contains("is down"), "\(refusal.message)")
         #expect(refusal.message.contains("--yes-i-really-mean-it") && world.map.encoded == before)
-        // What is safe comes first: three copies have no place on two OSDs, however long one waits.
+        // The safe advice comes first: three copies never fit on two OSDs, so waiting does not help.
         #expect(refusal.message.prefix { $0 != ";" }.contains("add a new OSD first"), "\(refusal.message)")
         for osd in osds.prefix(2) { world.receive(osd.leading(world.map, .activeClean), from: osd.session) }
         #expect(try world.command(client, 2, words, ["ids": "2"]).errno == 0)
@@ -166,8 +166,8 @@ import Wire
         #expect(world.map.osds[osds[1].id] == nil)
     }
 
-    /// A group's primary says who is to serve; nobody else does.
-    @Test func actingSetsAreAskedForByThePrimary() throws {
+    /// Only a PG's primary may request an acting set.
+    @Test func onlyPrimaryRequestsActingSet() throws {
         let world = try World()
         let osds = try world.threeUp()
         let group = PGID(pool: PoolID(1), seed: 0)
@@ -184,8 +184,8 @@ import Wire
         #expect(world.map.osds[other.id]?.upThru == world.map.epoch.previous)
     }
 
-    /// What cannot come up without an administrator is told so, instead of waiting for ever.
-    @Test func aBootThatComesToNothingIsRefusedAloud() throws {
+    /// An OSD that cannot boot without an administrator gets an error, instead of waiting forever.
+    @Test func impossibleBootIsRefusedWithReason() throws {
         let world = try World()
         let osds = try world.threeUp()
         var stranger = osds[0].boot
@@ -207,8 +207,8 @@ import Wire
         #expect(refusals().count == 2 && world.map.osds[OSDID(0)] == nil)
     }
 
-    /// A run that was deposed accuses nobody: its word would count for the one that took its place.
-    @Test func whoWasDeposedIsNoWitness() throws {
+    /// A replaced incarnation cannot report failures: its report would count for its successor.
+    @Test func replacedIncarnationCannotReportFailures() throws {
         let world = try World()
         let osds = try world.threeUp()
         var newer = osds[0]

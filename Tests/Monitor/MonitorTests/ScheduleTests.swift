@@ -5,7 +5,7 @@ import Protocol
 import Testing
 import Wire
 
-/// Monitors watch the schedules that gateways run, and the clocks that they go by.
+/// Monitors track the schedules that gateways run, and the clocks that these depend on.
 @Suite struct ScheduleTests {
     private let world: World
 
@@ -19,7 +19,7 @@ import Wire
             try world.run("schedule report", ["pool": "rbd"], input: ScheduleReport(states ?? []).encoded).errno == 0)
     }
 
-    @Test func aScheduleThatFailsIsNamed() throws {
+    @Test func failingScheduleIsReported() throws {
         try report(dueIn: 0, problem: "too many snapshots")
         #expect(try world.details(of: "SNAP_SCHEDULE_FAILED") == ["the snapshots of rbd/db: too many snapshots"])
         #expect(String(world.core.metrics).contains(#"last_run_seconds{kind="snapshots",target="rbd/db"} 77"#))
@@ -27,7 +27,7 @@ import Wire
         #expect(try world.details(of: "SNAP_SCHEDULE_FAILED") == nil)
     }
 
-    @Test(arguments: [false, true]) func aScheduleThatNobodyRunsIsLate(afterRestart: Bool) throws {
+    @Test(arguments: [false, true]) func unexecutedScheduleIsReportedLate(afterRestart: Bool) throws {
         try report(dueIn: 0)
         if afterRestart { try world.restart() }
         world.holdUp(590_000)
@@ -39,7 +39,7 @@ import Wire
     }
 
     /// The monitor's own clock is the one that is eight hours ahead.
-    @Test func mostHostsDecideWhatTimeItIs() throws {
+    @Test func majorityOfHostsConfirmsTime() throws {
         let (wrong, right) = (world.wallSeconds, world.wallSeconds - 8 * 3600)
         for (host, seconds) in [("a", wrong), ("b", right), ("c", right + 5)] {
             let osd = try world.newOSD(host: host)

@@ -5,9 +5,9 @@ import Protocol
 import Testing
 import Wire
 
-/// What scripts that were written for Ceph are answered, and what they set.
+/// The replies and settings that scripts written for Ceph rely on.
 @Suite struct ScriptTests {
-    /// The reply to a command that a program of this name asks, as a program reads it.
+    /// Sends a command that asks for this output form. Returns the reply and its decoded report.
     private func ask(
         _ world: World, _ words: String, _ arguments: [String: String] = [:], form: String = "ceph data"
     ) throws -> (reply: CommandReply, answer: CephReport?) {
@@ -44,14 +44,14 @@ import Wire
         #expect(copy.json == #"{"checks":0,"status":"HEALTH_OK"}"#)
     }
 
-    @Test func poolsAreNamesAlone() throws {
+    @Test func poolListHasOnlyNames() throws {
         let (world, _) = try healthy()
         #expect(try ask(world, "osd pool ls").answer?.json == #"["rbd"]"#)
         let size = try ask(world, "osd pool get", ["pool": "rbd", "var": "size"]).answer
         #expect(size?.json == #"{"pool":"rbd","pool_id":1,"size":3}"# && size?.text == "size: 3\n")
         let rule = ["pool": "rbd", "var": "crush_rule"]
         #expect(try ask(world, "osd pool get", rule, form: "ceph").answer?.text == "crush_rule: replicated_rule\n")
-        // By its own name the program says what it always has.
+        // Under the name `nacre`, the output stays as it was.
         #expect(try ask(world, "osd pool get", rule, form: "nacre").answer?.text == "crush_rule: 0\n")
         let own = try fields(ask(world, "osd pool get", rule, form: "nacre data").answer)
         #expect(own["pool"] as? Int == 1 && own["pool_name"] as? String == "rbd" && own["crush_rule"] as? Int == 0)
@@ -70,8 +70,8 @@ import Wire
         #expect((own["pgmap"] as? [String: Any])?["recovering_objects_per_sec"] as? Int == 0)
     }
 
-    /// The exit status says it, and so does the JSON.
-    @Test func whatCannotBeStoppedIsNamed() throws {
+    /// Both the exit status and the JSON give the result.
+    @Test func unsafeStopIsReported() throws {
         let (world, _) = try healthy()
         let one = try ask(world, "osd ok-to-stop", ["ids": "0"])
         #expect(one.reply.errno == 0)
@@ -109,7 +109,7 @@ import Wire
         #expect(try set("nodelete", "1").errno == ENOENT)
     }
 
-    @Test func aPoolIsNotTakenForSomethingElseByTheWay() throws {
+    @Test func changingPoolApplicationNeedsConfirmation() throws {
         let (world, _) = try healthy()
         var enable = ["pool": "rbd", "var": "application", "val": "rgw", "enable": "true"]
         #expect(try ask(world, "osd pool set", enable).reply.errno == EPERM)
@@ -121,13 +121,13 @@ import Wire
         #expect(try ask(world, "osd pool application get").answer?.json == #"{"rbd":{"rgw":{}}}"#)
     }
 
-    /// Ceph's programs know clients by addresses, of which a cluster without such clients has none.
-    @Test func clientsAreShutOutByTheirAddresses() throws {
+    /// Ceph's tools identify clients by address. A cluster without Ceph clients has no such addresses.
+    @Test func clientsAreBlocklistedByAddress() throws {
         let (world, _) = try healthy()
         let client = ["client": "10.0.0.1:0/12"]
         #expect(try ask(world, "osd blocklist add", client).reply.errno == EINVAL)
-        let letIn = ["who": "global", "name": "ceph_clients", "value": "true"]
-        #expect(try ask(world, "config set", letIn).reply.errno == 0)
+        let allowCeph = ["who": "global", "name": "ceph_clients", "value": "true"]
+        #expect(try ask(world, "config set", allowCeph).reply.errno == 0)
         #expect(try ask(world, "osd blocklist add", client).reply.errno == 0)
         #expect(world.map.blocklist.keys.sorted() == [0x0a00_0001 << 32 | 12])
         #expect(try ask(world, "osd blocklist add", ["client": "10.0.0.1:0/0"]).reply.errno == 0)
@@ -135,8 +135,8 @@ import Wire
         #expect(try ask(world, "osd blocklist rm", client).reply.errno == 0 && world.map.blocklist.isEmpty)
     }
 
-    /// When OSDs went up and down, programs show as a time.
-    @Test func theTimeOfTheLastChangeIsKept() throws {
+    /// Tools show when OSDs last went up or down.
+    @Test func timeOfLastChangeIsStored() throws {
         let (world, osds) = try healthy()
         func since(_ field: String) throws -> Int? { try fields(ask(world, "osd stat").answer)[field] as? Int }
         let (up, isIn) = (try since("osd_up_since"), try since("osd_in_since"))
@@ -152,7 +152,7 @@ import Wire
         #expect(try since("osd_up_since") == down)
     }
 
-    /// All ways to write an option are the same option; what nobody goes by is kept for who asks.
+    /// All spellings of an option are equivalent. An option without effect is stored, and can be read back.
     @Test(arguments: [
         ("osd", "osd max backfills", "4", "osd_max_backfills", "4"),
         ("osd.*", "osd-max-backfills", "4", "osd_max_backfills", "4"),
@@ -160,7 +160,7 @@ import Wire
         ("osd", "bluestore_cache_size", "4294967296", "bluestore_cache_size", "4294967296"),
         ("mgr", "mgr/balancer/active", "false", "mgr/balancer/active", "false"),
     ])
-    func optionsAreTakenAsCephTakesThem(
+    func optionsAreParsedAsInCeph(
         _ who: String, _ name: String, _ value: String, _ known: String, _ kept: String
     ) throws {
         let (world, osds) = try healthy()
@@ -170,14 +170,14 @@ import Wire
         let client = world.open(.client, incarnation: 3)
         let read = try world.command(client, 1, "config get", ["who": target, "key": known])
         #expect(String(read.output) == "\"\(kept)\"")
-        for case (osds[0].session, .settings(let told)) in world.sent {
-            #expect(told.values["bluestore_cache_size"] == nil)
+        for case (osds[0].session, .settings(let update)) in world.sent {
+            #expect(update.values["bluestore_cache_size"] == nil)
         }
         #expect(try ask(world, "config set", ["who": who, "name": "nosuch", "value": "1"]).reply.errno == EINVAL)
         #expect(try ask(world, "config rm", ["who": who, "name": "nosuch"]).reply.errno == 0)
     }
 
-    @Test func someOSDsStayInWhileTheyAreDown() throws {
+    @Test func perOSDNooutKeepsDownOSDIn() throws {
         let (world, osds) = try healthy()
         #expect(try ask(world, "osd set-group", ["flags": "noout", "ids": "osd.2", "set": "true"]).reply.errno == 0)
         #expect(try ask(world, "osd set-group", ["flags": "nodown", "ids": "osd.2", "set": "true"]).reply.errno != 0)
@@ -200,11 +200,11 @@ import Wire
 
     @Test func trafficIsCountedByPool() throws {
         let (world, osds) = try healthy()
-        guard case .statistics(var said) = osds[0].statistics(world.map) else { return }
+        guard case .statistics(var reported) = osds[0].statistics(world.map) else { return }
         var traffic = OSDPerformance.ClientTraffic()
         (traffic.writes, traffic.writtenBytes, traffic.reads) = (7, 4096, 2)
-        said.pools = [.init(pool: PoolID(1), traffic: traffic), .init(pool: PoolID(9), traffic: traffic)]
-        world.receive(.statistics(said), from: osds[0].session)
+        reported.pools = [.init(pool: PoolID(1), traffic: traffic), .init(pool: PoolID(9), traffic: traffic)]
+        world.receive(.statistics(reported), from: osds[0].session)
         let pools = try #require(fields(ask(world, "df").answer)["pools"] as? [[String: Any]])
         let stats = try #require(pools.first?["stats"] as? [String: Any])
         #expect(stats["wr"] as? Int == 7 && stats["wr_bytes"] as? Int == 4096 && stats["rd"] as? Int == 2)
@@ -212,8 +212,8 @@ import Wire
         #expect(try #require(objects.answer).json.contains(#""read_ops":2,"read_bytes":0,"write_ops":7"#))
     }
 
-    /// A monitor ends when its disk is full.
-    @Test func aFullDiskOfAMonitorIsNamedBefore() throws {
+    /// A monitor stops when its disk is full.
+    @Test func lowMonitorDiskIsReported() throws {
         let (world, _) = try healthy()
         let record = MonitorRecord(number: 1, name: "a", endpoint: World.identity.endpoint)
         for (free, isNamed) in [(UInt8(4), true), (5, false)] {
@@ -223,8 +223,8 @@ import Wire
         }
     }
 
-    /// They may be keys of disks.
-    @Test func keptValuesAreForAdministratorsAlone() throws {
+    /// The values may be disk encryption keys.
+    @Test func configKeysNeedAdministrator() throws {
         let (world, _) = try healthy()
         #expect(try ask(world, "config-key set", ["key": "dm/1", "val": "hidden"]).reply.errno == 0)
         #expect(try String(ask(world, "config-key get", ["key": "dm/1"]).reply.output) == "hidden")

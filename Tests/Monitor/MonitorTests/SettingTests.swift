@@ -5,10 +5,10 @@ import Protocol
 import Testing
 import Wire
 
-/// What administrators set for running daemons.
+/// Runtime settings of daemons.
 @Suite struct SettingTests {
-    /// What a session was told last of its settings.
-    private func told(_ session: SessionID, _ world: World) -> [String: String]? {
+    /// The settings that were last sent to a session.
+    private func lastSent(_ session: SessionID, _ world: World) -> [String: String]? {
         for (to, message) in world.sent.reversed() where to == session {
             if case .settings(let settings) = message { return settings.values }
         }
@@ -20,29 +20,29 @@ import Wire
         return try world.command(client, 1, "config set", ["who": who, "name": name, "value": value])
     }
 
-    @Test func whoAsksHearsOfEveryChange() throws {
+    @Test func subscriberGetsEveryChange() throws {
         let world = try World()
         let osds = try world.threeUp()
         for osd in osds.dropLast() { try world.command(osd.session, 1, "config follow") }
-        #expect(told(osds[0].session, world) == [:])
+        #expect(lastSent(osds[0].session, world) == [:])
         #expect(try set(world, "osd", "osd_max_backfills", "3").errno == 0)
         #expect(try set(world, "osd.1", "osd_max_backfills", "5").errno == 0)
         #expect(try set(world, "global", "log_level", "info").errno == 0)
-        // What is set for others is not said, nor what an OSD has no use for.
+        // An OSD gets neither the settings of other daemons nor those that it does not use.
         #expect(try set(world, "mon", "mon_clock_drift_allowed", "9").errno == 0)
         #expect(try set(world, "global", "rbd_qos_iops_limit", "9").errno == 0)
-        #expect(told(osds[0].session, world) == ["osd_max_backfills": "3", "log_level": "info"])
-        #expect(told(osds[1].session, world) == ["osd_max_backfills": "5", "log_level": "info"])
-        #expect(told(osds[2].session, world) == nil, "older programs end their session at what they do not know")
+        #expect(lastSent(osds[0].session, world) == ["osd_max_backfills": "3", "log_level": "info"])
+        #expect(lastSent(osds[1].session, world) == ["osd_max_backfills": "5", "log_level": "info"])
+        #expect(lastSent(osds[2].session, world) == nil, "older programs end their session at what they do not know")
         let client = world.open(.client)
         try world.command(client, 1, "config follow")
-        #expect(told(client, world) == ["rbd_qos_iops_limit": "9"])
+        #expect(lastSent(client, world) == ["rbd_qos_iops_limit": "9"])
         try world.command(client, 2, "config rm", ["who": "osd.1", "name": "osd_max_backfills"])
-        #expect(told(osds[1].session, world)?["osd_max_backfills"] == "3")
+        #expect(lastSent(osds[1].session, world)?["osd_max_backfills"] == "3")
     }
 
-    /// Without a key nobody shows who he is.
-    @Test func aClientHasSettingsOfItsOwnOnceKeysAreNeeded() throws {
+    /// Without keys, a client cannot prove its identity.
+    @Test func perClientSettingsNeedAuthentication() throws {
         let world = try World()
         let reply = try set(world, "client.vms", "rbd_qos_iops_limit", "9")
         #expect(reply.errno == EINVAL && reply.message.contains("for client"), "\(reply.message)")
@@ -56,12 +56,12 @@ import Wire
         for (number, name, limit) in [(9, "client.vms", "9"), (10, "client.web", "50")] {
             let client = world.open(.client, incarnation: UInt64(number), as: name)
             try world.command(client, 1, "config follow")
-            #expect(told(client, world) == ["rbd_qos_iops_limit": limit], "\(name)")
+            #expect(lastSent(client, world) == ["rbd_qos_iops_limit": limit], "\(name)")
         }
     }
 
-    /// They are agreed on like epochs, and there after a restart.
-    @Test func settingsLast() throws {
+    /// Settings are committed like epochs, and survive a restart.
+    @Test func settingsSurviveRestart() throws {
         let world = try World()
         _ = try set(world, "osd", "osd_max_scrubs", "2")
         try world.restart()
@@ -86,7 +86,7 @@ import Wire
             ("mds", "log_level", "info", EINVAL, "osd.N"),
             ("client", "rbd_qos_bps_limit", "fast", EINVAL, "K, M, G or T"),
         ] as [(String, String, String, Int32, String)])
-    func whatMakesNoSenseIsRefused(
+    func invalidArgumentsAreRejected(
         _ who: String, _ name: String, _ value: String, _ errno: Int32, _ part: String
     ) throws {
         let world = try World()
@@ -95,7 +95,7 @@ import Wire
         #expect(world.map.epoch == Epoch(1))
     }
 
-    @Test func monitorsGoByThemAtOnce() throws {
+    @Test func monitorsApplySettingsAtOnce() throws {
         let world = try World()
         let osds = try world.threeUp()
         _ = try set(world, "mon", "mon_osd_down_out_interval", "30")

@@ -9,9 +9,9 @@ import Protocol
 import Testing
 import Wire
 
-/// Several monitors over loopback, as processes run them.
+/// Several monitor daemons over loopback.
 @Suite struct SeveralMonitorsTests {
-    /// Asks a command as a client of its own that knows these monitors.
+    /// Sends a command as a new client that knows these monitors.
     private func ask(
         _ monitors: [Endpoint], _ words: String, _ arguments: [String: String] = [:]
     ) async throws -> CommandReply {
@@ -25,7 +25,7 @@ import Wire
         return reply
     }
 
-    /// Asks until the answer is as wanted: others have to come to know it, which nothing announces.
+    /// Repeats a command until `isDone` accepts the reply. Nothing announces when the other monitors have caught up.
     private func ask(
         _ monitors: [Endpoint], _ words: String, _ arguments: [String: String] = [:],
         until isDone: (CommandReply) throws -> Bool
@@ -49,7 +49,7 @@ import Wire
         return (daemon, try await daemon.start().endpoint)
     }
 
-    @Test func theyGoOnWithoutTheirLeader() async throws {
+    @Test func quorumSurvivesLossOfLeader() async throws {
         let scratch = try Scratch()
         let a = try await monitor("a", scratch)
         #expect(try await ask([a.endpoint], "pool create", ["pool": "first"]).errno == 0)
@@ -58,13 +58,13 @@ import Wire
         let b = try await monitor("b", scratch, join: [a.endpoint], primer.firstMap)
         let c = try await monitor("c", scratch, join: [a.endpoint], primer.firstMap)
 
-        // Refused until both are here with all epochs.
+        // Refused until both are connected and have all epochs.
         try await ask([a.endpoint], "mon add", ["names": "b c"]) { $0.errno == 0 }
         let dump = try QuorumReport(json: try await ask([b.endpoint], "mon dump").output)
         #expect(dump.mons.filter(\.decides).map(\.name).sorted() == ["a", "b", "c"])
         #expect(["a", "b", "c"].contains(dump.quorumLeaderName))
 
-        // Any of them is asked, the leader answers.
+        // Any monitor takes the command, and the leader answers.
         #expect(try await ask([c.endpoint], "pool create", ["pool": "second"]).errno == 0)
         #expect(try await ask([b.endpoint], "pool get", ["pool": "second"]).errno == 0)
 
@@ -72,7 +72,7 @@ import Wire
         #expect(try await ask([a.endpoint, b.endpoint, c.endpoint], "pool create", ["pool": "third"]).errno == 0)
         #expect(try await ask([c.endpoint], "pool get", ["pool": "first"]).errno == 0)
 
-        // Who was away learns what it missed, and the others can do without one of themselves.
+        // The returning monitor catches up, so that another one may fail.
         let again = try await monitor("a", scratch, port: a.endpoint.port)
         try await ask([b.endpoint, c.endpoint], "mon dump") { reply in
             try QuorumReport(json: reply.output).quorumNames.count == 3

@@ -5,8 +5,8 @@ import Protocol
 import Testing
 import Wire
 
-/// Disks that several OSDs share: copies go to different ones as soon as there are enough, and health names those that
-/// fail.
+/// Disks that several OSDs share. Copies go to different disks as soon as there are enough, and health reports failed
+/// disks.
 @Suite struct SharedDiskTests {
     private static let rule = RuleID(0)
     private let world: World
@@ -27,7 +27,7 @@ import Wire
         return try HealthReport(json: try world.command(session, 1, "health").output)
     }
 
-    /// The most copies of a group that are on one disk.
+    /// The largest number of copies of one PG on a single disk.
     private func mostOnADisk() throws -> Int {
         let pool = try #require(world.map.pool(named: "rbd"))
         return world.map.placements(of: pool).map { placement in
@@ -40,7 +40,7 @@ import Wire
         for osd in osds { world.receive(.leaving(osd.id, incarnation: osd.incarnation), from: osd.session) }
     }
 
-    @Test func theThirdDiskTakesACopyOfAll() throws {
+    @Test func thirdDiskGetsCopyOfEveryPG() throws {
         for disk in ["a", "a", "a"] { try add(disk) }
         #expect(try health().checks["TOO_FEW_DISKS"]?.summary.message.hasSuffix(": 1 disk for 3 copies") == true)
         for disk in ["b", "b"] { try add(disk) }
@@ -57,8 +57,8 @@ import Wire
         #expect(try mostOnADisk() == 1)
     }
 
-    /// Disks with one OSD each, as in every cluster before: nothing changes until a disk is shared.
-    @Test func otherClustersStayAsTheyAre() throws {
+    /// With one OSD per disk, nothing changes until a disk is shared.
+    @Test func clusterWithoutSharedDisksIsUnchanged() throws {
         for _ in 0..<4 { try add(nil) }
         let crush = world.map.crush
         world.advance(5000)
@@ -79,7 +79,7 @@ import Wire
         #expect(try mostOnADisk() == 1)
     }
 
-    @Test func whatSomebodyChoseStays() throws {
+    @Test func explicitFailureDomainIsKept() throws {
         let world = try World(failureDomain: .osd)
         for disk in ["a", "a", "b", "b", "c", "c"] {
             let osd = try world.newOSD(disk: disk)
@@ -90,8 +90,8 @@ import Wire
         #expect(world.map.crush.failureDomain(of: Self.rule) == .osd)
     }
 
-    /// A rule over disks does not find an OSD that has none. So groups would lack copies.
-    @Test func noChangeTakesAnOSDFromItsDisk() throws {
+    /// A rule over disks does not find an OSD outside a disk bucket, so PGs would lack copies.
+    @Test func crushChangesKeepOSDInItsDisk() throws {
         for disk in ["a", "a", "b", "b", "c", "c"] { try add(disk) }
         let crush = world.map.crush, client = world.open(.client)
         var reply = try world.command(client, 1, "osd crush move", ["name": "osd.1", "args": "host=pearl"])
@@ -107,7 +107,7 @@ import Wire
         #expect(world.map.placements(of: pool).allSatisfy { $0.up.count == 3 })
     }
 
-    @Test func aNewRuleOverDisksFindsOlderOSDs() throws {
+    @Test func newRuleOverDisksFindsOlderOSDs() throws {
         let world = try World(failureDomain: .osd)
         for disk in [nil, nil, "a", "a"] { _ = try world.newOSD(disk: disk) }
         #expect(world.map.crush.parents(of: ItemID(OSDID(0))).map(\.name) == ["pearl"])
@@ -117,7 +117,7 @@ import Wire
     }
 
     /// Leaders of earlier releases put new OSDs directly into their hosts.
-    @Test func anOlderLeadersOSDsGetDisks() throws {
+    @Test func osdsAddedByOlderLeaderGetDisks() throws {
         let world = try World(failureDomain: .osd) { map in
             do {
                 try map.crush.add(OSDID(0), weight: .one, host: "pearl")
@@ -148,7 +148,7 @@ import Wire
         #expect(world.map.crush.bucket(named: "opal") == nil && world.map.crush.bucket(named: "empty") == nil)
     }
 
-    @Test func aDiskThatFailsIsNamed() throws {
+    @Test func failedDiskIsReported() throws {
         var osds: [TestOSD] = []
         for disk in ["a", "a", "b", "b", "c", "c"] { osds.append(try add(disk)) }
         down([osds[2]])
@@ -157,7 +157,7 @@ import Wire
         let check = try #require(try health().checks["OSD_DISK_DOWN"])
         #expect(check.summary.message == "1 disk (2 osds) down")
         #expect(check.detail.map(\.message) == ["disk pearl-b is down with osd.2, osd.3"])
-        // If the whole host is down, no disk is the reason.
+        // If the whole host is down, no disk is blamed.
         down([osds[0], osds[1], osds[4], osds[5]])
         #expect(try health().checks["OSD_DISK_DOWN"] == nil)
     }

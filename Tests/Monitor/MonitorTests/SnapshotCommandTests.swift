@@ -5,7 +5,7 @@ import Protocol
 import Testing
 import Wire
 
-/// Numbers of snapshots: given out once, removed for good, and forgotten when every group has trimmed them.
+/// Snapshot ids are allocated once, removed permanently, and forgotten when every PG has trimmed them.
 @Suite struct SnapshotCommandTests {
     private func create(_ world: World, _ client: SessionID, _ number: UInt64) throws -> UInt64 {
         let reply = try world.command(client, number, "osd pool selfmanaged-snap create", ["pool": "rbd"])
@@ -16,7 +16,7 @@ import Wire
         try #require(world.map.pool(named: "rbd")?.snapshots)
     }
 
-    @Test func numbersAreStoredBeforeTheyAreTold() throws {
+    @Test func idsAreStoredBeforeReply() throws {
         let world = try World()
         let client = world.open(.client)
         #expect(try create(world, client, 1) == 1)
@@ -39,7 +39,7 @@ import Wire
         ("rm", ["pool": "none", "snapid": "1"], ENOENT, "'none'"), ("create", ["pool": "none"], ENOENT, "'none'"),
         ("create", [:], EINVAL, "'pool'"),
     ])
-    func whatMakesNoSenseIsRefused(_ word: String, _ arguments: [String: String], _ errno: Int32, _ text: String)
+    func invalidArgumentsAreRejected(_ word: String, _ arguments: [String: String], _ errno: Int32, _ text: String)
         throws
     {
         let world = try World()
@@ -49,8 +49,8 @@ import Wire
         #expect(reply.errno == errno && reply.message.contains(text), "\(reply.message)")
     }
 
-    /// A program that was started before pools changed their names goes on with the pool that it has open.
-    @Test func aPoolIsKnownByItsNumberWhenItsNameIsAnothers() throws {
+    /// A client that started before pools were renamed keeps using the pool that it has open.
+    @Test func poolIDTakesPrecedenceOverReusedName() throws {
         let world = try World()
         let client = world.open(.client)
         let pool = try #require(world.map.pool(named: "rbd"))
@@ -69,7 +69,7 @@ import Wire
         #expect(none.errno == ENOENT)
     }
 
-    @Test func aSnapshotIsForgottenWhenEveryGroupHasTrimmedIt() throws {
+    @Test func snapshotIsForgottenWhenAllPGsHaveTrimmedIt() throws {
         let world = try World()
         let osds = try world.threeUp()
         let client = world.open(.client)
@@ -107,21 +107,21 @@ import Wire
         #expect(try snapshots(world).trimming.isEmpty)
         #expect(try snapshots(world).removed.description == "2-3", "removed for ever")
         #expect(world.core.map.placement(of: PGID(pool: PoolID(1), seed: 0)) == placementsBefore)
-        // What is not being trimmed is not taken off twice.
+        // A repeated report of trimmed snapshots changes nothing.
         let epoch = world.map.epoch
         report(osds[2], [2, 3])
         #expect(world.map.epoch == epoch)
     }
 
-    /// A removal that would make a map that nobody can read is refused, and what was asked beside it is done.
-    @Test func whatNobodyCouldReadIsNeverStored() throws {
+    /// A removal that would make the map undecodable is rejected. The other commands of the epoch still succeed.
+    @Test func undecodableMapIsNeverStored() throws {
         let runs = UInt64(MapLimits.snapRuns)
         let world = try World { map in
             var snapshots = PoolSnapshots()
             for _ in 1..<2 * runs {
                 if let snap = snapshots.create() { _ = snapshots.remove(snap) }
             }
-            // Two that live, behind as many runs as a set may have.
+            // Two live snapshots, after as many intervals as a set may have.
             _ = [snapshots.create(), snapshots.create()]
             snapshots.trimmed(SnapIntervals(stride(from: 2, to: 2 * runs, by: 2).map { SnapID($0) }))
             map.pools[PoolID(1)]?.snapshots = snapshots
@@ -137,7 +137,7 @@ import Wire
         world.commitsAtOnce = true
         try world.commit()
         #expect(world.ends == [0, 0, ENOSPC, 0])
-        // With the one before it, it makes no run of its own.
+        // Once its predecessor is removed, the snapshot needs no interval of its own.
         let before = ["pool": "rbd", "snapid": "\(2 * runs)"]
         #expect(try world.command(client, 5, "osd pool selfmanaged-snap rm", before).errno == 0)
         #expect(try world.command(client, 6, "osd pool selfmanaged-snap rm", last).errno == 0)

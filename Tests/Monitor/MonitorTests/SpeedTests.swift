@@ -4,7 +4,7 @@ import Protocol
 import Testing
 import Wire
 
-/// How fast OSDs are, and what is said of slow ones.
+/// OSD performance, and the warnings about slow OSDs.
 @Suite struct SpeedTests {
     private let world: World
     private let osds: [TestOSD]
@@ -14,7 +14,7 @@ import Wire
         osds = try world.threeUp()
     }
 
-    private func say(_ index: Int, _ change: (inout OSDStatistics, inout OSDPerformance) -> Void) {
+    private func report(_ index: Int, _ change: (inout OSDStatistics, inout OSDPerformance) -> Void) {
         guard case .statistics(var statistics) = osds[index].leading(world.map, .activeClean) else { return }
         var performance = OSDPerformance()
         change(&statistics, &performance)
@@ -32,26 +32,26 @@ import Wire
         return health.checks[check]?.detail.map(\.message)
     }
 
-    @Test func theSlowDiskIsNamed() throws {
-        for index in 0..<3 { say(index) { $1.commitMilliseconds = index == 1 ? 900 : 4 } }
+    @Test func slowDiskIsReported() throws {
+        for index in 0..<3 { report(index) { $1.commitMilliseconds = index == 1 ? 900 : 4 } }
         #expect(try lines("OSD_SLOW") == ["osd.1 takes 900 ms for a write, others 4 ms: look at its disk"])
         let times = try world.command(world.open(.client, incarnation: 5000), 1, "osd perf").output
         #expect(String(times).contains("\"commit_latency_ms\":900"), "\(times)")
-        // Where all are slow, none is to blame.
-        for index in 0..<3 { say(index) { $1.commitMilliseconds = 900 } }
+        // If all OSDs are slow, none is blamed.
+        for index in 0..<3 { report(index) { $1.commitMilliseconds = 900 } }
         #expect(try lines("OSD_SLOW") == nil)
     }
 
-    @Test func anOSDThatStandsStillIsNamed() throws {
-        for index in 0..<3 { say(index) { $1.standstill = index == 2 ? 90 : 10 } }
+    @Test func stalledOSDIsReported() throws {
+        for index in 0..<3 { report(index) { $1.standstill = index == 2 ? 90 : 10 } }
         let line = try #require(try lines("OSD_SLOW")?.first)
         #expect(line.hasPrefix("osd.2 stood still for 90 % of the last seconds"))
         let health: HealthReport = try ask("health")
         #expect(health.status == .warning)
     }
 
-    @Test func slowRequestsSayWhatTheyWaitFor() throws {
-        say(0) { statistics, performance in
+    @Test func slowRequestsShowWhatTheyWaitFor() throws {
+        report(0) { statistics, performance in
             (statistics.slowWrites, statistics.oldestWrite) = (2, 40)
             let group = PGID(pool: PoolID(1), seed: 3)
             performance.slowWrites = [.init(group: group, seconds: 40, waitingFor: [OSDID(1)])]
@@ -63,10 +63,10 @@ import Wire
             ])
     }
 
-    @Test func whatClientsDoIsInTheStatus() throws {
-        say(0) { $1.traffic.writes = 100 }
+    @Test func statusShowsClientIO() throws {
+        report(0) { $1.traffic.writes = 100 }
         world.advance(5000)
-        say(0) { _, performance in
+        report(0) { _, performance in
             (performance.traffic.writes, performance.traffic.writtenBytes) = (600, 5 << 20)
             (performance.traffic.reads, performance.traffic.readBytes) = (50, 50 << 10)
         }

@@ -6,9 +6,9 @@ import Protocol
 import Testing
 import Wire
 
-/// Who is sent which maps.
+/// Which maps subscribers receive.
 @Suite(.whenOptimised) struct SubscriptionTests {
-    /// Changes the map until it has reached `epoch`: the groups' primaries, or only the name of a pool.
+    /// Changes the map until it reaches `epoch`. Each change moves the primaries of PGs, or only renames a pool.
     private func grow(_ world: World, to epoch: UInt32, movingGroups: Bool = true) throws {
         let client = world.open(.client, incarnation: UInt64(4711 + epoch))
         var number: UInt64 = 0
@@ -26,7 +26,7 @@ import Wire
         world.clear()
     }
 
-    @Test func aNewClientGetsTheNewestMapAndThenEveryIncrement() throws {
+    @Test func newClientGetsNewestMapThenIncrements() throws {
         let world = try World()
         _ = try world.newOSD()
         let client = world.open(.client)
@@ -45,8 +45,8 @@ import Wire
         #expect(world.transcript().allSatisfy { !$0.contains("to \(client.rawValue):") })
     }
 
-    /// It derives the past intervals of its groups from all epochs.
-    @Test func aNewOSDGetsEveryEpochSinceTheFirst() throws {
+    /// An OSD derives the past intervals of its PGs from all epochs.
+    @Test func newOSDGetsEveryEpoch() throws {
         let world = try World()
         let osd = try world.newOSD()
         try grow(world, to: 600)
@@ -61,8 +61,8 @@ import Wire
         #expect(map.encoded == world.map.encoded)
     }
 
-    /// Snapshots make an epoch each, hundreds of thousands in a year, and a start is not to take longer for it.
-    @Test func epochsThatMoveNoGroupAreLeftOut() throws {
+    /// Each snapshot creates an epoch, hundreds of thousands in a year. They must not slow down an OSD's start.
+    @Test func epochsThatMoveNoPGAreSkipped() throws {
         let world = try World()
         let osd = try world.newOSD()
         try grow(world, to: 2900, movingGroups: false)
@@ -74,7 +74,7 @@ import Wire
                 "to \(osd.session.rawValue): maps increments 2817-2900",
             ])
         #expect(try replay(world, to: osd.session).encoded == world.map.encoded)
-        // It goes on behind an epoch that may have moved some, also after a restart of the monitor.
+        // Skipping resumes after an epoch that may have moved PGs, even after a restart of the monitor.
         try grow(world, to: 2901)
         try world.restart()
         let again = world.open(.osd(osd.id), incarnation: 77)
@@ -88,8 +88,8 @@ import Wire
             ])
     }
 
-    /// Of epochs that an earlier version stored nobody knows whether they moved groups.
-    @Test func epochsOfWhichThatIsNotNotedAreAllTold() throws {
+    /// An earlier version did not record whether its epochs moved PGs.
+    @Test func epochsOfEarlierVersionAreNotSkipped() throws {
         let world = try World()
         _ = try world.newOSD()
         try grow(world, to: 600, movingGroups: false)
@@ -109,7 +109,7 @@ import Wire
             ])
     }
 
-    @Test func whoIsBehindGetsWhatIsMissing() throws {
+    @Test func laggingSubscriberGetsMissingEpochs() throws {
         let world = try World()
         let osd = try world.newOSD()
         try grow(world, to: 300)
@@ -126,8 +126,8 @@ import Wire
             ])
     }
 
-    /// The maps are an older copy, and the next epochs would have numbers that are known.
-    @Test func whoIsAheadIsBelieved() throws {
+    /// The monitor's store is an older copy, so its next epochs would reuse numbers that peers know.
+    @Test func trustedPeerWithNewerEpochIsBelieved() throws {
         let world = try World()
         let osd = try world.newOSD()
         world.receive(.subscribe(have: world.map.epoch), from: osd.session)
@@ -135,9 +135,9 @@ import Wire
         #expect(world.lacking.isEmpty)
         world.clear()
         world.receive(.subscribe(have: Epoch(400)), from: osd.session)
-        // Nor does it get past an OSD that has started anew and knows it by its disk.
+        // A restarted OSD that knows the epoch from its disk is noticed too.
         world.receive(.alive(osd.id, incarnation: osd.incarnation, epoch: Epoch(500)), from: osd.session)
-        // Also one that was made since the copy, of which the map knows nothing.
+        // So is an OSD that was created after the copy, and is not in the map.
         world.receive(.subscribe(have: Epoch(600)), from: world.open(.osd(OSDID(9))))
         // And a gateway of another host.
         let admitted = [("client.nbd.opal", "allow r"), ("client.admin", "allow *")]
@@ -149,8 +149,8 @@ import Wire
         #expect(world.lacking == ["400 of osd.0", "500 of osd.0", "600 of osd.9", "700 of client", "700 of client"])
     }
 
-    /// It could keep the only monitor from answering.
-    @Test func aClientWithFewRightsIsSentAway() throws {
+    /// Otherwise such a client could stop the only monitor from answering.
+    @Test func unprivilegedClientWithNewerEpochIsRefused() throws {
         let world = try World()
         let caps = ["entity": "client.vms", "caps mon": "profile rbd"]
         try world.command(world.open(.client), 1, "auth get-or-create", caps)
@@ -165,8 +165,9 @@ import Wire
         #expect(reason == "you know epoch 400, and the maps of mon.a end at \(world.map.epoch)")
     }
 
-    /// Far behind means many messages: a turn sends a bounded number, the next tick goes on.
-    @Test func longHistoriesComeInTurns() throws {
+    /// A subscriber that is far behind needs many messages. One turn sends a bounded number, and the next tick
+    /// continues.
+    @Test func longHistoryIsSentInBatches() throws {
         let world = try World()
         let osd = try world.newOSD()
         let messages = UInt32(MonitorBounds.updatesPerTurn + 1)
@@ -178,15 +179,15 @@ import Wire
         #expect(try replay(world, to: osd.session).encoded == world.map.encoded)
     }
 
-    /// Its peers would wait for it while it goes through the rest.
-    @Test func anOSDIsNotUpBeforeItIsToldEverything() throws {
+    /// Its peers would wait for it while it processes the remaining maps.
+    @Test func osdIsNotUpUntilItHasAllMaps() throws {
         let world = try World()
         let osd = try world.newOSD()
         try grow(world, to: UInt32(MonitorBounds.updatesPerTurn + 3) * UInt32(MonitorLimits.increments))
         world.receive(.subscribe(have: .none), from: osd.session)
         world.receive(.boot(osd.boot), from: osd.session)
         #expect(!world.map.isUp(osd.id))
-        // A map that goes on changing does not keep it from that.
+        // Further changes of the map do not prevent the boot.
         _ = try world.newOSD()
         world.receive(.boot(osd.boot), from: osd.session)
         #expect(world.map.isUp(osd.id))

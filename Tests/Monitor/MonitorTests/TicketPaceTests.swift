@@ -3,9 +3,9 @@ import Protocol
 import Testing
 import Wire
 
-/// Many clients that have tickets.
+/// Ticket renewal with many clients.
 @Suite struct TicketPaceTests {
-    @Test func othersGoOnWhileManyAreGivenNewOnes() throws {
+    @Test func ticketsAreRenewedInBatches() throws {
         let world = try World()
         let osd = try world.threeUp()[0]
         world.receive(osd.statistics(world.map), from: osd.session)
@@ -18,7 +18,7 @@ import Wire
             return world.sent.compactMap { if case .tickets = $0.message { $0.session } else { nil } }
         }
         _ = granted()
-        // Each is told that keys are needed from now on; who opens tickets first.
+        // Each peer learns that keys are now required. The daemons that verify tickets come first.
         #expect(try world.command(administrator, 2, "auth require").errno == 0)
         let first = granted()
         #expect(first.count == MonitorBounds.ticketsPerTick && first[0] == osd.session)

@@ -4,9 +4,9 @@ import Protocol
 import Testing
 import Wire
 
-/// What a monitor does for what it hears, line by line.
+/// A monitor's actions for each event, line by line.
 @Suite struct TranscriptTests {
-    @Test func nothingIsToldBeforeItIsStored() throws {
+    @Test func nothingIsSentBeforeItIsStored() throws {
         let world = try World()
         world.commitsAtOnce = false
         let client = world.open(.client)
@@ -52,8 +52,8 @@ import Wire
         #expect(world.map.osds[OSDID(1)]?.endpoint == Endpoint(host: "127.0.0.1", port: 6801))
     }
 
-    /// An interval must end where a run ends, even when the new run is there before anyone noticed.
-    @Test func anotherRunGoesDownFirstAndUpInTheNextEpoch() throws {
+    /// An interval must end with the incarnation, even if the new one boots before the failure was noticed.
+    @Test func restartedOSDGoesDownThenUpInNextEpoch() throws {
         let world = try World()
         var osd = try world.threeUp()[1]
         world.clear()
@@ -69,14 +69,14 @@ import Wire
         #expect(record.downAt == epoch.next && record.upFrom == epoch.next.next)
     }
 
-    /// What comes for an OSD that changed in the epoch being made waits for the next.
+    /// An event for an OSD that has already changed in the pending epoch waits for the next epoch.
     @Test func upAndDownAreNeverOneEpoch() throws {
         let world = try World()
         var osds = try world.threeUp()
         world.commitsAtOnce = false
         world.clear()
         let epoch = world.map.epoch
-        // Something else is being stored, so that all of this gathers.
+        // Another epoch is being stored, so all these events queue up.
         let client = world.open(.client)
         world.receive(
             .command(CommandRequest(number: 1, words: ["osd", "out"], arguments: ["ids": "0"])), from: client)
@@ -97,7 +97,7 @@ import Wire
         #expect(world.pending == nil)
     }
 
-    @Test func bootsOfStrangersAreRefused() throws {
+    @Test func bootsOfUnknownOSDsAreRefused() throws {
         let world = try World()
         var osd = try world.newOSD()
         world.clear()
@@ -117,7 +117,7 @@ import Wire
         #expect(world.notes[1].contains("disk"))
     }
 
-    @Test func aReportedFailureMarksThatRunDownAtOnce() throws {
+    @Test func reportedFailureMarksIncarnationDownAtOnce() throws {
         let world = try World()
         let osds = try world.threeUp()
         world.clear()
@@ -128,14 +128,14 @@ import Wire
         world.receive(osds[0].failure(of: osds[2]), from: osds[0].session)
         #expect(world.transcript() == ["propose 8: osd.2 down"])
         #expect(world.map.osds[OSDID(2)]?.downAt == Epoch(8))
-        // Who is down itself is not believed.
+        // Reports from an OSD that is down are ignored.
         world.receive(osds[2].failure(of: osds[1]), from: osds[2].session)
         #expect(world.transcript() == [])
         world.receive(.leaving(osds[1].id, incarnation: osds[1].incarnation), from: osds[1].session)
         #expect(world.transcript() == ["propose 9: osd.1 down"])
     }
 
-    @Test func aBrokenSessionIsWaitedForASecond() throws {
+    @Test func brokenSessionHasOneSecondToResume() throws {
         let world = try World()
         let osds = try world.threeUp()
         world.clear()
@@ -144,7 +144,7 @@ import Wire
         world.core.sessionClosed(osds[2].session)
         world.advance(999)
         world.core.sessionResumed(osds[0].session)
-        // It came back in a session of its own and went on in the same run.
+        // The OSD reconnects with a new session, in the same incarnation.
         let again = world.open(.osd(osds[2].id))
         world.receive(
             .boot(TestOSD(id: osds[2].id, uuid: osds[2].uuid, incarnation: 102, session: again).boot), from: again)
@@ -164,7 +164,7 @@ import Wire
         #expect(world.transcript() == [])
         world.advance(1)
         #expect(world.transcript() == ["propose 8: osd.0 down"])
-        // A monitor that was away cannot know who was silent.
+        // A monitor that was down cannot know which OSDs were silent.
         try world.restart()
         world.advance(19_999)
         #expect(world.transcript() == [])
@@ -172,7 +172,7 @@ import Wire
         #expect(world.transcript() == ["propose 9: osd.1 down osd.2 down"])
     }
 
-    @Test func aMonitorThatWasHeldUpTakesNobodyForSilent() throws {
+    @Test func pausedMonitorMarksNoOSDDown() throws {
         let world = try World()
         let osds = try world.threeUp()
         world.clear()

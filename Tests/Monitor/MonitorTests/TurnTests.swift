@@ -6,7 +6,7 @@ import Protocol
 import Testing
 import Wire
 
-/// Hosts stop their daemons one host at a time.
+/// The maintenance lock: hosts stop their daemons one host at a time.
 @Suite struct TurnTests {
     private let world: World
     /// One on each host.
@@ -38,7 +38,7 @@ import Wire
         return try [MaintenanceLock](json: reply.output).first?.host
     }
 
-    /// Lets seconds pass, in which the OSDs that are up report that all their groups are whole.
+    /// Advances the time while the OSDs that are up report their PGs: clean if all OSDs are up, otherwise degraded.
     private func pass(_ seconds: Int) {
         for _ in 0..<seconds {
             for osd in osds where world.map.isUp(osd.id) {
@@ -60,7 +60,7 @@ import Wire
         world.receive(.boot(osds[number].boot), from: osds[number].session)
     }
 
-    @Test func oneHostHasTheTurnAtATime() throws {
+    @Test func oneHostHoldsLockAtATime() throws {
         #expect(try take(0) == MaintenanceLockReport(isGranted: true, waiting: []))
         let other = try take(1)
         #expect(!other.isGranted && other.waiting.first?.hasPrefix("host pearl has the turn since 2023-") == true)
@@ -74,7 +74,7 @@ import Wire
         #expect(try holder() == "opal", "that nobody was heard before does not count")
     }
 
-    @Test func ofTwoHostsThatAskAtOnceOneGetsTheTurn() throws {
+    @Test func oneOfTwoConcurrentRequestsGetsLock() throws {
         world.commitsAtOnce = false
         // The first epoch is being stored while both ask, so both are judged together in the next one.
         world.ask(client, 1000, "config set", ["who": "mon", "name": "mon_level_delay", "value": "1"])
@@ -94,7 +94,7 @@ import Wire
         #expect(answers.map(\.isGranted) == [true, false])
     }
 
-    @Test mutating func aHostThatVanishesKeepsTheTurnUntilItIsWhole() throws {
+    @Test mutating func vanishedHostKeepsLockUntilItRecovers() throws {
         #expect(try take(0).isGranted)
         stop(0)
         pass(300)
@@ -106,7 +106,7 @@ import Wire
         #expect(try take(1).isGranted)
     }
 
-    @Test(.whenOptimised) mutating func aHostThatIsGoneWithTheTurnIsNamed() throws {
+    @Test(.whenOptimised) mutating func silentLockHolderIsReported() throws {
         func checks() throws -> HealthReport {
             let reply = try world.command(client, UInt64(world.sent.count + 1), "health")
             return try HealthReport(json: reply.output)
@@ -124,13 +124,13 @@ import Wire
         start(0)
         pass(5)
         #expect(try checks().checks["HOST_TURN_SILENT"] == nil)
-        // This one never restarts, as it has said it would.
+        // This host announces a restart, but never restarts.
         #expect(try take(1, ["restarts": "true"]).isGranted)
         pass(920)
         #expect(try checks().checks["HOST_TURN_SILENT"]?.detail.map(\.message) == ["it has not restarted"])
     }
 
-    @Test func theTurnOfAProgramThatEndedInTheMiddleEnds() throws {
+    @Test func lockOfAbortedCommandExpires() throws {
         #expect(try take(0).isGranted)
         for _ in 0..<10 {
             pass(10)
@@ -142,7 +142,7 @@ import Wire
     }
 
     /// Between the command `reboot` and the end of the daemons the host looks as if nothing had happened.
-    @Test mutating func aHostThatIsAboutToRestartKeepsTheTurn() throws {
+    @Test mutating func rebootingHostKeepsLock() throws {
         #expect(try take(0, ["restarts": "true"]).isGranted)
         pass(200)
         #expect(try holder() == "pearl")
@@ -154,8 +154,8 @@ import Wire
         #expect(try holder() == nil)
     }
 
-    /// The monitor that leads from now on does not know when the host was heard.
-    @Test mutating func anotherLeaderKnowsTheTurn() throws {
+    /// A new leader does not know when the host was last heard.
+    @Test mutating func lockSurvivesLeaderChange() throws {
         #expect(try take(0).isGranted)
         pass(10)
         try world.restart()
@@ -175,7 +175,7 @@ import Wire
         client = world.open(.client, incarnation: 99)
     }
 
-    @Test func nothingIsStoppedWhileTheClusterIsNotWhole() throws {
+    @Test func lockIsDeniedWhileClusterIsDegraded() throws {
         stop(2)
         pass(2)
         #expect(
@@ -187,15 +187,15 @@ import Wire
         #expect(try take(2, ["stopping": "true"]) == MaintenanceLockReport(isGranted: true, waiting: []))
     }
 
-    /// With fewer OSDs than copies, groups would never be whole.
-    @Test func aHostThatIsGoneForGoodHoldsNobodyUp() throws {
+    /// With fewer OSDs than copies, PGs would never become clean.
+    @Test func outHostDoesNotBlockLock() throws {
         stop(2)
         #expect(try world.command(client, 5001, "osd out", ["ids": "2"]).errno == 0)
         pass(2)
         #expect(try take(0) == MaintenanceLockReport(isGranted: true, waiting: []))
     }
 
-    @Test func aHostWithoutDaemonsNeedsNoTurn() throws {
+    @Test func hostWithoutDaemonsNeedsNoLock() throws {
         let reply = try world.command(client, 5000, "turn take", ["host": "ruby", "purpose": "upgrade", "ids": ""])
         #expect(reply.errno == EINVAL && reply.message == "host ruby has no OSD and no monitor, and needs no turn")
     }

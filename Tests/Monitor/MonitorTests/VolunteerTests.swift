@@ -4,9 +4,9 @@ import Protocol
 import Testing
 import Wire
 
-/// Monitors of hosts that have joined come to decide by themselves.
+/// Monitors of hosts that have joined become voters automatically.
 @Suite struct VolunteerTests {
-    /// A cluster whose first monitor decides alone.
+    /// A cluster whose first monitor is the only voter.
     private func alone() throws -> World {
         let world = try World()
         world.monitors = [member("a", 1, decides: true)]
@@ -21,22 +21,22 @@ import Wire
         return QuorumMember(record, decides: decides, isHere: isReady, leads: number == 1)
     }
 
-    /// Has one primed that is to decide by itself.
+    /// Registers a monitor that is to become a voter automatically.
     private func prime(_ world: World, _ name: String, always: Bool = false) throws -> CommandReply {
         let session = world.open(.client, incarnation: world.nowMilliseconds + UInt64(world.sent.count))
         return try world.command(session, 1, "auth volunteer", ["name": name, "always": "\(always)"])
     }
 
-    /// The name that the monitor of a host gets, which says where it listens; older programs do not.
+    /// The name that a host's monitor gets. It sends its address, unless `host` is nil, as with older releases.
     private func name(_ world: World, _ wanted: String, host: UInt32?) throws -> String? {
         let session = world.open(.client, incarnation: world.nowMilliseconds + UInt64(world.sent.count))
-        try world.command(session, 1, "auth prepare")  // Who has a key has a name.
+        try world.command(session, 1, "auth prepare")  // The name comes with the key.
         let arguments = ["name": wanted, "address": host.map { "10.0.0.\($0):6789" }].compactMapValues { $0 }
         let reply = try world.command(session, 2, "auth volunteer", arguments)
         return try BootstrapState(decoding: reply.output).key?.name.text
     }
 
-    /// Lets those decide that the map says, and gives their names.
+    /// Makes the monitors in the map the voters, and returns their names.
     private func deciding(_ world: World) -> [String] {
         world.advance(1000)
         let members = world.map.monitors
@@ -49,10 +49,10 @@ import Wire
         return members.map(\.name)
     }
 
-    @Test func threeDecideAsSoonAsThereAreThreeAndFiveFromTheFifthOn() throws {
+    @Test func votersGrowToThreeThenFive() throws {
         let world = try alone()
         var before = 0
-        // Who follows is told who decides alone.
+        // The map lists the only voter once there is a follower.
         for (number, expected) in [(2, 1), (3, 3), (4, 3), (5, 5), (6, 5)] {
             #expect(try prime(world, "host\(number)", always: true).errno == 0)
             #expect(deciding(world).count == before, "host \(number) is not here yet")
@@ -63,14 +63,14 @@ import Wire
         #expect(try prime(world, "host7").errno == 17, "nobody needs more")
     }
 
-    @Test func whoStartsByHandWaitsForTheHand() throws {
+    @Test func manuallyStartedMonitorIsNotAdded() throws {
         let world = try alone()
         world.monitors += [member("b", 2), member("c", 3)]
         #expect(deciding(world).isEmpty)
     }
 
-    /// Somebody has taken it away, and would be annoyed to see it back.
-    @Test func whoWasRemovedStaysAway() throws {
+    /// An administrator has removed the monitor, so it must not be added again.
+    @Test func removedMonitorIsNotAddedAgain() throws {
         let world = try alone()
         for number in 2...3 {
             _ = try prime(world, "host\(number)")
@@ -83,7 +83,7 @@ import Wire
         #expect(deciding(world) == ["a"])
     }
 
-    @Test func aHostThatHasLostItsDiskTakesItsPlaceAgain() throws {
+    @Test func hostWithNewDiskReplacesItsOldMonitor() throws {
         let world = try alone()
         for number in 2...3 {
             _ = try prime(world, "host\(number)")
@@ -95,7 +95,7 @@ import Wire
         world.monitors.append(member("host3", 9))
         #expect(deciding(world) == ["a", "host2", "host3"])
         #expect(world.map.monitors.map(\.number) == [1, 2, 9])
-        // The first one has had another name.
+        // The first monitor had another name.
         world.monitors[0].isReady = false
         _ = try prime(world, "host1")
         world.monitors.append(member("host1", 10, host: 1))
@@ -103,7 +103,7 @@ import Wire
     }
 
     /// Machines that were cloned are all called `debian`.
-    @Test func hostsOfOneNameAreToldApart() throws {
+    @Test func hostsWithSameNameGetDistinctMonitors() throws {
         let world = try alone()
         #expect(try name(world, "debian", host: 2) == "mon.debian")
         #expect(try name(world, "debian", host: 3) == "mon.debian-2", "both join at the same moment")
@@ -121,7 +121,7 @@ import Wire
         #expect(deciding(world) == ["a", "debian-2", "debian"])
     }
 
-    @Test func whoDoesNotSayWhereItListensHasTheNameOfWhoIsAway() throws {
+    @Test func monitorWithoutAddressTakesAbsentMonitorsName() throws {
         let world = try alone()
         world.monitors += [member("host2", 2, decides: true), member("host3", 3, decides: true, isReady: false)]
         #expect(try name(world, "host2", host: nil) == "mon.host2-2")

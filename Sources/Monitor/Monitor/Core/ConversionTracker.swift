@@ -3,7 +3,7 @@ import Protocol
 import Wire
 
 /// Chooses the host whose OSDs convert their stores to the newest format. One host converts at a time, so that a fault
-/// of the conversion cannot reach all copies of a group.
+/// of the conversion cannot reach all copies of a PG.
 struct ConversionTracker {
     /// An OSD that is up, and whose store is not converted.
     struct Candidate {
@@ -22,7 +22,7 @@ struct ConversionTracker {
         return true
     }
 
-    /// The candidates of the host that has its turn. A host keeps it until none of them is left.
+    /// The candidates of the host that converts now. A host stays chosen until it has no candidates left.
     mutating func choose(among candidates: [Candidate]) -> [OSDID] {
         if !candidates.contains(where: { $0.host == host }) {
             host = (candidates.first(where: \.hasBegun) ?? candidates.first)?.host
@@ -32,7 +32,7 @@ struct ConversionTracker {
 }
 
 extension MonitorCore {
-    /// Lets the OSDs of one host convert their stores for a few more seconds, if all their groups are clean.
+    /// Lets the OSDs of one host convert their stores for a few more seconds, if all their PGs are clean.
     func watchConversion() {
         guard map.level >= .fourth, conversion.isDue(now: process.nowMilliseconds) else { return }
         let candidates = map.osdsInOrder.compactMap { id, record -> ConversionTracker.Candidate? in
@@ -45,7 +45,7 @@ extension MonitorCore {
         let host = chosen.union(map.osdsInOrder.filter { machine != nil && $0.record.machine == machine }.map(\.id))
         let areClean = view.allStates.allSatisfy { state in
             host.isDisjoint(with: state.group.wanted + state.group.placement.acting)
-                || state.said?.isSuperset(of: .activeClean) == true
+                || state.reported?.isSuperset(of: .activeClean) == true
         }
         guard areClean else { return }
         for id in sessions.subscribers where sessions[id]?.peer.osd.map(chosen.contains) == true {

@@ -7,10 +7,10 @@ struct HealthTracker {
     /// Lines that wait for the next epoch. After a while, they get an epoch of their own.
     private(set) var lines: [LogLine] = []
     private var known: [String: HealthReport.Check]?
-    private var lastLook: UInt64?
+    private var lastCheck: UInt64?
     private var isRunning = false
     private var oldest: UInt64?
-    /// Muted checks that found nothing the last time.
+    /// Muted checks that passed the last time.
     private var quiet: Set<String> = []
 
     /// How many milliseconds lines wait for an epoch at most.
@@ -22,40 +22,42 @@ struct HealthTracker {
         return !isRunning
     }
 
-    /// A check takes time for every group, so with more groups it runs less often.
+    /// A check takes time for every PG, so with more PGs it runs less often.
     mutating func isDue(now: UInt64, groups: Int) -> Bool {
-        guard let last = lastLook else {
+        guard let last = lastCheck else {
             // OSDs need time to report first.
-            lastLook = now
+            lastCheck = now
             return false
         }
         guard now - last >= 5000 + UInt64(groups) / 4 else { return false }
-        lastLook = now
+        lastCheck = now
         return true
     }
 
-    /// Remembers the current health, and returns what is new. What the first check of a monitor finds was there before.
+    /// Remembers the current health, and returns the changes. A monitor's first check reports none, because its
+    /// findings are not new.
     mutating func update(to health: HealthReport) -> [(level: LogLine.Level, text: String)] {
         let now = health.checks.filter { $0.value.severity > .ok }
         defer { known = now }
         guard let known else { return [] }
-        var said: [(LogLine.Level, String)] = []
+        var output: [(LogLine.Level, String)] = []
         for (code, check) in now.sorted(by: { $0.key < $1.key }) {
             let level: LogLine.Level = check.severity == .error ? .error : .warning
             if known[code] == nil {
-                said.append((level, "Health check failed: \(check.summary.message) (\(code))"))
+                output.append((level, "Health check failed: \(check.summary.message) (\(code))"))
             } else if known[code]?.severity != check.severity {
-                said.append((level, "Health check update: \(check.summary.message) (\(code))"))
+                output.append((level, "Health check update: \(check.summary.message) (\(code))"))
             }
         }
         for (code, check) in known.sorted(by: { $0.key < $1.key }) where now[code] == nil {
-            said.append((.info, "Health check cleared: \(code) (was: \(check.summary.message))"))
+            output.append((.info, "Health check cleared: \(code) (was: \(check.summary.message))"))
         }
-        if now.isEmpty, !known.isEmpty { said.append((.info, "Cluster is now healthy")) }
-        return said
+        if now.isEmpty, !known.isEmpty { output.append((.info, "Cluster is now healthy")) }
+        return output
     }
 
-    /// The mutes that end: their time is over, or their check has found nothing twice in a row, or more than when it was muted.
+    /// The mutes that end: they have expired, or their check has passed twice in a row, or finds more than when it was
+    /// muted.
     mutating func over(_ mutes: [HealthMute], _ health: HealthReport, now: UInt64) -> [String] {
         var over: [String] = []
         var isQuiet: Set<String> = []
@@ -74,13 +76,13 @@ struct HealthTracker {
     }
 
     /// Queues a line for the next epoch.
-    mutating func say(_ line: LogLine, now: UInt64) {
+    mutating func enqueue(_ line: LogLine, now: UInt64) {
         if lines.count == MonitorBounds.waitingLines { lines.removeFirst() }
         lines.append(line)
         if oldest == nil { oldest = now }
     }
 
-    /// True when lines have waited for long.
+    /// True when lines have waited too long.
     func isLate(now: UInt64) -> Bool { oldest.map { now - $0 >= Self.longestWait } ?? false }
 
     /// The lines are in an epoch now.
@@ -92,12 +94,12 @@ struct HealthTracker {
 
 extension MonitorCore {
     /// Writes a line to this monitor's own log, and with the epoch to the cluster log.
-    func tell(_ text: String, _ level: LogLine.Level, _ draft: inout MapDraft) {
+    func logEvent(_ text: String, _ level: LogLine.Level, _ draft: inout MapDraft) {
         process.note(text)
         draft.log(line(text, level), in: .cluster)
     }
 
-    func tell(_ text: String, _ draft: inout MapDraft) { tell(text, .info, &draft) }
+    func logEvent(_ text: String, _ draft: inout MapDraft) { logEvent(text, .info, &draft) }
 
     func line(_ text: String, _ level: LogLine.Level) -> LogLine {
         LogLine(
@@ -109,11 +111,11 @@ extension MonitorCore {
     func watchHealth() {
         let now = process.nowMilliseconds
         if health.hasBegun(), !map.monitors.isEmpty {
-            health.say(line("mon.\(identity.name) leads the monitors from epoch \(map.epoch) on", .info), now: now)
+            health.enqueue(line("mon.\(identity.name) leads the monitors from epoch \(map.epoch) on", .info), now: now)
         }
         guard health.isDue(now: now, groups: map.pools.values.reduce(0) { $0 + Int($1.groupCount) }) else { return }
         let report = view.health
-        for (level, text) in health.update(to: report) { health.say(line(text, level), now: now) }
+        for (level, text) in health.update(to: report) { health.enqueue(line(text, level), now: now) }
         for code in health.over(records.mutes, report, now: process.wallSeconds) { want(.unmute(code)) }
         if health.isLate(now: now) { want(.lines) }
     }
@@ -134,8 +136,8 @@ extension MonitorCore {
             }
             .map { " \(Text.short($0.key))=\(Text.short($0.value))" }.joined()
         let entity = peer.proven.map { " entity='\($0.entity)'" } ?? ""
-        let said = reply.message.isEmpty ? "finished" : Text.short(reply.message)
+        let output = reply.message.isEmpty ? "finished" : Text.short(reply.message)
         draft.log(
-            line("from='\(Text.short(peer.name))'\(entity) cmd='\(words)\(arguments)': \(said)", .info), in: .audit)
+            line("from='\(Text.short(peer.name))'\(entity) cmd='\(words)\(arguments)': \(output)", .info), in: .audit)
     }
 }

@@ -2,7 +2,7 @@ import ClusterMap
 import Protocol
 import Wire
 
-/// For how long everyone in the cluster has been able to read the next level. The level rises only after a delay
+/// Tracks how long all peers have supported the next format level. The level rises only after a delay
 /// (`mon_level_delay`), so that an older package can be reinstalled until then. When monitors restart, the delay does
 /// not start again: a record stores the time that has passed.
 struct LevelTracker {
@@ -13,8 +13,8 @@ struct LevelTracker {
         case raise
     }
 
-    private var lastLook: UInt64?
-    /// Since when this run of the monitor has found no peer that needs the present level.
+    private var lastCheck: UInt64?
+    /// Since when this leader has found no peer that needs the current level.
     private var since: UInt64?
 
     /// Milliseconds between two checks, because each takes time for every session.
@@ -23,13 +23,13 @@ struct LevelTracker {
     private static let noted: UInt64 = 3600
 
     mutating func isDue(now: UInt64) -> Bool {
-        guard let last = lastLook else {
+        guard let last = lastCheck else {
             // Sessions need time to reconnect first.
-            lastLook = now
+            lastCheck = now
             return false
         }
         guard now - last >= Self.pause else { return false }
-        lastLook = now
+        lastCheck = now
         return true
     }
 
@@ -62,7 +62,7 @@ struct LevelTracker {
 }
 
 extension MonitorRecords {
-    /// Seconds for which everyone has read the next level.
+    /// The number of seconds for which all peers have supported the next level.
     static let levelWait = Bytes("level-wait")
 
     fileprivate var levelWait: UInt64 { self[Self.levelWait].flatMap { UInt64(String($0)) } ?? 0 }
@@ -75,7 +75,7 @@ extension SessionTable {
         for session in all where session.isConnected {
             let level = session.peer.level
             if let osd = session.peer.osd {
-                if session.osdRun != nil { osds[osd] = level }
+                if session.osdIncarnation != nil { osds[osd] = level }
             } else {
                 clients[session.peer.name] = min(level, clients[session.peer.name] ?? level)
             }
@@ -85,7 +85,7 @@ extension SessionTable {
 }
 
 extension MonitorCore {
-    /// Raises the level when its time has come.
+    /// Raises the level once the delay has passed.
     func watchLevel() {
         let now = process.nowMilliseconds
         guard map.level < .newest, level.isDue(now: now) else { return }
@@ -107,7 +107,8 @@ extension MonitorCore {
             flags.level = next
             draft.set(flags)
             if draft.records[MonitorRecords.levelWait] != nil { draft.setRecord(MonitorRecords.levelWait, to: nil) }
-            tell("formats of level \(next) are used from epoch \(draft.epoch) on: \(next.release) reads them", &draft)
+            logEvent(
+                "formats of level \(next) are used from epoch \(draft.epoch) on: \(next.release) reads them", &draft)
         }
     }
 

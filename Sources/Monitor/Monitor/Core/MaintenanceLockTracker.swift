@@ -1,28 +1,29 @@
 import Protocol
 
-/// Ends the turn of a host that no longer reports. The program that asked for the turn ends it normally. If that
-/// program or its host has gone, the turn lasts until all daemons of the host serve again, however long that takes.
+/// Releases the maintenance lock of a host that no longer reports. Normally, the command that took the lock releases
+/// it. If that command or its host is gone, the lock is held until all daemons of the host serve again, however long
+/// that takes.
 ///
-/// A new leader starts to wait again. So the turn may end later than under the old leader, and never earlier.
+/// A new leader restarts the wait. So the lock may be released later than under the old leader, but never earlier.
 struct MaintenanceLockTracker {
-    /// The turn that is watched: its host, and when it began.
+    /// The lock that is tracked: its host, and when it was taken.
     private var turn: (host: String, since: UInt64)?
-    /// When the host has reported last, as far as this monitor knows.
+    /// When the host last reported, as far as this monitor knows.
     private var heard: UInt64?
     /// When the host was checked last.
-    private var looked: UInt64 = 0
-    /// True once a monitor of the host was away. Only used for a host without OSDs: the map tells when an OSD restarts.
+    private var lastCheck: UInt64 = 0
+    /// True once a monitor of the host was down. Only used for a host without OSDs: the map shows when an OSD restarts.
     private var wasAway = false
 
     /// How many milliseconds a host may be silent before it is checked.
-    static let patience: UInt64 = 15_000
-    /// The time between two checks, because each takes time for every group.
+    static let silenceTimeout: UInt64 = 15_000
+    /// The time between two checks, because each takes time for every PG.
     private static let pause: UInt64 = 2_000
 
-    /// The host with the turn has reported.
+    /// The host that holds the lock has reported.
     mutating func hear(now: UInt64) { heard = now }
 
-    /// How many milliseconds ago the host with this turn has reported.
+    /// The milliseconds since the holder of this lock last reported.
     func silence(of turn: MaintenanceLock?, now: UInt64) -> UInt64 {
         guard let turn, isWatching(turn) else { return 0 }
         return now - min(heard ?? now, now)
@@ -32,7 +33,7 @@ struct MaintenanceLockTracker {
         self.turn?.host == turn.host && self.turn?.since == turn.since
     }
 
-    /// Whether a turn is over.
+    /// Whether the lock can be released.
     mutating func isOver(_ turn: MaintenanceLock, _ view: ClusterView, now: UInt64) -> Bool {
         if !isWatching(turn) {
             self = MaintenanceLockTracker()
@@ -41,32 +42,32 @@ struct MaintenanceLockTracker {
         if view.missing(of: turn).contains(where: { $0.hasPrefix("mon.") }) { wasAway = true }
         let last = heard ?? now
         heard = last
-        guard now - last >= Self.patience, now - looked >= Self.pause else { return false }
-        looked = now
+        guard now - last >= Self.silenceTimeout, now - lastCheck >= Self.pause else { return false }
+        lastCheck = now
         return view.hasReturned(turn, wasAway: wasAway) && view.troubles().isEmpty
     }
 }
 
 extension MonitorCore {
-    /// The words by which a host asks for its turn, and reports that it is still at work.
-    static var turnWords: [String] { ["turn", "take"] }
+    /// The command with which a host takes the lock, and reports that it is still at work.
+    static var lockWords: [String] { ["turn", "take"] }
 
-    /// The host with the turn has reported.
-    func hearTurn(_ request: CommandRequest) {
-        guard request.words == Self.turnWords, let turn = records.turn, turn.host == request.arguments["host"] else {
+    /// The host that holds the lock has reported.
+    func hearLockHolder(_ request: CommandRequest) {
+        guard request.words == Self.lockWords, let turn = records.turn, turn.host == request.arguments["host"] else {
             return
         }
         turns.hear(now: process.nowMilliseconds)
     }
 
-    func watchTurn() {
+    func watchLock() {
         guard let turn = records.turn else { return }
         if turns.isOver(turn, view, now: process.nowMilliseconds) { want(.turnOver(turn)) }
     }
 
-    func judgeTurnOver(_ turn: MaintenanceLock, _ draft: inout MapDraft) {
+    func judgeLockRelease(_ turn: MaintenanceLock, _ draft: inout MapDraft) {
         guard draft.records.turn == turn else { return }
-        draft.setRecord(MonitorRecords.hostTurn, to: nil)
-        tell("host \(turn.host) is whole again, and its turn ends", &draft)
+        draft.setRecord(MonitorRecords.hostLock, to: nil)
+        logEvent("host \(turn.host) is whole again, and its turn ends", &draft)
     }
 }

@@ -14,22 +14,20 @@ public struct MonitorWrite: Sendable {
     public var isFlushed = false
 }
 
-/// Why the stored maps cannot be used; one line that says what is wrong.
+/// Why the stored maps cannot be used, in one line.
 public struct MapLogError: Error, Hashable, CustomStringConvertible {
-    /// The line.
     public let description: String
 
-    /// An error with this line.
     public init(_ description: String) { self.description = description }
 }
 
 /// The cluster map as a log of epochs in an ordered store. It is never trimmed: an OSD derives the past intervals of
-/// its groups from every epoch since the first that may have moved one, however long it was down.
+/// its PGs from every epoch since the first that may have moved one, however long it was down.
 ///
 /// | key | value |
 /// |---|---|
 /// | `m/identity` | cluster id, monitor's name; its version refuses programs that could not vote here |
-/// | `m/last` | u32 newest epoch, u32 the last epoch until then that may have moved groups |
+/// | `m/last` | u32 newest epoch, u32 the last epoch until then that may have moved PGs |
 /// | `m/full/` + u32 big-endian epoch | CRC-32C, encoded map: epoch 1 and every `MonitorBounds.epochsBetweenFullMaps`th |
 /// | `m/moved/` + u32 big-endian epoch | CRC-32C, u32 as in `m/last`: beside each whole map but the first |
 /// | `m/increment/` + u32 big-endian epoch | CRC-32C, encoded increment: every epoch from 2 |
@@ -48,7 +46,7 @@ public final class MapLog {
     public private(set) var last: Epoch
     /// The newest epoch that `prepare` was given.
     private var end: Epoch
-    /// The last epoch until `end` that may have moved groups.
+    /// The last epoch until `end` that may have moved PGs.
     private var lastMove: Epoch
     /// The version of the identity on disk. Programs that do not know this version refuse the store.
     private var version: UInt8
@@ -67,7 +65,7 @@ public final class MapLog {
         self.lastMove = lastMove
     }
 
-    // MARK: Begin
+    // MARK: Creating and opening
 
     /// Creates the log of a new cluster with its first map, durable when this returns. Refuses a store that already has
     /// a log. `joins` is true when the cluster has other monitors.
@@ -115,8 +113,9 @@ public final class MapLog {
         return log
     }
 
-    /// The version of identities that a program must know to vote with this map: 2 if other monitors vote, too, as
-    /// programs that know of one monitor would decide alone. From `FormatLevel` 2 on, it is one more than the level.
+    /// The identity version that a release must support to vote with this map. It is 2 if other monitors vote too,
+    /// because releases that support only one monitor would decide alone. From `FormatLevel` 2 on, it is one more than
+    /// the level.
     private static func version(of map: OSDMap, isAlone: Bool) -> UInt8 {
         map.level >= .second ? map.level.rawValue + 1 : isAlone ? 1 : 2
     }
@@ -261,14 +260,14 @@ public final class MapLog {
         last = epoch
     }
 
-    /// Continues after epochs that are permanently lost. `newest` is the newest of them that is known. Epochs without
-    /// changes replace them, and some later ones that others may know. From these, OSDs can tell that anything may have
-    /// happened in the meantime. The last one skips the numbers that may have been given out in the lost epochs.
+    /// Continues after epochs that are permanently lost. `newest` is the newest of them that is known. Empty epochs
+    /// replace them, and also some later ones that peers may know. These show OSDs that anything may have happened in
+    /// the meantime. The last one skips the ids that the lost epochs may have allocated.
     ///
-    /// All of it is durable when this returns, or nothing when it throws. A monitor that votes alone and has `newest`
-    /// does not change. One that votes with others, or has only learnt from voting monitors, continues alone, but only
-    /// if `newest` is not older than its own maps, because that shows that the caller has checked. `me` is its number
-    /// if the store has none.
+    /// All of it is durable when this returns, and nothing if it throws. A sole voter that has `newest` does not
+    /// change. A monitor that votes with others, or has only followed them, continues alone. In that case `newest` must
+    /// not be older than its own maps, which shows that the caller has checked. `me` is its number if the store has
+    /// none.
     public func goOn(behind newest: Epoch, as me: UInt32? = nil) throws(MapLogError) {
         let monitors = try newestMap().monitors, found = try QuorumRecords.place(in: store)
         let me = found?.id.rawValue ?? me
@@ -307,7 +306,7 @@ public final class MapLog {
 
     private static func isWhole(_ epoch: Epoch) -> Bool { epoch.rawValue % stretch == 0 }
 
-    /// Returns the last epoch that may have moved groups, `lastMove` or the entry's.
+    /// Returns the last epoch that may have moved PGs, `lastMove` or the entry's.
     private static func put(_ entry: MapLogEntry, after lastMove: Epoch, into batch: inout KeyBatchWriter) -> Epoch {
         let lastMove = entry.mayMoveGroups ? entry.epoch : lastMove
         batch.put(Key.increment(entry.epoch), sealed(entry.increment))
@@ -332,8 +331,8 @@ public final class MapLog {
         }
     }
 
-    /// The newest full map in which every group is as it was in `epoch`, and has been ever since. A reader that follows
-    /// the groups may continue from there. Nil when that would skip few epochs or none.
+    /// The newest full map in which every PG is as it was in `epoch`, and has been ever since. A reader that follows
+    /// the PGs may continue from there. Nil when that would skip few epochs or none.
     public func leap(from epoch: Epoch) throws(MapLogError) -> (epoch: Epoch, map: Bytes)? {
         let stretch = Self.stretch
         // Counted in full maps. The later a full map is, the later is the last move before it.

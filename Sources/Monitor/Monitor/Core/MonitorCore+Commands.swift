@@ -14,7 +14,7 @@ extension MonitorCore {
         } else {
             if request.words == Self.gatewayWords { hearGateway(request, from: session) }
             if request.words == ScheduleReport.words { hearSchedules(request) }
-            hearTurn(request)
+            hearLockHolder(request)
             switch CommandTable.find(request.words) {
             case .change: return wantAfterInspection(request, from: session)
             case .read(let read): reply = CommandTable.read(request, read, view)

@@ -5,17 +5,18 @@ import Wire
 
 /// What OSDs report about their disks.
 extension MonitorCore {
-    /// Takes the fault, or its absence, and the repairs from a report. The run may be down in the map by now.
+    /// Records the disk fault, or its absence, and the repair count from a report. The incarnation may be down in the
+    /// map by now.
     func hearDisk(_ report: OSDStatistics) {
         guard map.level >= .third, map.osds[report.id]?.incarnation == report.incarnation else { return }
         let run = OSDIncarnation(id: report.id, incarnation: report.incarnation)
         let known = records.repairs(of: run.id)
         if known.adding(report.repairs, ofRun: run.incarnation) != known { want(.repairs(run, report.repairs)) }
-        // The cause of a hang changes with the time that it takes.
+        // Only the kinds are compared, because the text of a hang changes with its duration.
         if records.diskFault(of: run.id)?.kind != report.diskFault?.kind { want(.disk(run, report.diskFault)) }
         guard let fault = report.diskFault, fault.kind == .failed, map.run(of: run.id) == run else { return }
         let reason = "its \(records.disk(of: run.id)) \(Text.clean(fault.text))"
-        life.ended(run, reason, isOwnWord: true, now: process.nowMilliseconds)
+        life.ended(run, reason, isFromOSD: true, now: process.nowMilliseconds)
         judge(run)
     }
 
@@ -26,16 +27,16 @@ extension MonitorCore {
         draft.setDiskFault(of: run.id, to: fault)
         let trouble = draft.records.troubleOfDisk(of: run.id)
         let text = trouble ?? "its \(draft.records.disk(of: run.id)) works again"
-        tell("\(run.id): \(text)", trouble == nil ? .info : .error, &draft)
+        logEvent("\(run.id): \(text)", trouble == nil ? .info : .error, &draft)
     }
 
     func judgeRepairs(_ run: OSDIncarnation, _ repairs: UInt64, _ draft: inout MapDraft) {
         guard draft.map.osds[run.id]?.incarnation == run.incarnation else { return }
         let known = draft.records.repairs(of: run.id), count = known.adding(repairs, ofRun: run.incarnation)
         draft.setRepairs(of: run.id, to: count)
-        // A line whenever the count has doubled: a dying disk must not flood the log.
+        // Logs only when the count has doubled, so that a dying disk does not flood the log.
         guard count.total.leadingZeroBitCount < known.total.leadingZeroBitCount else { return }
         let disk = draft.records.disk(of: run.id)
-        tell("\(run.id): its \(disk) had \(count.total) damaged copies, which were replaced", .warning, &draft)
+        logEvent("\(run.id): its \(disk) had \(count.total) damaged copies, which were replaced", .warning, &draft)
     }
 }

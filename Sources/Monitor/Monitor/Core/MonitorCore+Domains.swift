@@ -19,7 +19,7 @@ extension MonitorCore {
         }
         draft.setCRUSH(crush)
         if domains.kind == .host { draft.set(draft.map.flags.union(.domainIsChosen)) }
-        tell(
+        logEvent(
             "there are \(domains.names.count) \(domains.kind)s: copies go to different ones from epoch \(draft.epoch) on",
             &draft)
     }

@@ -2,17 +2,18 @@ import Protocol
 import Wire
 
 extension MonitorCore {
-    /// The words by which gateways report.
+    /// The command with which gateways report.
     static var gatewayWords: [String] { ["gateway", "report"] }
 
-    /// True for what gateways report. Their keys are only for images, and nobody has to audit it.
+    /// True for the reports of gateways. They need no write permission, because gateways' keys are only for images, and
+    /// they are not audited.
     static func isReport(_ request: CommandRequest) -> Bool {
         [gatewayWords, ScheduleReport.words].contains(request.words)
     }
 
-    /// True for requests that hosts repeat every few seconds. If their answers were remembered, there would be no space for others.
+    /// True for requests that hosts repeat every few seconds. Caching their replies would evict all others.
     static func isRoutine(_ request: CommandRequest) -> Bool {
-        [gatewayWords, ScheduleReport.words, turnWords, ["host", "keys"]].contains(request.words)
+        [gatewayWords, ScheduleReport.words, lockWords, ["host", "keys"]].contains(request.words)
     }
 
     /// Records a gateway's report. Its command is then judged like any other.
@@ -24,7 +25,7 @@ extension MonitorCore {
         gateways.record(report, from: id, by: entity, records.keyMark(of: entity))
     }
 
-    /// Keeps a report of schedules. Its command is then judged like any other.
+    /// Records a schedule report. Its command is then judged like any other.
     func hearSchedules(_ request: CommandRequest) {
         guard let pool = try? CommandArguments(request).pool(in: map),
             let report = try? ScheduleReport(decoding: request.input)

@@ -12,7 +12,7 @@ extension MonitorCore {
         var crush = draft.map.crush
         var renamed: [OSDID] = []
         do throws(CRUSHError) {
-            switch draft.map.change(of: run.id, to: machine, said: watch.machines(since: run.id)) {
+            switch draft.map.change(of: run.id, to: machine, reported: watch.machines(since: run.id)) {
             case .undecided: return
             case .none: break
             case .rename(let host):
@@ -20,10 +20,12 @@ extension MonitorCore {
                 try crush.renameBucket(host.name, to: machine)
                 renamed = crush.osds(in: host)
                 draft.renameKeptIn(host.name, to: machine)
-                tell("host \(host.name) is called \(machine) from epoch \(draft.epoch) on, as its machine is", &draft)
+                logEvent(
+                    "host \(host.name) is called \(machine) from epoch \(draft.epoch) on, as its machine is", &draft)
             case .move(let old, let host):
                 try crush.moveDisk(of: run.id, from: old, to: host)
-                tell("\(run.id) is in host \(host) from epoch \(draft.epoch) on: its disk was in \(old.name)", &draft)
+                logEvent(
+                    "\(run.id) is in host \(host) from epoch \(draft.epoch) on: its disk was in \(old.name)", &draft)
             }
             draft.setCRUSH(crush)
         } catch {
@@ -53,7 +55,7 @@ extension CRUSHMap {
             try? renameBucket(disk.name, to: host + disk.name.dropFirst(old.name.count))
         }
         guard bucket(old.id)?.items.isEmpty == true else { return }
-        // If a rule takes the old host, it stays.
+        // The old host stays if a rule refers to it.
         try? removeBucket(named: old.name)
     }
 }

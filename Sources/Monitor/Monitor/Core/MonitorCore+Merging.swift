@@ -3,13 +3,13 @@ import ClusterState
 import Protocol
 import Wire
 
-/// Since when pools have groups that are paused for a merge, and when groups that had to be released may be paused
+/// Since when pools have PGs that are paused for a merge, and when PGs that had to be released may be paused
 /// again. Nothing of it is stored.
 struct MergeTracker {
     private var quietSince: [PoolID: UInt64] = [:]
     private var mayBegin: [PoolID: UInt64] = [:]
 
-    /// For how many milliseconds groups of the pool have been paused, as far as this run of the monitor knows; nil when none is.
+    /// For how many milliseconds PGs of the pool have been paused, as far as this leader knows; nil when none is.
     mutating func quiet(_ pool: Pool, now: UInt64) -> UInt64? {
         guard pool.lowering?.pending != nil else {
             quietSince[pool.id] = nil
@@ -31,11 +31,11 @@ struct MergeTracker {
     }
 }
 
-/// Reduces the number of groups in a pool, some at a time. The groups that end, and those that take over their objects,
-/// are paused. They are merged when all of them have reported their version. Clients wait in the meantime, so groups
+/// Reduces the number of PGs in a pool, some at a time. The PGs that end, and those that take over their objects,
+/// are paused. They are merged when all of them have reported their version. Clients wait in the meantime, so PGs
 /// that are not ready soon are released, and paused again later.
 extension MonitorCore {
-    /// Checks what to do for pools that should have fewer groups.
+    /// Checks what to do for pools that should have fewer PGs.
     func continueMerging() {
         let now = process.nowMilliseconds
         for pool in map.poolsInOrder {
@@ -51,8 +51,8 @@ extension MonitorCore {
         }
     }
 
-    /// The number of groups after the next step. Nil when there is nothing to do, or when some groups are not ready:
-    /// each must be clean, and on the same OSDs as the group that takes it over.
+    /// The number of PGs after the next step. Nil when there is nothing to do, or when some PGs are not ready:
+    /// each must be clean, and on the same OSDs as the PG that takes it over.
     private func nextGroupCount(of pool: Pool) -> UInt32? {
         guard let lowering = pool.lowering, lowering.pending == nil else { return nil }
         let count = pool.groupCount
@@ -69,13 +69,13 @@ extension MonitorCore {
         return next
     }
 
-    /// True when the group is on the same OSDs as the one that will take it over. The primaries may differ.
+    /// True when the PG is on the same OSDs as the one that will take it over. The primaries may differ.
     private func isPlacedAlike(_ seed: UInt32, _ count: UInt32, _ table: [PGTable.Group]) -> Bool {
         let (one, other) = (table[Int(seed)].placement, table[Int(Pool.stableModulo(seed, count))].placement)
         return Set(one.acting) == Set(other.acting) && Set(one.up) == Set(other.up)
     }
 
-    /// The versions of the pool's paused groups, once all of them have stopped on all their members.
+    /// The versions of the pool's paused PGs, once all of them have stopped on all their members.
     private func versions(of pool: Pool) -> [UInt32: Version]? {
         guard let pending = pool.lowering?.pending else { return nil }
         let table = groups.groups[pool.id] ?? []
@@ -83,17 +83,17 @@ extension MonitorCore {
         for seed in 0..<pool.groupCount where pool.isPausedForMerge(seed) {
             guard Int(seed) < table.count, isPlacedAlike(seed, pending, table),
                 let primary = table[Int(seed)].placement.primary,
-                let said = watch.reports[primary]?.groups[PGID(pool: pool.id, seed: seed)],
-                // Reported for the interval in which the group was paused, or for a later one in which it still is.
-                said.interval >= table[Int(seed)].since, said.state.isSuperset(of: [.active, .clean, .premerge])
+                let reported = watch.reports[primary]?.groups[PGID(pool: pool.id, seed: seed)],
+                // Reported for the interval in which the PG was paused, or for a later one in which it still is.
+                reported.interval >= table[Int(seed)].since, reported.state.isSuperset(of: [.active, .clean, .premerge])
             else { return nil }
-            versions[seed] = said.lastUpdate
+            versions[seed] = reported.lastUpdate
         }
         return versions
     }
 
     func judgeQuiet(_ id: PoolID, _ draft: inout MapDraft) {
-        // Groups that move in this epoch would not be ready.
+        // PGs that move in this epoch would not be ready.
         guard draft.increment.isEmpty, var pool = draft.map.pools[id], let next = nextGroupCount(of: pool) else {
             return
         }
@@ -110,7 +110,7 @@ extension MonitorCore {
             "groups of pool '\(pool.name)' are not ready to be merged: they serve again in epoch \(draft.epoch)")
     }
 
-    /// Merges the paused groups of a pool. False when it must wait for the next epoch, because the versions are known
+    /// Merges the paused PGs of a pool. False when it must wait for the next epoch, because the versions are known
     /// only for the stored map.
     func judgeMerge(_ id: PoolID, _ draft: inout MapDraft) -> Bool {
         guard draft.increment.isEmpty else { return false }

@@ -5,14 +5,15 @@ import Wire
 
 /// How OSDs come up and report their state.
 extension MonitorCore {
-    /// True when a peer knows an epoch that this monitor does not have. Nobody is told of an epoch before it is stored and `map`, so the
-    /// maps are an older copy: other epochs would get numbers that are known, and no OSD would get past them.
+    /// True when a peer knows an epoch that this monitor does not have. No epoch is published before it is stored and
+    /// has become `map`, so the store must be an older copy. New epochs would reuse known numbers, and no OSD would get
+    /// past them.
     ///
-    /// The word of a daemon or an administrator ends the service of the monitor: that they are of this cluster, the
-    /// handshake has compared, and who lies about it could as well delete the pools. Whoever else says so is sent away.
+    /// If the peer is a daemon or an administrator, the monitor stops serving. The handshake has checked that the peer
+    /// belongs to this cluster, and one that lies could just as well delete the pools. Any other peer is refused.
     func hasLost(_ epoch: Epoch, knownBy peer: MonitorPeer, _ session: SessionID) -> Bool {
         guard epoch > map.epoch, epoch <= MonitorBounds.newestEpoch else { return false }
-        if isBelieved(peer) {
+        if isTrusted(peer) {
             process.lacks(epoch, knownBy: Text.short(peer.osd?.description ?? peer.name))
         } else {
             process.note("\(Text.short(peer.name)) is sent away: it says that there is epoch \(epoch)")
@@ -22,23 +23,23 @@ extension MonitorCore {
         return true
     }
 
-    private func isBelieved(_ peer: MonitorPeer) -> Bool {
-        // In a cluster without keys, everybody who is let in may do everything.
-        guard let proven = peer.proven else { return !records.requiresProof }
+    private func isTrusted(_ peer: MonitorPeer) -> Bool {
+        // In a cluster without keys, every admitted peer may do everything.
+        guard let proven = peer.proven else { return !records.requiresAuth }
         return maySpeakAsOSD(peer) || proven.entity.hasPrefix(HostTable.gatewayPrefix)
             || records.capabilities(of: proven).allowsMonitor([.read, .write, .execute])
     }
 
-    /// Takes a boot as proof that this run of the OSD has a session, and has it judged.
+    /// Records that this incarnation of the OSD has a session, and queues its boot.
     func announce(_ boot: OSDBoot, from session: SessionID) {
-        sessions.setRun(session, boot.incarnation)
+        sessions.setIncarnation(session, boot.incarnation)
         life.hasSession(OSDIncarnation(id: boot.id, incarnation: boot.incarnation))
         want(.boot(boot, session))
     }
 
-    /// Marks an OSD up. If another run of it is up, that one goes down first, and this one comes up in the epoch after.
-    /// Its peers must see that an interval ended, because what the old run had in memory is gone. False when it must
-    /// wait for the next epoch.
+    /// Marks an OSD up. If another incarnation is up, that one goes down first, and this one comes up in the next
+    /// epoch. Its peers must see that an interval ended, because the old incarnation's memory is gone. False when the
+    /// boot must wait for the next epoch.
     func judgeBoot(_ boot: OSDBoot, _ session: SessionID, _ draft: inout MapDraft) -> Bool {
         // A daemon whose session has ended would be up for the whole grace period.
         guard sessions[session] != nil else { return true }
@@ -53,8 +54,8 @@ extension MonitorCore {
         }
         if record.isUp, record.incarnation == boot.incarnation { return true }
         if record.isUp {
-            // On one host, only one process at a time can open a disk, so the run before this one has ended. On another
-            // host there may be a copy of the disk, so a run that is alive keeps its place.
+            // On one host, only one process at a time can open a disk, so the previous incarnation has ended. Another
+            // host may have a copy of the disk, so a live incarnation is not replaced.
             let hasEnded = record.endpoint?.host == boot.endpoint.host
             let now = process.nowMilliseconds, run = OSDIncarnation(id: boot.id, incarnation: record.incarnation)
             guard hasEnded || life.isSilent(run, now: now) else {
@@ -69,9 +70,10 @@ extension MonitorCore {
         // The OSD will ask again.
         if draft.map.flags.contains(.noUp) { return true }
         // The OSD has not received all maps yet. Its peers would wait for answers that it can give only after these
-        // maps. It asks again, and every new epoch brings it several maps, so it catches up however fast the map changes.
-        if let told = sessions[session]?.told, told < map.epoch { return true }
-        if isEstranged(boot, &draft) {
+        // maps. It asks again, and every new epoch brings it several maps, so it catches up however fast the map
+        // changes.
+        if let lastSent = sessions[session]?.lastSent, lastSent < map.epoch { return true }
+        if hasOtherHistory(boot, &draft) {
             refuse(
                 boot,
                 "it knows another epoch \(boot.known?.epoch ?? .none) than the monitors: they were set back to an older copy since. Its data is "
@@ -96,17 +98,17 @@ extension MonitorCore {
         }
         draft.settle(boot.id, record)
         draft.setDiskFault(of: boot.id, to: nil)
-        tell("\(boot.id) is up in epoch \(draft.epoch) at \(boot.endpoint)", &draft)
+        logEvent("\(boot.id) is up in epoch \(draft.epoch) at \(boot.endpoint)", &draft)
         return true
     }
 
-    /// Tells an OSD that it cannot come up. Otherwise, it would wait forever.
+    /// Notifies an OSD that it cannot come up. Otherwise, it would wait forever.
     private func refuse(_ boot: OSDBoot, _ reason: String, _ session: SessionID) {
         process.note("the boot of \(boot.id) is refused: \(reason)")
         process.send(.bootRefused(reason), to: session)
     }
 
-    /// Gives a group the temporary acting set that its primary requests. The primary asks again if the map has changed.
+    /// Gives a PG the temporary acting set that its primary requests. The primary asks again if the map has changed.
     func judgeActing(_ request: ActingRequest, by run: OSDIncarnation, _ draft: inout MapDraft) {
         let map = draft.map
         guard map.run(of: run.id) == run, let pool = map.pools[request.group.pool],
@@ -120,7 +122,7 @@ extension MonitorCore {
         draft.set(changes)
     }
 
-    /// Adds an OSD's report about another one to the evidence, and judges that run.
+    /// Adds an OSD's failure report to the evidence, and judges the reported incarnation.
     func weigh(_ failure: OSDFailure) {
         let run = OSDIncarnation(id: failure.target, incarnation: failure.incarnation)
         let now = process.nowMilliseconds
@@ -131,7 +133,7 @@ extension MonitorCore {
         judge(run)
     }
 
-    /// Has a run marked down if the evidence says that it is dead.
+    /// Queues marking an incarnation down if the evidence shows that it is dead.
     func judge(_ run: OSDIncarnation) {
         if let verdict = life.verdict(on: run, map, now: process.nowMilliseconds) { want(.down(verdict)) }
     }
@@ -140,17 +142,17 @@ extension MonitorCore {
     /// cluster, without an OSD that is in.
     func judgeOut(_ run: OSDIncarnation, _ draft: inout MapDraft) {
         let osd = run.id
-        guard !draft.map.flags.contains(.noOut), !draft.records.keepsIn(osd, draft.map), !view.isInTurn(osd),
+        guard !draft.map.flags.contains(.noOut), !draft.records.keepsIn(osd, draft.map), !view.holdsLock(osd),
             var record = draft.map.osds[osd], !record.isUp, record.isIn,
             record.incarnation == run.incarnation,
             draft.map.osdsInOrder.contains(where: { $0.id != osd && $0.record.isIn && $0.record.isUp })
         else { return }
         (record.reweight, record.keptReweight) = (0, record.reweight)
         draft.set(osd, record)
-        tell("\(osd) is marked out in epoch \(draft.epoch): it is down for \(downOut / 1000) s", .warning, &draft)
+        logEvent("\(osd) is marked out in epoch \(draft.epoch): it is down for \(downOut / 1000) s", .warning, &draft)
     }
 
-    /// Stores the statistics of an OSD if this run of it is up in the map.
+    /// Stores the statistics of an OSD if this incarnation is up in the map.
     func record(_ statistics: OSDStatistics, from session: SessionID) {
         hearDisk(statistics)
         guard statistics.diskFault == nil else { return }
@@ -158,10 +160,10 @@ extension MonitorCore {
         followKey(of: statistics.id, in: session, statistics)
         let run = OSDIncarnation(id: statistics.id, incarnation: statistics.incarnation)
         guard map.run(of: run.id) == run else { return }
-        sessions.setRun(session, statistics.incarnation)
+        sessions.setIncarnation(session, statistics.incarnation)
         var statistics = statistics
         if sessions.isLatest(session) {
-            guard !isSetBack(run, statistics) else { return }
+            guard !isRolledBack(run, statistics) else { return }
         } else {
             let known = watch.reports[run.id]?.statistics.journalEnd ?? 0
             statistics.journalEnd = max(statistics.journalEnd, known)

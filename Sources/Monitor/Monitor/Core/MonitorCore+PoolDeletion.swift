@@ -3,7 +3,7 @@ import ClusterMap
 import Protocol
 import Wire
 
-/// Looks whether images need a pool. A monitor knows nothing of images, so this is a client of its cluster.
+/// Checks whether images need a pool. A monitor knows nothing of images, so this runs as a client of its cluster.
 public struct PoolInspector {
     /// Calls back later, on the monitor's event loop: with the reason why the pool must stay, or with nil.
     package var inspect: (_ pool: Name, _ key: Keyring.Entry?, _ done: @escaping (CommandFailure?) -> Void) -> Void
@@ -14,7 +14,8 @@ public struct PoolInspector {
 }
 
 extension MonitorCore {
-    /// Queues a command that may change the map. One that deletes a pool waits for its inspection, whoever has sent it.
+    /// Queues a command that may change the map. A pool deletion first waits for the inspection, regardless of its
+    /// sender.
     func wantAfterInspection(_ request: CommandRequest, from session: SessionID) {
         guard let inspector = process.poolInspector, !map.osds.isEmpty,
             let name = PoolInspection.pool(CommandTable.fullWords(request.words), request.arguments),
@@ -22,7 +23,7 @@ extension MonitorCore {
         else { return want(request, from: session) }
         // OSDs may read every pool, unlike the sender.
         let key = map.osdsInOrder.lazy.compactMap { [records] in records.entity(.osd($0.id.rawValue)) }.first
-        // The name may be another pool's by the end of the inspection.
+        // The name may belong to another pool by the end of the inspection.
         var inspected = request
         inspected.arguments["poolid"] = request.arguments["poolid"] ?? "\(pool.id.rawValue)"
         inspector.inspect(name, key) { [weak self] objection in

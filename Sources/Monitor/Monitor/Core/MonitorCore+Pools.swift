@@ -9,7 +9,7 @@ extension MonitorCore {
             guard let quota = pool.quota else { continue }
             let contents = view.contents(of: pool)
             let isReached = quota.isReached(by: contents)
-            // While some groups have not reported, it is not certain that there is space.
+            // While some PGs have not reported, it is not certain that there is space.
             guard isReached != quota.isReached, isReached || contents.isWhole else { continue }
             want(.quota(pool.id, isReached: isReached))
         }
@@ -23,16 +23,17 @@ extension MonitorCore {
             "pool '\(pool.name)' \(isReached ? "has come to its quota" : "has room again") in epoch \(draft.epoch)")
     }
 
-    /// Removes the pool's snapshots that all its groups report as trimmed. Groups report them until the map has removed them.
+    /// Removes the pool's snapshots that all its PGs report as trimmed. PGs report them until the map has removed
+    /// them.
     func noteTrimmed(_ id: PoolID) {
         guard let pool = map.pools[id], let trimming = pool.snapshots?.trimming, !trimming.isEmpty else { return }
         var everywhere = trimming
         for group in pool.groups {
             guard let placement = groups[group], let primary = placement.placement.primary,
                 let report = watch.reports[primary], report.statistics.epoch >= placement.since,
-                let said = report.groups[group]
+                let reported = report.groups[group]
             else { return }
-            everywhere = everywhere.intersection(said.trimmed)
+            everywhere = everywhere.intersection(reported.trimmed)
             if everywhere.isEmpty { return }
         }
         want(.trimmed(id, everywhere))

@@ -4,9 +4,10 @@ import Glibc
 import Protocol
 import Wire
 
-/// Which peer may do what. A peer that was admitted without proof may do everything. `Gatekeeper` decides whom to admit.
+/// Which peer may do what. A peer that was admitted without authentication may do everything. `Gatekeeper` decides whom
+/// to admit.
 extension MonitorCore {
-    /// True for an OSD's daemon that has proven its identity, or does not need to.
+    /// True for an OSD's daemon that has authenticated, or does not need to.
     func maySpeakAsOSD(_ peer: MonitorPeer) -> Bool {
         guard let proven = peer.proven else { return true }
         guard let osd = peer.osd, proven.entity == EntityName.osd(osd.rawValue).text else { return false }
@@ -50,7 +51,7 @@ extension MonitorCore {
         if request.words.last == "rm" {
             guard let id = try? arguments.number("snapid", in: 1...SnapID.last.rawValue) else { return nil }
             let snapshots = pool.snapshots ?? PoolSnapshots()
-            // A number that was not given out yet will belong to another client.
+            // An id that is not allocated yet may go to another client.
             guard id <= snapshots.sequence.rawValue else { return SnapshotCommands.neverMade(id, in: pool) }
             // Removing a snapshot again has no effect: the sender may have missed the first answer.
             if snapshots.removed.contains(SnapID(id)) { return nil }

@@ -1,29 +1,28 @@
 import Protocol
 import Wire
 
-/// Sends daemons and clients the settings that administrators make for them. This is a message of its own, which only
-/// sessions receive that have asked for it.
+/// Sends daemons and clients their settings. This is a separate message, which only subscribed sessions receive.
 extension MonitorCore {
-    /// The words by which daemons and clients ask for their settings.
+    /// The command with which daemons and clients subscribe to their settings.
     static var followWords: [String] { ["config", "follow"] }
 
     /// Sends a session its settings, now and after every change.
     func followSettings(_ request: CommandRequest, from id: SessionID) {
         process.send(.commandReply(CommandReply(number: request.number, errno: 0, message: "")), to: id)
         sessions.followsSettings(id)
-        tellSettings(to: id)
+        sendSettings(to: id)
     }
 
-    /// Settings have changed.
-    func tellSettings() {
-        for id in sessions.followers { tellSettings(to: id) }
+    /// Sends changed settings to their subscribers.
+    func sendSettings() {
+        for id in sessions.followers { sendSettings(to: id) }
     }
 
-    private func tellSettings(to id: SessionID) {
+    private func sendSettings(to id: SessionID) {
         guard let session = sessions[id] else { return }
         let settings = records.settings(for: session.peer.settingTarget)
         guard session.settings != settings else { return }
-        sessions.toldSettings(id, settings)
+        sessions.sentSettings(id, settings)
         process.send(.settings(settings), to: id)
     }
 

@@ -25,7 +25,7 @@ extension MonitorCore {
 
     private func grant(for peer: MonitorPeer) -> TicketGrant {
         var grant = TicketGrant(
-            isRequired: records.requiresProof, label: .empty, secret: .empty, serviceKeys: .empty, renewal: Self.renewal
+            isRequired: records.requiresAuth, label: .empty, secret: .empty, serviceKeys: .empty, renewal: Self.renewal
         )
         guard let keys = records.serviceKeys, let entry = entity(of: peer) else { return grant }
         let capabilities = Capabilities(words: entry.capabilities)
@@ -39,8 +39,8 @@ extension MonitorCore {
         return grant
     }
 
-    /// The entity of a peer: the one that it has proven, or the OSD that it claims to be if it was admitted without
-    /// proof. Such a session may be older than the requirement for keys.
+    /// The entity of a peer: the one that it has authenticated as, or else the OSD that it claims to be. An
+    /// unauthenticated session may be older than the requirement for keys.
     private func entity(of peer: MonitorPeer) -> Keyring.Entry? {
         if let proven = peer.proven { return EntityName(proven.entity).flatMap { records.entity($0) } }
         return peer.osd.flatMap { records.entity(.osd($0.rawValue)) }
@@ -49,7 +49,7 @@ extension MonitorCore {
     /// Sends an OSD its key, if there is one, the OSD can take it, and it has not confirmed that it has it. This
     /// happens only while keys are not required: until then, every connection comes from this host.
     func handKey(to id: SessionID) {
-        guard !records.requiresProof, let session = sessions[id], let osd = session.peer.osd, session.takesKey,
+        guard !records.requiresAuth, let session = sessions[id], let osd = session.peer.osd, session.takesKey,
             !session.hasKey,
             let entry = records.entity(.osd(osd.rawValue))
         else { return }
@@ -66,13 +66,13 @@ extension MonitorCore {
         }
     }
 
-    /// Does what follows from changed records.
+    /// Reacts to changed records.
     func follow(_ before: MonitorRecords) {
-        let haveTurned = before[MonitorRecords.serviceKeys] != records[MonitorRecords.serviceKeys]
-        if haveTurned { renewal.turned = process.nowMilliseconds }
+        let haveRotated = before[MonitorRecords.serviceKeys] != records[MonitorRecords.serviceKeys]
+        if haveRotated { renewal.turned = process.nowMilliseconds }
         // New keys are announced immediately, too. So no client is left with a ticket that others cannot open, however
         // the clock jumps.
-        if haveTurned || before.requiresProof != records.requiresProof {
+        if haveRotated || before.requiresAuth != records.requiresAuth {
             sessions.oweTickets()
             grantOwed()
         }
@@ -85,12 +85,12 @@ extension MonitorCore {
     /// True when the ticket keys must rotate.
     var areServiceKeysDue: Bool {
         guard let keys = records.serviceKeys else { return false }
-        return keys.isDue(now: process.wallSeconds) || isNextTurnDue
+        return keys.isDue(now: process.wallSeconds) || isNextRotationDue
     }
 
     func judgeServiceKeys(_ draft: inout MapDraft) {
         guard var keys = draft.records.serviceKeys, areServiceKeysDue else { return }
-        draft.countTurn()
+        draft.countRotation()
         // Invitations are valid for one rotation period.
         draft.forgetGuests(at: view.clocks.lowerBound)
         keys.turn(view.newSecret(), now: process.wallSeconds)

@@ -11,7 +11,7 @@ extension MonitorCore {
         for monitor in monitors {
             guard let before = draft.map.monitors.first(where: { $0.number == monitor.number }), before != monitor
             else { continue }
-            tell("mon.\(monitor.name) listens at \(monitor.endpoint) instead of \(before.endpoint)", &draft)
+            logEvent("mon.\(monitor.name) listens at \(monitor.endpoint) instead of \(before.endpoint)", &draft)
         }
         if monitors.map(\.number) != draft.map.monitors.map(\.number) {
             let names = monitors.map(\.name).joined(separator: ", ")

@@ -5,7 +5,8 @@ import Glibc
 import Protocol
 import Wire
 
-/// A monitor as a state machine: it decides every change of the cluster map, sends the map to subscribers, and answers commands.
+/// A monitor as a state machine: it decides every change of the cluster map, sends the map to subscribers, and answers
+/// commands.
 ///
 /// The map is a log of epochs. Events that would change it are queued. When no epoch is being stored, all queued
 /// changes are judged in sequence, each against the map as the previous ones leave it, and together they become one
@@ -23,7 +24,7 @@ public final class MonitorCore<Environment: MonitorEnvironment> {
     /// Records that are stored with the map, and that only monitors see.
     public private(set) var records: MonitorRecords
 
-    /// The process around the core: its sessions, its log of maps and its clocks.
+    /// The process around the core: its sessions, its map log and its clocks.
     unowned let process: Environment
     let times: MonitorTimes
     /// When it began to lead, in seconds since 1970.
@@ -52,46 +53,46 @@ public final class MonitorCore<Environment: MonitorEnvironment> {
     enum Change: Hashable {
         case boot(OSDBoot, SessionID)
         case down(FailureDetector.Verdict)
-        /// The run is alive in this epoch.
+        /// The incarnation is alive in this epoch.
         case alive(OSDIncarnation, Epoch)
-        /// The run is on another machine than the map says.
+        /// The incarnation is on another machine than the map shows.
         case machine(OSDIncarnation, String)
-        /// The disk of the run has this fault, or none any more.
+        /// The incarnation's disk has this fault, or none any more.
         case disk(OSDIncarnation, DiskFault?)
-        /// The run has found so many damaged copies.
+        /// The incarnation has found this many damaged copies.
         case repairs(OSDIncarnation, UInt64)
         /// An OSD has been down for too long.
         case out(OSDIncarnation)
         case acting(OSDIncarnation, ActingRequest)
-        /// All groups of a pool have trimmed these snapshots.
+        /// All PGs of a pool have trimmed these snapshots.
         case trimmed(PoolID, SnapIntervals)
         /// A pool has reached its quota, or has space again.
         case quota(PoolID, isReached: Bool)
         /// Entries of the blocklist have expired.
         case forgive
-        /// The groups of a pool were split, and are clean where they were.
+        /// The PGs of a pool were split, and are clean on their old OSDs.
         case spread(PoolID)
         /// There are enough hosts or disks for the copies of an object.
         case widenDomains
         /// Monitors are waiting for a vote, or have moved.
         case volunteers
-        /// Groups of a pool are paused until they are merged.
+        /// PGs of a pool are paused until they are merged.
         case quiet(PoolID)
-        /// The paused groups were not ready in time, and serve again.
+        /// The paused PGs were not ready in time, and serve again.
         case letGo(PoolID)
-        /// The paused groups are ready to be merged.
+        /// The paused PGs are ready to be merged.
         case merge(PoolID)
         /// A muted health check counts again.
         case unmute(String)
-        /// Lines of the cluster log have waited for an epoch for long.
+        /// Lines of the cluster log have waited too long for an epoch.
         case lines
         /// The next format level is used from now on, or the wait for it has progressed.
         case level(LevelTracker.Step)
-        /// What is known of the journals of all OSDs is to be kept.
+        /// The journal positions of all OSDs are to be stored.
         case journals
         /// A gateway is silent for too long.
         case silent(String)
-        /// The host with the turn is whole again.
+        /// The host that holds the maintenance lock has recovered.
         case turnOver(MaintenanceLock)
         /// The ticket keys rotate.
         case serviceKeys
@@ -112,13 +113,15 @@ public final class MonitorCore<Environment: MonitorEnvironment> {
     private struct Answer {
         var reply: CommandReply
         var session: SessionID
-        /// This outlives the session, which may be gone when the answer is ready: the client then asks again in another session.
+        /// This outlives the session, which may be gone when the answer is ready: the client then asks again in another
+        /// session.
         var key: SessionTable.CommandKey
-        /// False for one of many requests that have the same result whenever they are judged.
+        /// False for a routine request, whose result is the same whenever it is judged.
         var isRemembered = true
     }
 
-    /// Creates a monitor that starts with the newest map of its log. Every OSD that is up in the map gets the whole grace period.
+    /// Creates a monitor that starts with the newest map of its log. Every OSD that is up in the map gets the whole
+    /// grace period.
     public init(
         identity: MonitorIdentity, map: OSDMap, records: MonitorRecords = MonitorRecords(),
         times: MonitorTimes = MonitorTimes(), environment: Environment
@@ -151,17 +154,18 @@ public final class MonitorCore<Environment: MonitorEnvironment> {
         guard let session = sessions[id] else { return }
         sessions.setConnected(id, false)
         gateways.lost(id)
-        guard let osd = session.peer.osd, let incarnation = session.osdRun else { return }
+        guard let osd = session.peer.osd, let incarnation = session.osdIncarnation else { return }
         let run = OSDIncarnation(id: osd, incarnation: incarnation)
         // An OSD that could not resume its session has begun another, and this one ends a minute later.
         if !sessions.isConnected(run) { life.lostSession(run, now: process.nowMilliseconds) }
     }
 
-    /// The session is connected again. `peer` is the identity that was proven for the new connection; nil if it has not changed.
+    /// The session is connected again. `peer` is the identity that the new connection has authenticated; nil if it has
+    /// not changed.
     public func sessionResumed(_ id: SessionID, peer: MonitorPeer? = nil) {
         if let peer { sessions.setPeer(id, peer) }
         sessions.setConnected(id, true)
-        guard let session = sessions[id], let osd = session.peer.osd, let run = session.osdRun else { return }
+        guard let session = sessions[id], let osd = session.peer.osd, let run = session.osdIncarnation else { return }
         life.hasSession(OSDIncarnation(id: osd, incarnation: run))
     }
 
@@ -173,7 +177,7 @@ public final class MonitorCore<Environment: MonitorEnvironment> {
 
     // MARK: Events
 
-    /// A message of a session. A message that its sender may not send is logged and dropped.
+    /// Handles a message of a session. A message that its sender may not send is logged and dropped.
     public func receive(_ message: MonitorMessage, from id: SessionID) {
         guard let session = sessions[id] else { return }
         guard !message.isOfOSD || maySpeakAsOSD(session.peer) else {
@@ -191,10 +195,10 @@ public final class MonitorCore<Environment: MonitorEnvironment> {
             guard session.peer.osd == failure.reporter else {
                 return refuse(session, "a report of \(failure.reporter)")
             }
-            // One that is about to go down may be the one that is at fault.
+            // A reporter that is about to go down may itself be at fault.
             guard let reporter = map.osds[failure.reporter], reporter.isUp, failure.target != failure.reporter,
                 proposed?.map.isUp(failure.reporter) != false,
-                session.osdRun.map({ $0 == reporter.incarnation }) ?? true
+                session.osdIncarnation.map({ $0 == reporter.incarnation }) ?? true
             else { return }
             weigh(failure)
         case .failureWithdrawn(let failure):
@@ -215,7 +219,7 @@ public final class MonitorCore<Environment: MonitorEnvironment> {
         case .leaving(let osd, let incarnation):
             guard session.peer.osd == osd else { return refuse(session, "the leave of \(osd)") }
             let run = OSDIncarnation(id: osd, incarnation: incarnation)
-            life.ended(run, "it stopped", isOwnWord: true, now: process.nowMilliseconds)
+            life.ended(run, "it stopped", isFromOSD: true, now: process.nowMilliseconds)
             judge(run)
         case .statistics(let statistics):
             guard session.peer.osd == statistics.id else {
@@ -256,18 +260,18 @@ public final class MonitorCore<Environment: MonitorEnvironment> {
         watchLevel()
         watchConversion()
         watchGateways()
-        watchTurn()
+        watchLock()
         watchMonitorKeys()
         proposeWaiting()
         continueMerging()
-        for id in sessions.behind(map.epoch) { tell(id) }
+        for id in sessions.behind(map.epoch) { sendUpdates(id) }
     }
 
-    /// Pools whose groups were split and are clean where they were. Now each group can move to its own place (`pgp_num`).
+    /// Pools whose PGs were split and are clean on their old OSDs. Now each PG can get its own placement (`pgp_num`).
     private var poolsToSpread: [PoolID] {
         map.poolsInOrder.filter { pool in
             pool.placementGroupCount < pool.wantedPlacementGroupCount
-                && view.states(of: pool).allSatisfy { $0.said?.isSuperset(of: .activeClean) == true }
+                && view.states(of: pool).allSatisfy { $0.reported?.isSuperset(of: .activeClean) == true }
         }.map(\.id)
     }
 
@@ -292,13 +296,13 @@ public final class MonitorCore<Environment: MonitorEnvironment> {
                 sessionClosed(id)
             }
         }
-        for id in sessions.subscribers { tell(id) }
+        for id in sessions.subscribers { sendUpdates(id) }
         if !proposal.entry.records.isEmpty { follow(recordsBefore) }
         for change in proposal.entry.records {
             handKey(changedBy: change, recordsBefore)
             followGateway(change)
         }
-        if proposal.entry.records.contains(where: { MonitorRecords.isSetting($0.key) }) { tellSettings() }
+        if proposal.entry.records.contains(where: { MonitorRecords.isSetting($0.key) }) { sendSettings() }
         for answer in proposal.answers { send(answer) }
         endSessionsOfRemoved(recordsBefore)
         proposeWaiting()
@@ -396,7 +400,7 @@ public final class MonitorCore<Environment: MonitorEnvironment> {
             judgeOut(run, &draft)
             return true
         case .down(let verdict):
-            guard verdict.isOwnWord || !draft.map.flags.contains(.noDown) else { return true }
+            guard verdict.isFromOSD || !draft.map.flags.contains(.noDown) else { return true }
             let osd = verdict.run.id
             if draft.settled.contains(osd) { return false }
             guard var record = draft.map.osds[osd], draft.map.run(of: osd) == verdict.run else { return true }
@@ -404,7 +408,7 @@ public final class MonitorCore<Environment: MonitorEnvironment> {
             draft.settle(osd, record)
             noteJournal(of: osd, &draft)
             let reason = draft.records.troubleOfDisk(of: osd) ?? verdict.reason
-            tell("\(osd) is marked down in epoch \(draft.epoch): \(reason)", .warning, &draft)
+            logEvent("\(osd) is marked down in epoch \(draft.epoch): \(reason)", .warning, &draft)
             return true
         case .acting(let run, let request):
             judgeActing(request, by: run, &draft)
@@ -420,7 +424,7 @@ public final class MonitorCore<Environment: MonitorEnvironment> {
             }
             pool.placementGroupCount = pool.wantedPlacementGroupCount
             draft.set(pool)
-            tell("the groups of pool '\(pool.name)' go to places of their own in epoch \(draft.epoch)", &draft)
+            logEvent("the groups of pool '\(pool.name)' go to places of their own in epoch \(draft.epoch)", &draft)
             return true
         case .widenDomains:
             judgeDomains(&draft)
@@ -436,7 +440,7 @@ public final class MonitorCore<Environment: MonitorEnvironment> {
             return true
         case .merge(let pool): return judgeMerge(pool, &draft)
         case .alive(let run, let epoch):
-            // If this epoch marks the OSD up or down, its groups begin new intervals, and will ask again.
+            // If this epoch marks the OSD up or down, its PGs begin new intervals, and will ask again.
             if draft.settled.contains(run.id) { return true }
             guard draft.map.run(of: run.id) == run, var record = draft.map.osds[run.id], record.upThru < epoch else {
                 return true
@@ -471,7 +475,7 @@ public final class MonitorCore<Environment: MonitorEnvironment> {
             judgeSilent(gateway, &draft)
             return true
         case .turnOver(let turn):
-            judgeTurnOver(turn, &draft)
+            judgeLockRelease(turn, &draft)
             return true
         case .serviceKeys:
             judgeServiceKeys(&draft)
@@ -508,40 +512,41 @@ public final class MonitorCore<Environment: MonitorEnvironment> {
         case _? where have == .none:
             let first = process.increments(after: Epoch(1))
             sendMaps(full: process.firstMap(), increments: first, to: id)
-            sessions.told(id, Epoch(1 + UInt32(first.count)))
-        // An epoch that nobody can know stands for none.
+            sessions.lastSent(id, Epoch(1 + UInt32(first.count)))
+        // An impossible epoch counts as none.
         case nil where have == .none || isBehind, _ where have > map.epoch:
             sendMaps(full: map.encoded, increments: [], to: id)
-            sessions.told(id, map.epoch)
+            sessions.lastSent(id, map.epoch)
         default:
-            sessions.told(id, have)
+            sessions.lastSent(id, have)
         }
-        tell(id)
+        sendUpdates(id)
     }
 
     /// Sends a subscriber the maps that it does not have yet, a limited number at a time.
-    private func tell(_ id: SessionID) {
-        guard var told = sessions[id]?.told else { return }
-        for _ in 0..<MonitorBounds.updatesPerTurn where told < map.epoch {
-            // Most epochs only change snapshots. Because they are skipped, a start takes no longer after years than after days.
-            if told != map.epoch.previous, let leap = process.leap(from: told) {
+    private func sendUpdates(_ id: SessionID) {
+        guard var lastSent = sessions[id]?.lastSent else { return }
+        for _ in 0..<MonitorBounds.updatesPerTurn where lastSent < map.epoch {
+            // Most epochs only change snapshots. Because they are skipped, a start takes no longer after years than
+            // after days.
+            if lastSent != map.epoch.previous, let leap = process.leap(from: lastSent) {
                 sendMaps(full: leap.map, increments: [], to: id)
-                told = leap.epoch
+                lastSent = leap.epoch
                 continue
             }
             let increments: [Bytes]
-            if let last = lastIncrement, last.epoch == map.epoch, told == last.epoch.previous {
+            if let last = lastIncrement, last.epoch == map.epoch, lastSent == last.epoch.previous {
                 increments = [last.bytes]
             } else {
-                increments = process.increments(after: told)
+                increments = process.increments(after: lastSent)
             }
-            // The store has failed, and the monitor ends.
+            // The store has failed, and the monitor stops.
             guard !increments.isEmpty else { return }
             sendMaps(full: nil, increments: increments, to: id)
-            told = Epoch(told.rawValue + UInt32(increments.count))
+            lastSent = Epoch(lastSent.rawValue + UInt32(increments.count))
         }
-        precondition(told <= map.epoch, "epoch \(told) is told, stored is \(map.epoch)")
-        sessions.told(id, told)
+        precondition(lastSent <= map.epoch, "epoch \(lastSent) is told, stored is \(map.epoch)")
+        sessions.lastSent(id, lastSent)
     }
 
     private func sendMaps(full: Bytes?, increments: [Bytes], to id: SessionID) {
@@ -560,7 +565,7 @@ public final class MonitorCore<Environment: MonitorEnvironment> {
             quorum: process.monitors, firstMap: process.firstMap,
             lines: health.lines, gateways: gateways, rivals: rivals.places(now: process.nowMilliseconds),
             started: [DaemonOption.downOutInterval.name: "\(times.downOut / 1000)"], began: began,
-            turnSilence: turns.silence(of: records.turn, now: process.nowMilliseconds), schedules: schedules,
+            lockSilence: turns.silence(of: records.turn, now: process.nowMilliseconds), schedules: schedules,
             nowMilliseconds: process.nowMilliseconds)
     }
 }

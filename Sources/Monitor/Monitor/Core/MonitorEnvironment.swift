@@ -18,16 +18,15 @@ public struct MonitorPeer: Hashable, Sendable {
 
     /// The kind of peer.
     public var role: Role
-    /// The name that it uses for itself, for the log. With the incarnation, it identifies one run of one process.
+    /// The name that it uses for itself, for the log. With the incarnation, it identifies one process.
     public var name: String
-    /// Distinguishes this run of the peer from others. The numbers of its commands are valid within this run.
+    /// Distinguishes this incarnation of the peer from others. The numbers of its commands are valid only within it.
     public var incarnation: UInt64
-    /// The identity that it has proven; nil if it was admitted without proof.
+    /// Its authenticated identity; nil if it was admitted without authentication.
     public var proven: AuthenticatedPeer?
     /// The newest format level that it can read.
     public var level: FormatLevel
 
-    /// A peer with these values.
     public init(
         role: Role, name: String, incarnation: UInt64, proven: AuthenticatedPeer? = nil, level: FormatLevel = .newest
     ) {
@@ -44,7 +43,7 @@ public struct MonitorPeer: Hashable, Sendable {
     }
 }
 
-/// What a monitor needs from the process around it: sessions, the log of maps, the time.
+/// What a monitor needs from the process around it: sessions, the map log, the time.
 ///
 /// Confined to the monitor's event loop. No method may call back into the core before it returns.
 public protocol MonitorEnvironment: AnyObject {
@@ -70,16 +69,18 @@ public protocol MonitorEnvironment: AnyObject {
     /// The stored increment of an epoch from 2 on; nil when the store failed.
     func increment(_ epoch: Epoch) -> Bytes?
 
-    /// A later map in which every group is as it was in `epoch`, and has been ever since; nil when there is none that is much later.
+    /// A later map in which every PG is as it was in `epoch`, and has been ever since; nil when there is none that is
+    /// much later.
     func leap(from epoch: Epoch) -> (epoch: Epoch, map: Bytes)?
 
     /// The encoded first map of the cluster.
     func firstMap() -> Bytes
 
-    /// Somebody who is believed knows an epoch that the map log does not have: the monitor answers nobody before it has learnt that one.
+    /// A trusted peer knows an epoch that the map log lacks. The monitor serves no client until it has learned that
+    /// epoch.
     func lacks(_ epoch: Epoch, knownBy peer: String)
 
-    /// The monitor cannot go on: the process ends with this reason, and stores and says nothing more.
+    /// The monitor cannot continue. The process exits with this reason, and stores and sends nothing more.
     func stop(because reason: String)
 
     /// A line for the daemon's log.
@@ -90,7 +91,7 @@ public protocol MonitorEnvironment: AnyObject {
 
     /// The monitors, with and without a vote.
     var monitors: [QuorumMember] { get }
-    /// Whether a monitor has said that it knows an epoch.
+    /// Whether a monitor has reported that it has an epoch.
     func isKnown(_ epoch: Epoch, by monitor: MonitorRecord) -> Bool
 }
 

@@ -5,17 +5,18 @@ import Wire
 public final class MonitorGatekeeper: Gatekeeper {
     private let own: EntityName?
     private let key: Keyring.Entry?
-    /// Which monitor listens at an address.
+    /// Returns the monitor that listens at an address.
     private let colleague: (String) -> EntityName?
-    /// Where this monitor's own key was refused.
+    /// The addresses that have rejected this monitor's own key.
     private var refusing: Set<String> = []
     private var hasRefusedMonitor = false
-    /// As they are now; nil while it does not know them.
+    /// Returns the current records; nil while the monitor does not know them.
     private let records: () -> MonitorRecords?
     /// The labels for which the former key was used last time.
-    private var turns: Set<Bytes> = []
+    private var usedFormer: Set<Bytes> = []
 
-    /// That of the monitor of this name, which looks into its records each time. `key` is its own, until they have it.
+    /// Creates the gatekeeper of the named monitor. It looks up keys in the records each time. `key` is the monitor's
+    /// own key, which is used until the records have it.
     public init(
         monitor: String, key: Keyring.Entry? = nil, colleague: @escaping (String) -> EntityName? = { _ in nil },
         _ records: @escaping () -> MonitorRecords?
@@ -26,7 +27,7 @@ public final class MonitorGatekeeper: Gatekeeper {
         self.records = records
     }
 
-    /// Monitors show each other their own keys, which all monitors know.
+    /// Monitors authenticate to each other with their own keys, which all monitors know.
     public func credential(for service: Service) -> Credential? {
         guard service == .monitor, let own, let entry = records()?.entity(own) ?? key, let secret = entry.secret else {
             return nil
@@ -34,7 +35,7 @@ public final class MonitorGatekeeper: Gatekeeper {
         return Credential(label: Bytes(own.text), secret: secret)
     }
 
-    /// One that was set back to an older copy does not know the keys of those that came since, but its own.
+    /// A rolled-back monitor does not know the keys of monitors that joined later. So it is offered its own key.
     public func credential(for service: Service, at address: String) -> Credential? {
         guard service == .monitor, refusing.contains(address), let name = colleague(address),
             let secret = records()?.entity(name)?.secret
@@ -42,32 +43,32 @@ public final class MonitorGatekeeper: Gatekeeper {
         return Credential(label: Bytes(name.text), secret: secret)
     }
 
-    /// A monitor has taken what it was shown, or not: the next time it is shown the other key.
+    /// Records whether a monitor has accepted the offered key. After a rejection, it is offered the other key.
     public func answered(at address: String, isRefusal: Bool) {
         if !isRefusal || refusing.contains(address) { refusing.remove(address) } else { refusing.insert(address) }
     }
 
-    /// Whether a monitor has come since the last question whose key is not known here.
+    /// Whether a monitor with an unknown key has connected since the last call.
     public func takeRefusedMonitor() -> Bool {
         defer { hasRefusedMonitor = false }
         return hasRefusedMonitor
     }
 
-    /// Who comes may have the former key or the new one, and the handshake compares it with one: so both have their turns.
+    /// A peer may have the former key or the new one, but the handshake checks only one. So the two alternate.
     public func admission(for label: Bytes) -> Admission? {
         guard let records = records() else { return nil }
         if let name = EntityName(String(label)), name.text.hasPrefix("mon."), records.entity(name) == nil {
             hasRefusedMonitor = true
         }
-        guard let former = records.admission(for: label, withFormerKey: true), turns.insert(label).inserted else {
-            turns.remove(label)
+        guard let former = records.admission(for: label, withFormerKey: true), usedFormer.insert(label).inserted else {
+            usedFormer.remove(label)
             return records.admission(for: label)
         }
         return former
     }
 
-    public var admitsUnproven: Bool { records().map { !$0.requiresProof } ?? false }
+    public var admitsUnproven: Bool { records().map { !$0.requiresAuth } ?? false }
 
-    /// With which tickets for OSDs are sealed; nil until authentication is prepared for.
+    /// The keys that seal tickets for OSDs; nil until authentication is prepared.
     var serviceKeys: ServiceKeys? { records()?.serviceKeys }
 }

@@ -3,18 +3,19 @@ import ClusterState
 import Protocol
 import Wire
 
-/// When to keep how far all journals have come.
+/// Decides when to store the journal positions of all OSDs.
 struct JournalTracker {
     private var next: UInt64
-    /// Before this, they cost more than the epoch that could take them along.
+    /// Before this time, adding the positions to another epoch would cost more than that epoch itself.
     private var mayFollow: UInt64 = 0
 
     private static let period: UInt64 = 3_600_000
-    /// For each OSD, epochs take them along so many milliseconds later. So a small cluster keeps them with every epoch.
+    /// The minimum interval between epochs that carry the positions, in milliseconds per OSD. So a small cluster stores
+    /// them with every epoch.
     private static let pause: UInt64 = 50
     private static let longestPause: UInt64 = 60_000
 
-    /// Monitors may lead for less than a period each.
+    /// The first time is early, because each leader may last less than a period.
     init(now: UInt64) { next = now + Self.period / 6 }
 
     mutating func isDue(now: UInt64) -> Bool {
@@ -23,7 +24,7 @@ struct JournalTracker {
         return true
     }
 
-    /// Whether an epoch takes them along. The leader that knows them may be the next to go.
+    /// Whether this epoch should carry the positions. Only the leader knows them, and it may be the next to fail.
     mutating func follow(_ osds: Int, now: UInt64) -> Bool {
         guard now >= mayFollow else { return false }
         mayFollow = now + min(UInt64(osds) * Self.pause, Self.longestPause)
@@ -31,9 +32,9 @@ struct JournalTracker {
     }
 }
 
-/// Finds OSDs whose disks were set back to an older copy. `JournalRecords.swift` explains how.
+/// Detects OSDs whose disks were rolled back to an older copy. `JournalRecords.swift` explains how.
 extension MonitorCore {
-    /// Keeps how far the journal of an OSD has come, as it said last.
+    /// Stores the journal position that an OSD reported last.
     func noteJournal(of osd: OSDID, _ draft: inout MapDraft) {
         guard let end = watch.reports[osd]?.statistics.journalEnd, end > draft.records.journalEnd(of: osd) ?? 0 else {
             return
@@ -41,41 +42,41 @@ extension MonitorCore {
         draft.setRecord(MonitorRecords.journalEnd(osd), to: Bytes("\(end)"))
     }
 
-    /// Keeps that of all OSDs that are up, with an epoch that is made for something else.
+    /// Adds the journal positions of all OSDs that are up to an epoch that is created anyway.
     func noteJournals(_ draft: inout MapDraft) {
         guard journals.follow(watch.reports.count, now: process.nowMilliseconds) else { return }
         for osd in watch.reports.keys.sorted() where draft.map.isUp(osd) { noteJournal(of: osd, &draft) }
     }
 
-    /// True for the report of an OSD that is up and has said before that its journal had come further: its machine was
-    /// set back with its memory, as a running virtual machine is by a snapshot. It goes down, and comes up again as one
-    /// whose disk was set back.
+    /// True if an OSD that is up reports a lower journal position than before. Its machine was then rolled back with
+    /// its memory, like a running virtual machine that is reverted to a snapshot. The OSD goes down, and boots again as
+    /// one whose disk was rolled back.
     ///
-    /// Must not be asked about reports that may be late. Below the second level, boots do not say how far the journal has
-    /// come, so the OSD would go down again and again.
-    func isSetBack(_ run: OSDIncarnation, _ statistics: OSDStatistics) -> Bool {
+    /// Must not be called for reports that may be late. Below level 2, boots do not carry the journal position, so the
+    /// OSD would go down repeatedly.
+    func isRolledBack(_ run: OSDIncarnation, _ statistics: OSDStatistics) -> Bool {
         guard map.level >= .second else { return false }
-        let said = watch.reports[run.id]?.statistics.journalEnd ?? 0
-        let known = max(said, records.journalEnd(of: run.id) ?? 0)
+        let reported = watch.reports[run.id]?.statistics.journalEnd ?? 0
+        let known = max(reported, records.journalEnd(of: run.id) ?? 0)
         guard statistics.journalEnd > 0, statistics.journalEnd < known else { return false }
-        // Its process lives, so others wait until its leases have ended.
-        want(.down(.init(run: run, reason: "its machine was set back to an earlier state", isOwnWord: true)))
+        // Its process is alive, so others wait until its leases have expired.
+        want(.down(.init(run: run, reason: "its machine was set back to an earlier state", isFromOSD: true)))
         return true
     }
 
-    /// True for a disk on which the OSD was not up last, as far as epochs tell. One that is killed as soon as it is up does not know that
-    /// either.
+    /// True if the disk's newest epoch is older than the OSD's last boot, which suggests an older copy. This also holds
+    /// for an OSD that was killed right after it came up.
     func knowsLess(_ boot: OSDBoot, _ record: OSDRecord) -> Bool {
         guard let known = boot.known else { return false }
         return known.epoch < record.upFrom && record.lostAt < record.upFrom
     }
 
-    /// Has a disk that was set back come up, and says so to all groups.
+    /// Lets an OSD with a rolled-back disk come up, and records this in the map for all PGs.
     func admitOlderCopy(_ boot: OSDBoot, _ record: inout OSDRecord, _ draft: inout MapDraft) {
         record.setBackAt = draft.epoch
-        // From here on that is what it has.
+        // From now on, this position counts as current.
         draft.setRecord(MonitorRecords.journalEnd(boot.id), to: Bytes("\(boot.journalEnd)"))
-        tell(
+        logEvent(
             "\(boot.id) comes back with an older copy of its disk: its groups wait for another copy that is newer",
             .warning, &draft)
     }

@@ -7,7 +7,7 @@ import Wire
 struct RenewalTracker {
     /// The epoch in which it first saw new keys of monitors, and when that was.
     var newest: (epoch: Epoch, since: UInt64)?
-    /// When the ticket keys rotated last.
+    /// When the ticket keys last rotated.
     var turned: UInt64 = 0
 
     /// After how many milliseconds a daemon has stored what it received, unless its disk hangs.
@@ -16,7 +16,7 @@ struct RenewalTracker {
     static let turn: UInt64 = 2000
 }
 
-/// How far the OSD of a session has taken over a new key.
+/// How far the OSD of a session is in adopting a new key.
 enum KeyHandover: Hashable {
     case none
     /// The key was sent at this time, after this epoch.
@@ -69,12 +69,12 @@ extension MonitorCore {
 
     /// True when the ticket keys must rotate again without waiting for their regular time, and every session has a
     /// ticket for the present ones.
-    var isNextTurnDue: Bool {
-        records[MonitorRecords.serviceTurns] != nil && !sessions.isAnyOwed
+    var isNextRotationDue: Bool {
+        records[MonitorRecords.rotationsLeft] != nil && !sessions.isAnyOwed
             && process.nowMilliseconds >= renewal.turned + RenewalTracker.turn
     }
 
-    /// Ends the connections of entities whose keys were removed with a host, and connections that were opened with an
+    /// Closes the connections of entities whose keys were removed with a host, and connections that were opened with an
     /// administrator's key that the host had.
     func endSessionsOfRemoved(_ before: MonitorRecords) {
         guard let removal = records.removal, removal.isRenewed != before.removal?.isRenewed else { return }

@@ -8,10 +8,10 @@ struct RivalIncarnations {
     private var claims: [OSDID: (endpoint: Endpoint, until: UInt64)] = [:]
 
     /// After how many milliseconds without a new boot such a copy counts as gone.
-    private static let patience: UInt64 = 10_000
+    private static let timeout: UInt64 = 10_000
 
     mutating func note(_ boot: OSDBoot, now: UInt64) {
-        claims[boot.id] = (boot.endpoint, now + Self.patience)
+        claims[boot.id] = (boot.endpoint, now + Self.timeout)
     }
 
     /// The addresses where these copies listen.

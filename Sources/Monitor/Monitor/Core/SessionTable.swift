@@ -10,16 +10,16 @@ struct SessionTable {
         /// Sessions are numbered in the order in which they open.
         var number: UInt64
         /// The newest epoch sent; nil without a subscription.
-        var told: Epoch?
-        /// The run of the OSD at the other end, once the OSD has reported it.
-        var osdRun: UInt64?
+        var lastSent: Epoch?
+        /// The incarnation of the OSD at the other end, once the OSD has reported it.
+        var osdIncarnation: UInt64?
         /// False while its connection is broken.
         var isConnected = true
         /// True once it has asked for tickets, so it has a key.
         var hasKey = false
         /// True once it has reported that it can receive a key.
         var takesKey = false
-        /// How far it has taken over a new key.
+        /// How far it is in adopting a new key.
         var handover = KeyHandover.none
         /// True once it has asked for its settings.
         var followsSettings = false
@@ -27,7 +27,7 @@ struct SessionTable {
         var settings: DaemonSettings?
     }
 
-    /// Identifies one command among all that a run of a client sends.
+    /// Identifies one command among all that a client instance sends.
     struct CommandKey: Hashable {
         var name: String
         var incarnation: UInt64
@@ -55,11 +55,11 @@ struct SessionTable {
     }
 
     /// The sessions with a subscription, in order.
-    var subscribers: [SessionID] { sessions.filter { $0.value.told != nil }.keys.sorted() }
+    var subscribers: [SessionID] { sessions.filter { $0.value.lastSent != nil }.keys.sorted() }
 
     /// The sessions with a subscription that were not sent `epoch` yet, in order.
     func behind(_ epoch: Epoch) -> [SessionID] {
-        sessions.filter { $0.value.told.map { $0 < epoch } ?? false }.keys.sorted()
+        sessions.filter { $0.value.lastSent.map { $0 < epoch } ?? false }.keys.sorted()
     }
 
     mutating func open(_ id: SessionID, peer: MonitorPeer) {
@@ -83,14 +83,15 @@ struct SessionTable {
         sessions[id] = nil
     }
 
-    mutating func told(_ id: SessionID, _ epoch: Epoch) { sessions[id]?.told = epoch }
+    mutating func lastSent(_ id: SessionID, _ epoch: Epoch) { sessions[id]?.lastSent = epoch }
 
-    mutating func setRun(_ id: SessionID, _ incarnation: UInt64) { sessions[id]?.osdRun = incarnation }
+    mutating func setIncarnation(_ id: SessionID, _ incarnation: UInt64) { sessions[id]?.osdIncarnation = incarnation }
 
     /// The sessions that have asked for tickets, in order.
     var withKey: [SessionID] { sessions.filter(\.value.hasKey).keys.sorted() }
 
-    /// Every session that has asked for tickets must get new ones. OSDs come first, because they open the tickets of the others.
+    /// Every session that has asked for tickets must get new ones. OSDs come first, because they open the tickets of
+    /// the others.
     mutating func oweTickets() {
         let all = withKey, osds = all.filter { sessions[$0]?.peer.osd != nil }
         owed = (osds + all.filter { sessions[$0]?.peer.osd == nil }).reversed()
@@ -124,7 +125,7 @@ struct SessionTable {
         sessions[id]?.settings = nil
     }
 
-    mutating func toldSettings(_ id: SessionID, _ settings: DaemonSettings) { sessions[id]?.settings = settings }
+    mutating func sentSettings(_ id: SessionID, _ settings: DaemonSettings) { sessions[id]?.settings = settings }
 
     mutating func setHandover(_ id: SessionID, _ handover: KeyHandover) { sessions[id]?.handover = handover }
 
@@ -136,16 +137,16 @@ struct SessionTable {
     /// True while some session must still get new tickets.
     var isAnyOwed: Bool { !owed.isEmpty }
 
-    /// The entities whose keys the connected peers have shown.
+    /// The entities as which the connected peers have authenticated.
     var entities: Set<String> { Set(sessions.values.filter(\.isConnected).compactMap(\.peer.proven?.entity)) }
 
     mutating func askedForTickets(_ id: SessionID) { sessions[id]?.hasKey = true }
 
     mutating func setConnected(_ id: SessionID, _ isConnected: Bool) { sessions[id]?.isConnected = isConnected }
 
-    /// Whether a run of an OSD is connected, in whatever session.
+    /// Whether an incarnation of an OSD is connected, in any session.
     func isConnected(_ run: OSDIncarnation) -> Bool {
-        sessions.values.contains { $0.isConnected && $0.osdRun == run.incarnation && $0.peer.osd == run.id }
+        sessions.values.contains { $0.isConnected && $0.osdIncarnation == run.incarnation && $0.peer.osd == run.id }
     }
 
     // MARK: Replies
@@ -153,7 +154,7 @@ struct SessionTable {
     /// The key under which the reply to a command is stored; nil when the session is gone.
     func key(of number: UInt64, from id: SessionID) -> CommandKey? {
         sessions[id].map { session in
-            // Others can learn the name of a client's run, but must not receive its replies.
+            // Others can learn the name of a client instance, but must not receive its replies.
             let proven = session.peer.proven.map { "\($0.entity) " } ?? ""
             return CommandKey(name: proven + session.peer.name, incarnation: session.peer.incarnation, number: number)
         }
@@ -162,7 +163,7 @@ struct SessionTable {
     /// The stored reply to a command that was answered before.
     func reply(to key: CommandKey) -> CommandReply? { replies[key] }
 
-    /// Stores a reply in the place of the oldest one.
+    /// Stores a reply, and evicts the oldest one if the ring is full.
     mutating func remember(_ reply: CommandReply, for key: CommandKey) {
         guard replies.updateValue(reply, forKey: key) == nil else { return }
         if ring.count < MonitorBounds.rememberedReplies {

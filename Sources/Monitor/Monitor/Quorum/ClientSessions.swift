@@ -23,7 +23,7 @@ struct ClientSessions {
     }
 
     private(set) var place = Place.nowhere
-    /// The sessions that the present place knows.
+    /// The sessions that the current destination knows.
     private var known: Set<SessionID> = []
     private var waiting: [(session: SessionID, event: ClientEvent)] = []
     private var waitingInput = 0
@@ -37,8 +37,8 @@ struct ClientSessions {
     /// The messenger's own sessions have smaller numbers than this.
     private static let firstNumber: UInt64 = 1 << 63
 
-    /// Switches to another place. Returns what ends because of that: the sessions of clients, and the clients forwarded
-    /// by the monitors at the ends of `ways`.
+    /// Switches to another destination. Returns what ends because of that: the sessions of clients, and the clients
+    /// forwarded by the monitors at the ends of `ways`.
     mutating func lead(to new: Place) -> (clients: [SessionID], ways: [SessionID]) {
         guard new != place else { return ([], []) }
         // Events that came before this monitor could answer are answered now.
@@ -73,7 +73,7 @@ struct ClientSessions {
         return true
     }
 
-    /// An OSD does not soon repeat its report on all its groups, so the report is kept: one for each session, combined
+    /// An OSD does not soon repeat its report on all its PGs, so the report is kept: one for each session, combined
     /// with later changes. If too many events are waiting, it is dropped, and the OSD reports again later.
     private mutating func keep(_ statistics: OSDStatistics, of session: SessionID) {
         var statistics = statistics
@@ -114,14 +114,15 @@ struct ClientSessions {
         return sessions.sorted()
     }
 
-    /// The place was told about the session, or that it was closed.
-    mutating func told(_ event: ClientEvent, of session: SessionID) {
+    /// Records that the destination has received an event of the session.
+    mutating func delivered(_ event: ClientEvent, of session: SessionID) {
         if case .closed = event { known.remove(session) } else { known.insert(session) }
     }
 
     // MARK: Sessions of other monitors
 
-    /// The number under which this monitor's core knows a session of another monitor; nil if its beginning was not forwarded.
+    /// The number under which this monitor's core knows a session of another monitor; nil if its beginning was not
+    /// forwarded.
     mutating func number(of session: Foreign, after event: ClientEvent) -> SessionID? {
         if case .opened = event, numbers[session] == nil {
             lastNumber += 1
@@ -137,7 +138,7 @@ struct ClientSessions {
         return number
     }
 
-    /// True for a session that the present place knows.
+    /// True for a session that the current destination knows.
     func isKnown(_ session: SessionID) -> Bool { known.contains(session) }
 
     func foreign(_ number: SessionID) -> Foreign? { origins[number] }
@@ -170,7 +171,7 @@ extension OSDStatistics {
     /// Adds what an earlier report of the same OSD contains and this one does not.
     fileprivate mutating func follow(_ old: OSDStatistics) {
         guard old.id == id, old.incarnation == incarnation else { return }
-        // The first report says what the OSD had said before: see `OSDCore.toldJournalEnd`.
+        // The first report carries the position that the OSD had reported before: see `OSDCore.toldJournalEnd`.
         journalEnd = min(journalEnd, old.journalEnd)
         guard !isWhole else { return }
         let named = Set(groups.map(\.group))

@@ -28,9 +28,9 @@ public protocol MonitorProcess: AnyObject {
     /// Writes reach the disk in the order of the calls, and so do the callbacks.
     func write(_ write: MonitorWrite, then stored: @escaping () -> Void)
 
-    /// These epochs are decided, and on disk here.
+    /// These epochs are committed, and on this monitor's disk.
     func decided(_ entries: [MapLogEntry])
-    /// The monitor cannot go on: the process ends with this reason, and stores and says nothing more.
+    /// The monitor cannot continue. The process exits with this reason, and stores and sends nothing more.
     func stop(because reason: String)
     /// A line for the daemon's log.
     func note(_ line: String)

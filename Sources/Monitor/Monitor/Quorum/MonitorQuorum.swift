@@ -3,8 +3,8 @@ import Consensus
 import DequeModule
 import Wire
 
-/// A monitor's part in the agreement on epochs: the state machine of `Consensus`, its records and the log of maps on
-/// disk, and the sessions with the other monitors.
+/// A monitor's part in the agreement on epochs: the state machine of `Consensus`, its records and the map log on disk,
+/// and the sessions with the other monitors.
 final class MonitorQuorum {
     /// This monitor, as the others know it.
     private(set) var me: MonitorRecord
@@ -14,9 +14,9 @@ final class MonitorQuorum {
     /// The addresses of monitors that wait for a vote.
     private var volunteers: [Endpoint]
     private var core: ConsensusCore
-    private var ways: QuorumSessions
+    private var sessions: QuorumSessions
     private var read = ReadEpochs()
-    /// Sessions with monitors that have lost their promises, until they know them again.
+    /// Sessions with monitors that have lost their promises, until their watermarks are current again.
     private var reminded: Set<SessionID> = []
     private let log: MapLog
     private let run: UInt64
@@ -30,9 +30,9 @@ final class MonitorQuorum {
     private var writing = 0
     /// When more than half of the voting monitors were heard last.
     private var metMajority: UInt64
-    /// The newest epoch that somebody knows who cannot know it from here, and who that is.
+    /// The newest epoch that a peer knows but cannot have received from this monitor, and that peer.
     private var newer: (epoch: Epoch, peer: String)
-    /// Before this it answers nobody.
+    /// The monitor serves no client before this time.
     private var answersFrom: UInt64
     private let began: UInt64
     private var lastTick: UInt64
@@ -41,7 +41,8 @@ final class MonitorQuorum {
     private static let hanging: UInt64 = 5000
     /// A monitor that was itself delayed for this long has not read yet what has arrived in the meantime.
     private static let heldUp: UInt64 = 500
-    /// One that decided alone may have been set back since, and others decide with it now. They look for it again after 2 s at most.
+    /// A sole voter may have been rolled back from a later, larger quorum. It waits this long for the other monitors,
+    /// which reconnect after at most 2 s.
     private static let listening: UInt64 = 2500
     private static let longestListening: UInt64 = 10_000
 
@@ -52,7 +53,7 @@ final class MonitorQuorum {
         var records: MonitorRecords
         /// Where to look for others. If this is not empty, a monitor with a new log does not vote yet.
         var contacts: [Endpoint] = []
-        /// Distinguishes this run from others.
+        /// The incarnation of this monitor.
         var run: UInt64
         /// Its number, if none is stored yet.
         var number: UInt32
@@ -73,20 +74,21 @@ final class MonitorQuorum {
         self.decided = decided
         me = MonitorRecord(number: found.me.rawValue, name: start.log.name, endpoint: endpoint)
         core = ConsensusCore(me: found.me, run: start.run, state: found.state, times: start.times, now: now)
-        ways = QuorumSessions(me: me, contacts: start.contacts)
+        sessions = QuorumSessions(me: me, contacts: start.contacts)
         metMajority = now
         lastTick = now
         began = now
         newer = (found.newer, "another monitor")
         let isAlone = found.state.members == Members(alone: found.me) && start.log.last > Epoch(1)
         answersFrom = isAlone && !endpoint.isLoopback ? now + Self.listening : now
-        // What it has learnt says whom to let in, and has its own key.
+        // The records that it has learned show whom to admit, and contain its own key.
         isCurrent = found.state.members != nil || start.log.last > Epoch(1)
     }
 
     // MARK: State
 
-    /// True while this monitor may begin to decide: it has a majority's promises, and what it found is decided and on disk.
+    /// True while this monitor may begin to decide: it has a majority's promises, and what it found is decided and on
+    /// disk.
     var isReadyToLead: Bool {
         core.mayPropose && mayRead && log.last == map.epoch && process.nowMilliseconds >= answersFrom
     }
@@ -94,9 +96,9 @@ final class MonitorQuorum {
     var leads: Bool { core.isLeading }
     /// False while the disk hangs.
     var isFit: Bool { core.isFit }
-    /// True when nobody can have answered with anything newer.
+    /// True when no monitor can have answered with a newer epoch.
     var mayRead: Bool { core.mayRead(now: process.nowMilliseconds) && newer.epoch <= map.epoch }
-    /// Why this monitor may not answer though it could, in words; nil for one whose maps are no older copy.
+    /// Why this monitor must not serve clients; nil unless its maps are an older copy.
     var objection: String? {
         guard newer.epoch > map.epoch else { return nil }
         return
@@ -104,17 +106,19 @@ final class MonitorQuorum {
             + "It answers nobody until it has learnt the rest from other monitors. Where there are none, put the newest copy in its "
             + "place; where that is gone for good, see --accept-lost-epochs \(newer.epoch)"
     }
-    /// True once it has learnt who belongs to the cluster, in this run or before: until then it can let nobody in.
+    /// True once it has learned the cluster's entities, before or since its start. Until then, it cannot admit any
+    /// peer.
     private(set) var isCurrent: Bool
 
-    /// The session that leads clients to the leader. This is `present` for as long as it does.
-    func wayToLeader(_ present: SessionID?) -> SessionID? {
+    /// The session on which clients are forwarded to the leader. This stays `present` as long as that reaches the
+    /// leader.
+    func sessionToLeader(_ present: SessionID?) -> SessionID? {
         guard let leader = core.leader, leader != core.me else { return nil }
-        return ways.session(with: leader, present)
+        return sessions.session(with: leader, present)
     }
 
     /// False while messages to a session wait for its connection.
-    func isConnected(_ session: SessionID) -> Bool { ways.isConnected(session) }
+    func isConnected(_ session: SessionID) -> Bool { sessions.isConnected(session) }
 
     /// For how many milliseconds too few voting monitors have been heard to agree on anything, and which are missing.
     /// Nil while there are enough, and for a monitor that votes alone.
@@ -127,22 +131,22 @@ final class MonitorQuorum {
 
     /// The monitors: those with a vote, and others that are connected.
     var reports: [QuorumMember] {
-        var all = ways.known
+        var all = sessions.known
         all[me.number] = me
         for monitor in map.monitors { all[monitor.number] = monitor }
         return all.values.sorted { $0.number < $1.number }.compactMap { monitor in
             let id = MemberID(monitor.number)
             let isMember = core.state.members?.contains(id) == true
             let isMe = monitor.number == me.number
-            let isReady = core.isReady(id) && (isMe || !ways.isReplaced(monitor))
+            let isReady = core.isReady(id) && (isMe || !sessions.isReplaced(monitor))
             guard isMember || isReady else { return nil }
             return QuorumMember(
                 monitor: monitor, isMember: isMember, isReady: isReady, leads: core.leader == id,
-                clockSkew: isMe ? 0 : ways.skew[monitor.number] ?? 0,
-                release: isMe ? Release.name : ways.releases[monitor.number],
-                level: isMe ? .newest : ways.levels[monitor.number], diskFree: ways.free[monitor.number],
-                copies: ways.places(of: id, now: process.nowMilliseconds),
-                place: isMe ? me.endpoint : ways.place(of: id, now: process.nowMilliseconds))
+                clockSkew: isMe ? 0 : sessions.skew[monitor.number] ?? 0,
+                release: isMe ? Release.name : sessions.releases[monitor.number],
+                level: isMe ? .newest : sessions.levels[monitor.number], diskFree: sessions.free[monitor.number],
+                copies: sessions.places(of: id, now: process.nowMilliseconds),
+                place: isMe ? me.endpoint : sessions.place(of: id, now: process.nowMilliseconds))
         }
     }
 
@@ -150,24 +154,24 @@ final class MonitorQuorum {
         core.isKnown(epoch, by: MemberID(monitor.number))
     }
 
-    /// Ends the sessions with monitors whose keys were removed, once this monitor knows all keys, and with those that can
-    /// show their own key by now. Returns these sessions.
+    /// Closes the sessions with monitors whose keys were removed, once this monitor knows all keys. Also closes those
+    /// with monitors that can use their own key by now. Returns these sessions.
     func dismiss() -> [SessionID] {
-        let borrowed = isAlone ? [] : ways.endBorrowed(isUpToDate: core.isUpToDate, process)
+        let borrowed = isAlone ? [] : sessions.endBorrowed(isUpToDate: core.isUpToDate, process)
         guard core.isUpToDate else { return borrowed }
-        return borrowed + ways.dismiss(process) { [records] in !records.mayDecide($0) }
+        return borrowed + sessions.dismiss(process) { [records] in !records.mayDecide($0) }
     }
 
-    /// True for a monitor that decides alone, or did when its disk was set back.
+    /// True for a monitor that is the only voter, or was at the time to which its disk was rolled back.
     private var isAlone: Bool { map.monitors.count <= 1 }
 
     // MARK: Events
 
     /// Connects to the other monitors, and advances the time. Returns the sessions that end because of this.
     func tick() -> [SessionID] {
-        let ended = ways.dial(map.monitors, others: volunteers, process)
-        ways.greet(process)
-        // One that decides alone has nobody to leave it to. One that may not answer would keep the others from it, too.
+        let ended = sessions.dial(map.monitors, others: volunteers, process)
+        sessions.greet(process)
+        // A sole voter has no other monitor to hand over to. A leader that must not serve would block the others too.
         let isWriting = writes.first.map { process.nowMilliseconds < $0 + Self.hanging } ?? true
         core.isFit = objection == nil && (isWriting || core.state.members?.ids.count == 1)
         turn { $0.tick(now: $1) }
@@ -180,61 +184,62 @@ final class MonitorQuorum {
     }
 
     /// True for a session that this monitor has opened.
-    func hasDialed(_ session: SessionID) -> Bool { ways.hasDialed(session) }
+    func hasDialed(_ session: SessionID) -> Bool { sessions.hasDialed(session) }
 
     /// A session with a monitor is connected.
-    func opened(_ session: SessionID, _ peer: MonitorPeer) { ways.opened(session, peer, process) }
+    func opened(_ session: SessionID, _ peer: MonitorPeer) { sessions.opened(session, peer, process) }
 
     /// The newest format level that the monitor at the other end can read.
-    func level(of session: SessionID) -> FormatLevel { ways.level(of: session) }
+    func level(of session: SessionID) -> FormatLevel { sessions.level(of: session) }
 
     /// A session with a monitor is not connected any more.
-    func interrupted(_ session: SessionID) { ways.interrupted(session) }
+    func interrupted(_ session: SessionID) { sessions.interrupted(session) }
 
     /// The session has lost its state, or has ended.
     func ended(_ session: SessionID) {
         reminded.remove(session)
-        ways.ended(session)
+        sessions.ended(session)
     }
 
     func met(
         _ monitor: MonitorRecord, at wallSeconds: UInt64, _ release: String, diskFree: UInt8?, on session: SessionID
     ) throws(WireError) {
         // A monitor that cannot read the maps cannot vote.
-        guard ways.level(of: session) >= map.level,
-            try ways.met(
+        guard sessions.level(of: session) >= map.level,
+            try sessions.met(
                 monitor, at: wallSeconds, release, diskFree: diskFree, on: session, among: map.monitors, process)
         else { return }
         let id = MemberID(monitor.number)
         if core.state.members?.contains(id) != true { core.meet(id) }
     }
 
-    /// Handles a message from another monitor's state machine. Throws without any effect if the message does not fit the maps.
+    /// Handles a message from another monitor's state machine. Throws without any effect if the message does not fit
+    /// the maps.
     func received(_ message: ConsensusMessage, from member: MemberID, on session: SessionID) throws(WireError) {
         // This comes before the check for two monitors that run with the same number.
-        if let reminder = core.reminder(to: message, from: member), ways.name(of: session) != nil {
+        if let reminder = core.reminder(to: message, from: member), sessions.name(of: session) != nil {
             reminded.insert(session)
             return process.send(.agree(core.me, reminder), to: session)
         }
         if case .beat = message { reminded.remove(session) }
         guard !reminded.contains(session) else { return }
-        guard ways.hears(member, on: session, now: process.nowMilliseconds) else { return }
+        guard sessions.hears(member, on: session, now: process.nowMilliseconds) else { return }
         defer { read.forget(allBut: map.epoch.next) }
-        // Others learn from who decides alone what it has on disk.
+        // Others learn only epochs that a sole voter has on disk. So a newer epoch reveals a rollback.
         if case .beat(let beat) = message, core.state.members == Members(alone: core.me) {
-            lacks(beat.committed, knownBy: "mon.\(ways.name(of: session) ?? "")")
+            lacks(beat.committed, knownBy: "mon.\(sessions.name(of: session) ?? "")")
         }
         guard try read.takes(message, after: map) else { return }
         perform(try core.receive(message, from: member, now: process.nowMilliseconds))
     }
 
-    /// Others may be about to show what they know.
+    /// Delays serving, because other monitors may be about to report newer epochs.
     func expectMonitors() {
         guard process.nowMilliseconds < answersFrom else { return }
         answersFrom = min(process.nowMilliseconds + Self.listening, began + Self.longestListening)
     }
 
-    /// Somebody knows an epoch that this monitor does not.
+    /// Records that a peer knows an epoch that this monitor lacks.
     func lacks(_ epoch: Epoch, knownBy peer: String) {
         guard epoch > max(map.epoch, newer.epoch) else { return }
         let wasKnown = objection != nil
@@ -243,8 +248,8 @@ final class MonitorQuorum {
         write(QuorumRecords.note(newer: epoch)) {}
     }
 
-    /// What the monitor at the other end calls itself.
-    func name(of session: SessionID) -> String? { ways.name(of: session) }
+    /// The name that the monitor at the other end has announced.
+    func name(of session: SessionID) -> String? { sessions.name(of: session) }
 
     /// Proposes an epoch, unless that must wait, or the epoch is already agreed on and being written.
     func propose(_ entry: MapLogEntry) throws(ConsensusRefusal) {
@@ -255,8 +260,8 @@ final class MonitorQuorum {
         perform(actions)
     }
 
-    /// This monitor's disk was set back to an older copy. It continues without a vote, under a new number that no other
-    /// monitor relies on. What it knows about epochs remains true.
+    /// This monitor's disk was rolled back to an older copy. It continues without a vote, under a new number that no
+    /// other monitor relies on. The epochs that it has remain valid.
     private func beginAnew() {
         let number = process.unguessable(4).array.reduce(0 as UInt32) { $0 << 8 | UInt32($1) }
         let other = MemberID(max(1, number))
@@ -267,7 +272,7 @@ final class MonitorQuorum {
             me.number = other.rawValue
             let state = ConsensusState(committed: map.epoch, members: Members(map.monitors))
             core = ConsensusCore(me: other, run: run, state: state, times: times, now: process.nowMilliseconds)
-            ways.rename(me, process)
+            sessions.rename(me, process)
         }
     }
 
@@ -295,9 +300,9 @@ final class MonitorQuorum {
                 // Epochs must reach the disk before anything that is accepted after them.
                 store(&entries)
                 switch action {
-                case .send(let message, let to): ways.send(.agree(core.me, message), to: to, process)
+                case .send(let message, let to): sessions.send(.agree(core.me, message), to: to, process)
                 case .persist(let write):
-                    if isSaidByLog(write.record) {
+                    if isImpliedByLog(write.record) {
                         actions += core.stored(write, now: process.nowMilliseconds)
                     } else {
                         writing += 1
@@ -307,10 +312,10 @@ final class MonitorQuorum {
                         }
                     }
                 // A monitor that was removed must not learn new keys.
-                case .sendEntries(_, let to) where !records.mayDecide(ways.known[to.rawValue]?.name ?? ""): continue
+                case .sendEntries(_, let to) where !records.mayDecide(sessions.known[to.rawValue]?.name ?? ""): continue
                 case .sendEntries(let epoch, let to):
                     let message = try ConsensusMessage.entries(after: epoch, until: log.last) { try log.agreed($0) }
-                    ways.send(.agree(core.me, message), to: to, process)
+                    sessions.send(.agree(core.me, message), to: to, process)
                 case .commit: preconditionFailure("taken above")
                 }
             }
@@ -320,7 +325,7 @@ final class MonitorQuorum {
 
     /// A monitor that votes alone needs no record of what it accepts, because everything in its log is agreed on. An
     /// epoch that gives others a vote does need one: they could learn it and continue from it before it is in the log.
-    private func isSaidByLog(_ record: ConsensusWrite.Record) -> Bool {
+    private func isImpliedByLog(_ record: ConsensusWrite.Record) -> Bool {
         guard case .accept(let accepted) = record, writing == 0 else { return false }
         return core.state.members == Members(alone: core.me) && accepted.entry.members == nil
     }

@@ -14,7 +14,8 @@ enum QuorumMessage {
     case client(SessionID, ClientEvent)
     /// The leader's answer to such a session.
     case answer(SessionID, MonitorMessage)
-    /// The sender knows none of the clients that the receiver has forwarded to it, because it has stopped leading since.
+    /// The sender knows none of the clients that the receiver has forwarded to it, because it has stopped leading
+    /// since.
     case forgotten
     /// The receiver has no clients of the sender any more. This is also the answer to `forgotten`, after which new
     /// clients are forwarded.
@@ -26,7 +27,7 @@ enum ClientEvent {
     case opened(MonitorPeer)
     case said(MonitorMessage)
     case interrupted
-    /// The connection is back, with the identity that the peer has proven for it.
+    /// The connection is back, with the identity that the peer has authenticated on it.
     case resumed(MonitorPeer)
     case closed
 }
@@ -98,20 +99,20 @@ extension ClientEvent {
 
     /// Before level 2, the message does not contain the peer's level.
     fileprivate func encode(into writer: inout ByteWriter, for level: FormatLevel) {
-        let saysLevel = level >= .second
+        let hasLevel = level >= .second
         switch self {
         case .opened(let peer):
-            writer.writeU8(saysLevel ? 6 : 1)
+            writer.writeU8(hasLevel ? 6 : 1)
             peer.encode(into: &writer)
-            if saysLevel { writer.writeU8(peer.level.rawValue) }
+            if hasLevel { writer.writeU8(peer.level.rawValue) }
         case .said(let message):
             writer.writeU8(2)
             message.encode(into: &writer)
         case .interrupted: writer.writeU8(3)
         case .resumed(let peer):
-            writer.writeU8(saysLevel ? 7 : 4)
+            writer.writeU8(hasLevel ? 7 : 4)
             peer.encode(into: &writer)
-            if saysLevel { writer.writeU8(peer.level.rawValue) }
+            if hasLevel { writer.writeU8(peer.level.rawValue) }
         case .closed: writer.writeU8(5)
         }
     }

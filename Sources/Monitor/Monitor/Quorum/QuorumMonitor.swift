@@ -5,7 +5,8 @@ import Protocol
 import Wire
 
 /// A monitor, alone or among others, as a state machine without I/O: its part in the quorum, the core while it leads,
-/// and the sessions of OSDs and clients. While it leads, it serves these sessions itself. Otherwise, it forwards them to the leader.
+/// and the sessions of OSDs and clients. While it leads, it serves these sessions itself. Otherwise, it forwards them
+/// to the leader.
 ///
 /// Its owner passes on the messenger's events and the time. Confined to one event loop.
 public final class QuorumMonitor {
@@ -13,16 +14,16 @@ public final class QuorumMonitor {
     public struct Start {
         /// Its maps, as they are on disk.
         var log: MapLog
-        /// Where to look for other monitors. If this is not empty, a monitor with a new log does not vote until they let it.
+        /// Where to look for other monitors. If this is not empty, a monitor with a new log does not vote until they
+        /// let it.
         public var contacts: [Endpoint] = []
-        /// Distinguishes this run from others.
+        /// The incarnation of this monitor.
         public var run: UInt64
         /// Its number among the monitors, if none is stored yet. No other monitor may have had this number.
         public var number: UInt32
-        /// The times after which it acts.
+        /// Its timeouts.
         public var times = MonitorTimes()
 
-        /// A monitor with these maps.
         public init(log: MapLog, run: UInt64, number: UInt32) {
             self.log = log
             self.run = run
@@ -47,12 +48,13 @@ public final class QuorumMonitor {
 
     /// How many milliseconds clients wait here while too few monitors are heard. Other monitors may hear enough.
     private static let longestWaitForQuorum: UInt64 = 1000
-    /// How many milliseconds clients wait while enough monitors are heard, but not the leader. Other monitors may hear it.
+    /// How many milliseconds clients wait while enough monitors are heard, but not the leader. Other monitors may hear
+    /// it.
     private static let longestWaitForLeader: UInt64 = 5000
     /// Since when clients cannot be answered.
     private var idleSince: UInt64?
 
-    /// Starts a monitor. `identity` has the address that others are told. Throws when the stored data is damaged.
+    /// Starts a monitor. `identity` has the address that it advertises. Throws when the stored data is damaged.
     public init(_ start: Start, identity: MonitorIdentity, process: any MonitorProcess) throws(MapLogError) {
         self.identity = identity
         self.process = process
@@ -77,7 +79,7 @@ public final class QuorumMonitor {
     func colleague(at address: String) -> EntityName? {
         map.monitors.first { "\($0.endpoint)" == address }.flatMap { .monitor($0.name) }
     }
-    /// A monitor has come whose key is not known here, and may come again with another.
+    /// A monitor with an unknown key has connected, and may retry with another key.
     func expectMonitors() { quorum.expectMonitors() }
     /// The text for Prometheus while it leads. Otherwise only a comment that says why there are no metrics.
     package var metrics: Bytes {
@@ -145,7 +147,7 @@ public final class QuorumMonitor {
         let isDeciding =
             quorum.objection == nil && (core == nil ? quorum.isReadyToLead : quorum.leads || isAnswering)
         let place: ClientSessions.Place =
-            isDeciding ? .here : quorum.wayToLeader(present).map { .leader($0) } ?? .nowhere
+            isDeciding ? .here : quorum.sessionToLeader(present).map { .leader($0) } ?? .nowhere
         if place != clients.place {
             lead(to: place)
             if place == .here {
@@ -155,12 +157,12 @@ public final class QuorumMonitor {
             }
         }
         guard clients.isAnyWaiting, isServing else { return }
-        // One of them may know more than is known here: the rest waits again.
+        // An event may reveal an epoch that this monitor lacks. The remaining events then wait again.
         for (session, event) in clients.takeWaiting() { happened(event, to: session) }
     }
 
-    /// False while no answer may be given. A leader that is cut off might answer with outdated data. One that is gone
-    /// may already have a successor before its clients have to end.
+    /// False while no reply may be given. A partitioned leader might answer with stale data. A leader that is gone may
+    /// have a successor before its clients' sessions have to end.
     private var isServing: Bool {
         switch clients.place {
         case .nowhere: false
@@ -185,14 +187,14 @@ public final class QuorumMonitor {
     }
 
     private func hand(_ event: ClientEvent, of session: SessionID) {
-        clients.told(event, of: session)
+        clients.delivered(event, of: session)
         if case .leader(let way) = clients.place {
             return process.send(.client(session, event), to: way, quorum.level(of: way))
         }
-        tell(event, of: session)
+        deliverToCore(event, of: session)
     }
 
-    private func tell(_ event: ClientEvent, of session: SessionID) {
+    private func deliverToCore(_ event: ClientEvent, of session: SessionID) {
         switch event {
         case .opened(let peer): core?.sessionOpened(session, peer: peer)
         case .said(let message): core?.receive(message, from: session)
@@ -209,12 +211,12 @@ public final class QuorumMonitor {
         for session in clients.waitingSessions { refuse(session, outage) }
     }
 
-    /// Why clients should go to another monitor; nil while this one serves, or has not served only for a moment.
+    /// Why clients should switch to another monitor; nil while this one serves, or has only just stopped serving.
     package var outage: String? {
         guard let idleSince else { return nil }
         let idle = process.nowMilliseconds - idleSince
         if let objection = quorum.objection {
-            // Other monitors that are there have the rest here in a moment.
+            // If other monitors are reachable, they send the missing epochs in a moment.
             return idle >= Self.longestWaitForQuorum ? objection : nil
         }
         if let (since, missing) = quorum.missing {
@@ -260,7 +262,7 @@ public final class QuorumMonitor {
         guard !clients.isParting(client.way) else { return }
         if case .leader = clients.place { return part(from: client.way) }
         if case .opened = event, let old = clients.number(of: client, after: .closed) { happened(.closed, to: old) }
-        if case .opened(let peer) = event, peer.proven == nil, quorum.records.requiresProof {
+        if case .opened(let peer) = event, peer.proven == nil, quorum.records.requiresAuth {
             // The other monitor did not know yet that keys are required.
             return process.send(.answer(client.client, .noQuorum("not admitted")), to: client.way)
         }
@@ -293,7 +295,7 @@ public final class QuorumMonitor {
 // MARK: - The messenger's events
 
 extension QuorumMonitor {
-    /// A message of a session.
+    /// Handles a message of a session.
     public func received(_ message: MonitorMessage, from session: SessionID) {
         guard isWithMonitor(session) else {
             // This monitor itself answers whether it is alive, whichever monitor leads.
@@ -345,7 +347,7 @@ extension QuorumMonitor {
 }
 
 extension MonitorPeer {
-    /// True for another monitor: it was admitted without proof, or has shown a monitor's key.
+    /// True for another monitor: it was admitted without authentication, or has authenticated with a monitor's key.
     fileprivate var isMonitor: Bool { role == .monitor && proven?.entity.hasPrefix("mon.") ?? true }
 }
 

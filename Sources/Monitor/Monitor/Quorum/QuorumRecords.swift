@@ -10,7 +10,7 @@ import Wire
 /// | `q/me` | CRC-32C, u32 the monitor's number, u8 1 for one that started by joining others |
 /// | `q/promised` | CRC-32C, the ballot |
 /// | `q/accepted` | CRC-32C, the entry that is accepted for the epoch after the newest; older ones mean nothing |
-/// | `q/newer` | CRC-32C, u32 an epoch that others know; there for one that was set back to a time when it decided alone |
+/// | `q/newer` | CRC-32C, u32 an epoch that others know; exists after a rollback to a time as the only voter |
 /// | `q/words` | CRC-32C, what other monitors have promised and accepted at least, by number; releases before 0.2 leave it alone |
 ///
 /// Writes reach the disk in order: an entry is accepted only after the epochs before it are in the log.
@@ -76,7 +76,7 @@ struct QuorumRecords {
         return MonitorWrite(batch: batch.finish())
     }
 
-    /// Notes that others know an epoch.
+    /// Records that others know an epoch.
     static func note(newer epoch: Epoch) -> MonitorWrite {
         var batch = KeyBatchWriter()
         batch.put(Key.newer, sealed { $0.writeU32(epoch.rawValue) })

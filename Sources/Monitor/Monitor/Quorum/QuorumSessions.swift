@@ -28,9 +28,9 @@ struct QuorumSessions {
     private var sessionLevels: [SessionID: FormatLevel] = [:]
     /// The monitor at the other end.
     private var peers: [SessionID: MemberID] = [:]
-    /// The run of that monitor, the entity that it has proven to be, where it listens, and when its state machine was
-    /// last heard on this session.
-    private var runs: [SessionID: Run] = [:]
+    /// That monitor's incarnation, its authenticated entity, its address, and when its state machine was last heard on
+    /// this session.
+    private var runs: [SessionID: Incarnation] = [:]
     private var greeted: UInt64 = 0
     /// Sessions that were ended because the monitor was removed. From time to time, this monitor connects again to see
     /// who listens there now.
@@ -38,16 +38,16 @@ struct QuorumSessions {
     /// Monitors that were asked to connect again with their own keys.
     private var asked: Set<String> = []
 
-    private struct Run {
+    private struct Incarnation {
         var incarnation: UInt64
         var entity: String
         var endpoint: Endpoint?
         var heard: UInt64 = 0
-        /// The name of a monitor that has shown the key of this one.
+        /// The name of a monitor that has authenticated with this monitor's key.
         var borrower: String?
     }
 
-    /// After how many milliseconds a silent run counts as ended. Heartbeats come every 200.
+    /// After how many milliseconds a silent incarnation counts as ended. Heartbeats come every 200.
     private static let silence: UInt64 = 1000
     /// Milliseconds between two greetings.
     private static let greeting: UInt64 = 10_000
@@ -103,7 +103,7 @@ struct QuorumSessions {
         sessionLevels[session] = peer.level
         let entity = peer.proven?.entity ?? peer.name
         if runs[session]?.incarnation != peer.incarnation || runs[session]?.entity != entity {
-            runs[session] = Run(incarnation: peer.incarnation, entity: entity)
+            runs[session] = Incarnation(incarnation: peer.incarnation, entity: entity)
         }
         process.send(hello(process), to: session, peer.level)
     }
@@ -117,8 +117,8 @@ struct QuorumSessions {
         sessionLevels[session] = nil
     }
 
-    /// A monitor introduces itself. False if there are too many, or if it claims to be this one. Throws if its key
-    /// belongs to another monitor than `monitors` has under this number, or than its name says.
+    /// Handles a monitor's greeting. False if there are too many monitors, or if it claims to be this one. Throws if
+    /// its key does not match its name, or the monitor that `monitors` has under its number.
     mutating func met(
         _ monitor: MonitorRecord, at wallSeconds: UInt64, _ release: String, diskFree: UInt8?, on session: SessionID,
         among monitors: [MonitorRecord], _ process: any MonitorProcess
@@ -129,8 +129,8 @@ struct QuorumSessions {
         if hasOwnKey {
             asked.remove(owner)
         } else {
-            // A monitor that decided alone when its disk was set back learns from others that show its own key. Others did
-            // so before this monitor knew theirs: see `endBorrowed`.
+            // A monitor that was rolled back to when it was the only voter learns from others that authenticate with
+            // its own key. Others also do so while this monitor does not know their keys: see `endBorrowed`.
             let hasBorrowed = owner == monitor.name && entity == "mon.\(me.name)"
             runs[session]?.borrower = hasBorrowed ? owner : nil
             if hasBorrowed, monitors.count > 1, !asked.contains(owner) { return false }
@@ -159,7 +159,8 @@ struct QuorumSessions {
 
     func isConnected(_ session: SessionID) -> Bool { connected.contains(session) }
 
-    /// True for a monitor whose address another one has now, as with a new disk. It is gone, however recently it was heard.
+    /// True for a monitor whose address now belongs to another one, as after a disk replacement. It is gone, however
+    /// recently it was heard.
     func isReplaced(_ monitor: MonitorRecord) -> Bool {
         let present = connected.compactMap { peers[$0]?.rawValue }
         return !present.contains(monitor.number)
@@ -177,8 +178,9 @@ struct QuorumSessions {
         return removed
     }
 
-    /// Ends the sessions with other monitors that have shown the key of this one, so that they connect again with their
-    /// own. Those that it learns from are kept until it is up to date. One that shows the wrong key again has no other.
+    /// Closes the sessions with monitors that have authenticated with this monitor's key, so that they reconnect with
+    /// their own. Sessions that it learns from are kept until it is up to date. A monitor that uses the wrong key again
+    /// has no other.
     mutating func endBorrowed(isUpToDate: Bool, _ process: any MonitorProcess) -> [SessionID] {
         let borrowed = runs.filter { session, run in
             guard let name = run.borrower else { return false }
@@ -191,11 +193,11 @@ struct QuorumSessions {
         return borrowed
     }
 
-    /// What the monitor at the other end calls itself; nil before it has said so.
+    /// The name that the monitor at the other end has announced; nil before its greeting.
     func name(of session: SessionID) -> String? { peers[session].flatMap { known[$0.rawValue]?.name } }
 
-    /// True when the member speaks on this session, and exists only once. A copy has made promises that the original
-    /// does not know, and vice versa, so neither is heard while both are connected.
+    /// True when this session belongs to the member, and the member exists only once. A clone has made promises that
+    /// the original does not know, and vice versa, so both are ignored while both are connected.
     mutating func hears(_ member: MemberID, on session: SessionID, now: UInt64) -> Bool {
         guard peers[session] == member else { return false }
         runs[session]?.heard = now
@@ -215,7 +217,7 @@ struct QuorumSessions {
         return places.count == 1 ? places.first : nil
     }
 
-    private func present(_ member: MemberID, now: UInt64) -> [Run] {
+    private func present(_ member: MemberID, now: UInt64) -> [Incarnation] {
         runs.filter { peers[$0.key] == member && connected.contains($0.key) && now < $0.value.heard + Self.silence }
             .map(\.value)
     }

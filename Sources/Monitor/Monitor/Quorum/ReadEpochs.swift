@@ -19,7 +19,7 @@ struct ReadEpochs {
         return entry
     }
 
-    /// The same for the epoch that is agreed on now.
+    /// Like `read`, for the epoch that is agreed on now.
     mutating func readAndForget(_ agreed: Entry, after map: OSDMap) throws(WireError) -> MapLogEntry {
         defer { known[map.epoch.next] = nil }
         return try read(agreed, after: map)

@@ -9,39 +9,39 @@ import Protocol
 import SecureTransport
 import Wire
 
-/// Ceph's clients at this monitor, which is their manager, too. They find it on its own port, and on the one that they
-/// expect where they are told none. Confined to the monitor's event loop.
+/// Serves Ceph's clients at this monitor, which also acts as their manager. They reach it on its own port, and on
+/// Ceph's default port. Confined to the monitor's event loop.
 final class CephMonitorFront {
     private unowned let monitor: QuorumMonitor
     private unowned let messenger: Messenger<MonitorShell>
     private let gatekeeper: MonitorGatekeeper
     private let logger: Logger
-    private var door: CephListener!
+    private var listener: CephListener!
     private var peers: CephPeers
-    /// Clients of which the monitor knows, since they have asked something.
+    /// Clients that the monitor knows, because they have sent a command.
     private var known: Set<SessionID> = []
-    /// Commands that follow from an answer: the monitor cannot be asked while it gives one.
+    /// Commands that follow from a reply. They are deferred, because the monitor must not be called while it replies.
     private var later: [CephPeers.Action] = []
-    /// Numbers of clients: what tells this run of the monitor from all others, and a count.
+    /// The last client id: a random prefix for this incarnation of the monitor, and a counter.
     private var lastNumber: UInt64
 
     /// The address at which the monitor listens.
     private let host: String
     private var usualPort = UsualPort.unused
 
-    /// Whether the door listens on `CephMonitorMap.usualPort`.
+    /// Whether the listener is bound to `CephMonitorMap.usualPort`.
     private enum UsualPort {
         case unused
         /// It listens, or is about to.
         case taken
-        /// Another program had it at this time.
+        /// Another program had the port at this time.
         case busy(NIODeadline)
     }
 
     /// After how long a monitor tries again to get that port.
     private static let portPause = TimeAmount.seconds(5)
 
-    /// Opens the door.
+    /// Starts to accept Ceph's clients.
     init(
         _ monitor: QuorumMonitor, _ messenger: Messenger<MonitorShell>, on host: String, gatekeeper: MonitorGatekeeper,
         logger: Logger
@@ -50,31 +50,33 @@ final class CephMonitorFront {
         self.host = host
         lastNumber = UInt64(UInt32.random(in: 1 ... .max)) << 20
         peers = CephPeers(monitor.identity, monitor.map, records: monitor.records)
-        door = CephListener(
+        listener = CephListener(
             of: CephDaemon(.monitor, number: peers.rank, seals: messenger.sealsFrames), gatekeeper: self, owner: self,
             on: messenger.loop, logger: logger)
-        messenger.guest = ForeignProtocol(firstByte: CephListener.firstByte) { [unowned door] in try door!.accept($0) }
+        messenger.guest = ForeignProtocol(firstByte: CephListener.firstByte) { [unowned listener] in
+            try listener!.accept($0)
+        }
     }
 
-    /// Ends all connections.
+    /// Closes all connections.
     func close() {
         messenger.guest = nil
-        door.shutdown()
+        listener.shutdown()
     }
 
-    /// Epochs are decided.
+    /// Sends newly committed epochs to the subscribers.
     func decided(_ entries: [MapLogEntry]) {
         perform(peers.follow(monitor.records, after: entries.flatMap(\.records)))
         for entry in entries {
-            // A monitor has read it before.
+            // A monitor has already decoded this increment once.
             let increment = try? OSDMap.Increment(decoding: entry.increment)
             perform(peers.follow(entry.map, increment))
         }
-        perform(peers.tellLog(in: monitor.records))
-        door.daemon.number = peers.rank
+        perform(peers.sendLog(in: monitor.records))
+        listener.daemon.number = peers.rank
     }
 
-    /// What the monitor answers to commands.
+    /// Passes on the monitor's reply to a command.
     func send(_ message: MonitorMessage, to session: SessionID) {
         guard case .commandReply(let reply) = message else { return }
         let actions = attempt(session) { peers throws(WireError) in
@@ -93,41 +95,42 @@ final class CephMonitorFront {
         perform(due)
     }
 
-    /// The monitor has forgotten a client, since another one leads: it is told again with the next `tick`.
+    /// The monitor has forgotten a client, because the leader changed. The next `tick` resends the client's commands.
     func forgotten(_ session: SessionID) { known.remove(session) }
 
     /// To be called several times a second.
     func tick() {
         followQuorum()
         followUsualPort()
-        for session in door.sessions where !known.contains(session) {
+        for session in listener.sessions where !known.contains(session) {
             for request in peers.unanswered(session) { ask(request, session) }
         }
     }
 
-    /// Has everything go out that clients were sent in this turn.
-    func flush() { door.flush() }
+    /// Flushes the messages that were sent to clients in this turn.
+    func flush() { listener.flush() }
 
-    /// Ceph's clients go to another monitor only when their connection ends. They keep those to OSDs meanwhile.
+    /// Ceph's clients switch to another monitor only when their connection closes. They keep their connections to OSDs.
     private func followQuorum() {
-        let outage = monitor.outage, wasAdmitting = door.admitsClients
-        door.admitsClients = outage == nil
+        let outage = monitor.outage, wasAdmitting = listener.admitsClients
+        listener.admitsClients = outage == nil
         guard let outage, wasAdmitting else { return }
         logger.notice("Ceph's clients have to use another monitor: \(outage)")
-        for session in door.sessions {
-            door.close(session)
+        for session in listener.sessions {
+            listener.close(session)
             closed(session)
         }
     }
 
-    /// Of several monitors at one address, the usual port belongs to the one that Ceph's programs are told it for.
+    /// If several monitors share an address, the default port belongs to the one that is advertised to Ceph's clients
+    /// under it.
     private func followUsualPort() {
-        let own = monitor.identity.endpoint, told = Endpoint(host: own.host, port: CephMonitorMap.legacyPort)
-        let isEntitled = own == told
-        let isLeft = own.port == CephMonitorMap.usualPort || monitor.map.monitors.contains { $0.endpoint == told }
+        let own = monitor.identity.endpoint, legacy = Endpoint(host: own.host, port: CephMonitorMap.legacyPort)
+        let isEntitled = own == legacy
+        let isLeft = own.port == CephMonitorMap.usualPort || monitor.map.monitors.contains { $0.endpoint == legacy }
         guard isEntitled || !isLeft else {
             usualPort = .unused
-            return door.stopListening()
+            return listener.stopListening()
         }
         switch usualPort {
         case .unused: takeUsualPort(warns: true)
@@ -139,7 +142,7 @@ final class CephMonitorFront {
     private func takeUsualPort(warns: Bool) {
         usualPort = .taken
         let port = CephMonitorMap.usualPort
-        door.listen(host: host, port: port).assumeIsolated().whenFailure { [weak self] _ in
+        listener.listen(host: host, port: port).assumeIsolated().whenFailure { [weak self] _ in
             guard let self else { return }
             usualPort = .busy(.now())
             guard warns else { return }
@@ -148,14 +151,14 @@ final class CephMonitorFront {
         }
     }
 
-    // MARK: What is to be done
+    // MARK: Actions
 
     private func attempt(
         _ session: SessionID, _ body: (inout CephPeers) throws(WireError) -> [CephPeers.Action]
     ) -> [CephPeers.Action] {
         do throws(WireError) { return try body(&peers) } catch {
             logger.notice("ended the connection of a client of Ceph's: \(error)")
-            door.close(session)
+            listener.close(session)
             closed(session)
             return []
         }
@@ -164,7 +167,7 @@ final class CephMonitorFront {
     private func perform(_ actions: [CephPeers.Action]) {
         for action in actions {
             switch action {
-            case .send(let message, let session): door.send(message, to: session)
+            case .send(let message, let session): listener.send(message, to: session)
             case .ask(let request, let session): ask(request, session)
             }
         }
@@ -185,7 +188,7 @@ extension CephMonitorFront: CephListenerOwner {
             attempt(session) { peers throws(WireError) in
                 try peers.received(message, from: session, leads: monitor.knowsNewestEpoch)
             })
-        if message.kind == CephMessage.Kind.subscribe.rawValue { perform(peers.tellLog(in: monitor.records)) }
+        if message.kind == CephMessage.Kind.subscribe.rawValue { perform(peers.sendLog(in: monitor.records)) }
     }
 
     func closed(_ session: SessionID) {
@@ -199,7 +202,7 @@ extension CephMonitorFront: CephListenerOwner {
 extension CephMonitorFront: CephMonitorGatekeeper {
     var admitsUnproven: Bool { gatekeeper.admitsUnproven }
 
-    /// Clients show the manager a ticket of the kind that they have for OSDs.
+    /// Clients authenticate to the manager with the kind of ticket that they have for OSDs.
     func admission(for label: Bytes) -> Admission? {
         gatekeeper.serviceKeys.flatMap { Ticket(opening: label, for: .osd, $0) }?.admission(to: .osd)
     }

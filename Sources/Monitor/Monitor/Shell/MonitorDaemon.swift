@@ -17,7 +17,7 @@ public struct MonitorConfiguration: Sendable {
     public var name: String
     /// The address where it listens. Port 0 lets the system choose.
     public var listen: Endpoint
-    /// The address that others are told, if it differs from the one where it listens.
+    /// The address that it advertises, if this differs from the one where it listens.
     public var announced: Endpoint?
     /// What a new cluster spreads copies across, see `NewCluster`. An existing cluster keeps its own choice.
     public var failureDomain: NewCluster.FailureDomain?
@@ -28,13 +28,14 @@ public struct MonitorConfiguration: Sendable {
     public var join: [Endpoint] = []
     /// The first map of that cluster, with which an empty directory begins.
     public var firstMap: OSDMap?
-    /// The key that it shows to the others until they have sent it all keys.
+    /// The key with which it authenticates to the others until they have sent it all keys.
     public var key: Keyring.Entry?
-    /// The times after which it acts.
+    /// Its timeouts.
     public var times: MonitorTimes
     /// Where its log lines go.
     public var logger: Logger
-    /// Why a pool must not be deleted, as a client with this key finds out through these monitors; see `PoolInspector`.
+    /// Returns why a pool must not be deleted. It runs as a client of these monitors with this key; see
+    /// `PoolInspector`.
     package var inspectPool: (@Sendable (Name, [Endpoint], Keyring.Entry?) async -> CommandFailure?)?
 
     /// A monitor `a` in `directory`.
@@ -59,7 +60,7 @@ public final class MonitorDaemon: Sendable {
     private let running: NIOLoopBoundBox<Running?>
     private let failure: EventLoopPromise<MonitorError?>
 
-    /// What a running monitor holds; the directory's lock among it.
+    /// The resources of a running monitor, including the directory's lock.
     private struct Running {
         let directory: MonitorDirectory
         let shell: MonitorShell
@@ -69,7 +70,6 @@ public final class MonitorDaemon: Sendable {
     public struct Serving: Hashable, Sendable {
         /// The address where it listens.
         public var endpoint: Endpoint
-        /// The cluster.
         public var cluster: UniqueID
     }
 
@@ -88,8 +88,8 @@ public final class MonitorDaemon: Sendable {
         try? MapLog.name { try RocksDBStore.value($0, inClosed: directory + "/maps") }
     }
 
-    /// Opens the directory, creating a cluster in one that is empty, and serves. Throws `MonitorError` when the directory is
-    /// in use or not a monitor's, when the stored maps are damaged, and when it cannot listen.
+    /// Opens the directory, creating a cluster in one that is empty, and serves. Throws `MonitorError` when the
+    /// directory is in use or not a monitor's, when the stored maps are damaged, and when it cannot listen.
     public func start() async throws -> Serving {
         let configuration = configuration
         let running = running

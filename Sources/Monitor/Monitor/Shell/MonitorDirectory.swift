@@ -8,10 +8,8 @@ import Wire
 public struct MonitorError: Error, Hashable, CustomStringConvertible {
     /// The errno, which is the command's exit status.
     public let errno: Int32
-    /// The line.
     public let description: String
 
-    /// An error with these values.
     public init(errno: Int32, _ description: String) {
         self.errno = errno
         self.description = description
@@ -76,8 +74,8 @@ final class MonitorDirectory {
         var records: MonitorRecords
     }
 
-    /// The log of an earlier run, or a new one that begins with `firstMap`. If epochs up to `lost` are permanently
-    /// lost, the log continues after them, and this monitor votes alone.
+    /// Opens the existing log, or creates one that begins with `firstMap`. If epochs up to `lost` are permanently lost,
+    /// the log continues after them, and this monitor votes alone.
     func openLog(
         name: String, lost: Epoch?, joins: Bool = false, firstMap: () -> OSDMap
     ) throws(MonitorError) -> Found {

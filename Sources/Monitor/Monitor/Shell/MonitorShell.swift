@@ -25,9 +25,9 @@ final class MonitorShell {
     private var disk: MonitorDisk?
     private var monitor: QuorumMonitor?
     private var gatekeeper: MonitorGatekeeper?
-    /// Nil while Ceph's clients are not let in.
+    /// Nil while Ceph's clients are not admitted.
     private var ceph: CephMonitorFront?
-    /// Where the monitors listen to which sessions were opened.
+    /// The addresses of the monitors to which this one has opened sessions.
     private var dialed: [SessionID: String] = [:]
     private var ticks: Scheduled<Void>?
     /// The callbacks of the writes in progress, in their order.
@@ -87,12 +87,12 @@ final class MonitorShell {
     /// The metrics for Prometheus, see `QuorumMonitor.metrics`.
     var metrics: Bytes {
         // More frequent requests get the same text, because computing it takes the monitor's time.
-        if let told, NIODeadline.now() < told.until { return told.text }
+        if let cachedMetrics, NIODeadline.now() < cachedMetrics.until { return cachedMetrics.text }
         let text = monitor?.metrics ?? .empty
-        told = (text, .now() + .seconds(1))
+        cachedMetrics = (text, .now() + .seconds(1))
         return text
     }
-    private var told: (text: Bytes, until: NIODeadline)?
+    private var cachedMetrics: (text: Bytes, until: NIODeadline)?
 
     /// A setting for the whole cluster, as far as this monitor knows.
     func setting(_ option: DaemonOption) -> String? { monitor?.records.value(option) ?? option.standard }
@@ -105,7 +105,7 @@ final class MonitorShell {
         ceph?.close()
         let ended = [messenger?.shutdown(), disk?.finish()].compactMap { $0 }
         return EventLoopFuture.andAllComplete(ended, on: loop).assumeIsolated().map { [self] in
-            // They hold this shell, and the store, which somebody else may open next.
+            // These retain the shell and the store, which another daemon may open next.
             (ceph, monitor, gatekeeper, disk, writing) = (nil, nil, nil, nil, [])
         }.nonisolated()
     }
@@ -115,13 +115,14 @@ final class MonitorShell {
         if gatekeeper?.takeRefusedMonitor() == true { monitor?.expectMonitors() }
         monitor?.tick()
         keepKey()
-        letCephIn()
+        updateCephListener()
         messenger?.requestTurnEnd()
         ticks = loop.assumeIsolated().scheduleTask(in: period) { [weak self] in self?.tick(every: period) }
     }
 
-    /// Opens or closes the door for Ceph's clients, as it is set for OSDs, and has those be heard whose monitor has changed.
-    private func letCephIn() {
+    /// Starts or stops the listener for Ceph's clients, according to the setting for OSDs. Also resends their commands
+    /// after a change of the leader.
+    private func updateCephListener() {
         guard let monitor, let messenger, let gatekeeper else { return }
         let isWanted = monitor.records.admitsCephClients
         if isWanted, ceph == nil {
@@ -134,7 +135,7 @@ final class MonitorShell {
         ceph?.tick()
     }
 
-    /// Has the file of its key say what the records say.
+    /// Updates the key file to match the records.
     private func keepKey() {
         guard let own = monitor?.ownKey, own != keptKey else { return }
         keptKey = own
@@ -144,8 +145,8 @@ final class MonitorShell {
         }
     }
 
-    /// Writes have ended. After a failed write, the monitor does not retry and trust the result: it restarts and reads
-    /// what is on disk.
+    /// Handles completed writes. After a failed write, the monitor does not retry and trust the result: it restarts and
+    /// reads what is on disk.
     private func wrote(_ result: Result<Int, MonitorError>) {
         guard !isStopped else { return }
         switch result {
@@ -240,7 +241,7 @@ extension MonitorShell: MessengerHandler {
 
     func interrupted(_ session: SessionID, why: Interruption) {
         if why.isRefusal, let address = dialed[session] { gatekeeper?.answered(at: address, isRefusal: true) }
-        // Only of sessions with monitors that this one has opened.
+        // Only sessions that this monitor has opened to other monitors can be refused.
         if why.isRefusal, "\(why)" != lastRefusal {
             lastRefusal = "\(why)"
             logger.warning("another monitor refuses this one: \(why)")

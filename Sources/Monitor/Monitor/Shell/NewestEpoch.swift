@@ -1,11 +1,11 @@
 import Glibc
 import Wire
 
-/// The newest epoch that may have been announced to anyone, in a small file next to the store of maps.
+/// The newest epoch that may have been published, in a small file next to the store of maps.
 ///
-/// RocksDB takes a damaged record in its log for the place where a crash has cut it off. It then opens successfully,
-/// without everything after that record. The monitor would make other epochs under numbers that are already known. This
-/// file says how far its maps must reach.
+/// RocksDB mistakes a damaged record in its log for the end of the log after a crash. It then opens successfully,
+/// without everything after that record. The monitor would create different epochs under numbers that are already
+/// known. This file records how far its maps must reach.
 ///
 /// It has two blocks, written alternately, so that an interrupted write leaves the previous one intact. Each begins
 /// with the epoch's CRC-32C and the epoch, both u32.

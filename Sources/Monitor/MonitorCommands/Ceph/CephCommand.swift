@@ -2,23 +2,23 @@ import FoundationEssentials
 import Protocol
 import Wire
 
-/// Why a command is no command.
+/// Why a command cannot be parsed.
 package struct CephCommandError: Error, CustomStringConvertible { package let description: String }
 
-/// A command as Ceph's programs send it: JSON with the words as `prefix`, and arguments by their names. It becomes the words and arguments
-/// that ours have, and the answer what those programs print.
+/// A command as Ceph's tools send it: JSON with the words as `prefix`, and named arguments. This type translates it
+/// into a native command, and the reply into what those tools print.
 package struct CephCommand {
     package private(set) var words: [String]
     package private(set) var arguments: [String: String] = [:]
-    /// What is asked for, with its arguments; nil where the answer goes out as it is.
+    /// The parsed command; nil if the reply is passed on unchanged.
     private var command: (any ClusterCommand)?
     private let format: String
-    /// True where the answer comes in all of Ceph's forms.
+    /// True if the reply contains all of Ceph's output formats.
     private var hasForms = false
 
     private static let formats = ["plain", "json", "json-pretty"]
 
-    /// What an argument can be, as texts. There are none for a flag that is not set.
+    /// The value of an argument, as strings. There are none for a flag that is not set.
     private struct Value: Decodable {
         let texts: [String]
 
@@ -47,11 +47,11 @@ package struct CephCommand {
         if ["osd blocklist", "osd blacklist"].contains(prefix) { prefix = try Self.blocklistWords(&values) }
         words = prefix.split(separator: " ").map(String.init)
         guard let (signature, rest) = CephSignature.find(words) else {
-            // These have the words of commands of Ceph, or none that it knows, and other arguments.
+            // These commands are unknown to Ceph, or share their words with a Ceph command but take other arguments.
             guard ClusterCommands.others[CommandTable.fullWords(words)] == nil else {
                 throw CephCommandError(description: "'\(Text.short(prefix))' is only for Nacre's programs: use `nacre`")
             }
-            // The monitor that leads may be newer.
+            // The leader may run a newer release that knows the command.
             arguments = values.mapValues { $0.joined(separator: " ") }
             return
         }
@@ -87,42 +87,42 @@ package struct CephCommand {
             throw CephCommandError(
                 description: "format '\(Text.short(format))' is not available: give plain, json or json-pretty")
         }
-        // To whom it goes.
+        // The target is the recipient, and not an argument.
         values["target"] = nil
         return (prefix, format, values.filter { !$0.value.isEmpty })
     }
 
-    /// A question to one daemon, as `ceph tell` sends it. The monitors know the answers of all.
+    /// A query to one daemon, as `ceph tell` sends it. The monitors can answer for all daemons.
     package init(_ json: String, to daemon: String) throws(CephCommandError) {
-        let (question, format, values) = try Self.parts(of: json)
-        guard question != "config set", question != "injectargs" else {
+        let (query, format, values) = try Self.parts(of: json)
+        guard query != "config set", query != "injectargs" else {
             throw CephCommandError(description: "\(daemon) takes no settings for itself: use `ceph config set`")
         }
-        // Ceph's programs name arguments as those of the command to the cluster, which begins with whose option it is.
-        let option = question == "config get" ? ["key", "var", "who"].compactMap { values[$0]?.first }.first : nil
-        let asked = ([question] + [option].compactMap(\.self)).joined(separator: " ")
+        // Ceph's tools use the argument names of the cluster-wide `config get`, whose first argument is `who`.
+        let option = query == "config get" ? ["key", "var", "who"].compactMap { values[$0]?.first }.first : nil
+        let asked = ([query] + [option].compactMap(\.self)).joined(separator: " ")
         words = ["tell"]
         arguments = ["who": daemon, "args": asked, "form": "ceph"]
         self.format = format
         hasForms = true
     }
 
-    /// Whether the manager answers a command with these words: it shows groups and OSDs. Clients prove themselves to
-    /// it with a ticket, which every OSD could make, so it shows no keys and changes nothing.
+    /// Whether the manager answers a command with these words. It only shows PGs and OSDs. Clients authenticate to it
+    /// with a ticket that any OSD could forge, so it shows no keys and changes nothing.
     package static func isForManager(_ prefix: String) -> Bool {
         let words = prefix.split(separator: " ").map(String.init)
         guard let entry = CephSignature.find(words)?.signature.command.entry else { return false }
         return !entry.changes && (words.first == "pg" || words.first == "osd")
     }
 
-    /// The words alone, as far as there are any.
+    /// The command's `prefix`; empty if there is none.
     package static func words(of json: String) -> String {
         (try? JSONDecoder().decode([String: Value].self, from: Data(json.utf8)))?["prefix"]?.texts.first ?? ""
     }
 
     // MARK: The answer
 
-    /// What the program prints of an answer, and says beside it.
+    /// The output and the status message that the tool prints for a reply.
     package func answer(to reply: CommandReply) -> (message: String, output: Bytes) {
         guard !reply.output.isEmpty else { return (reply.message, reply.output) }
         if hasForms, let answer = try? CephReport(json: reply.output) {
@@ -157,7 +157,7 @@ package struct CephCommand {
         return (["osd", "blocklist"] + range + [action]).joined(separator: " ")
     }
 
-    /// Ceph takes fractions of seconds, and 0.
+    /// Ceph accepts fractions of seconds, and 0.
     private static func roundSeconds(_ values: inout [String: [String]]) {
         for name in ["expire", "seconds"] {
             guard let text = values[name]?.first, let seconds = Double(text), seconds >= 0,

@@ -1,8 +1,8 @@
 import ArgumentParser
 import Wire
 
-/// What Ceph's `ceph` has to know of a command before it asks for it, worked out from the type that has the command; and back, what was
-/// typed there as that type takes it.
+/// The signature that the `ceph` tool needs before it sends a command, derived from the command's type. It also parses
+/// the tool's arguments back into that type.
 package struct CephSignature: Sendable {
     fileprivate enum Kind { case argument, option, flag }
 
@@ -13,18 +13,17 @@ package struct CephSignature: Sendable {
         var isOptional: Bool
         var isList: Bool
 
-        /// As it is typed before a value.
+        /// The option as it is typed on the command line.
         var word: String { "--" + name.replacing("_", with: "-") }
     }
 
     let command: any ClusterCommand.Type
     private let parameters: [Parameter]
 
-    /// That of a command.
     init(_ command: any ClusterCommand.Type) {
         self.command = command
         let all = Self.parameters(of: command)
-        // What has no name is typed in order, so it stands first.
+        // Positional arguments come first.
         parameters = all.filter { $0.kind == .argument } + all.filter { $0.kind != .argument }
     }
 
@@ -45,29 +44,30 @@ package struct CephSignature: Sendable {
         }
     }
 
-    /// All commands that are typed, by their words.
+    /// All commands that users can type, by their words.
     private static let all: [String: CephSignature] = {
         var all: [String: CephSignature] = [:]
         for command in ClusterCommands.all + ClusterCommands.ofPeers {
             let signature = CephSignature(command)
             for words in command.entry.forms where !words.hasPrefix("-") {
                 all[words] = signature
-                // Release 16 knows the older word, too.
+                // Ceph 16 also knows the older word.
                 if words.hasPrefix("osd blocklist") { all[words.replacing("blocklist", with: "blacklist")] = signature }
-                // There, what follows `log` is the line, unless it is `last`.
+                // In Ceph, the text after `log` is the log line, unless it is `last`.
                 if words == "log write" { all["log"] = signature }
             }
         }
         return all
     }()
 
-    /// The command with these words, and what of them is an argument here: the last one may be, such as `ls`.
+    /// Finds the command with these words. The last word, such as `ls`, may be an argument here, and is then returned
+    /// as `rest`.
     static func find(_ words: [String]) -> (signature: CephSignature, rest: [String])? {
         if let whole = all[words.joined(separator: " ")] { return (whole, []) }
         return all[words.dropLast().joined(separator: " ")].map { ($0, Array(words.suffix(1))) }
     }
 
-    /// Ceph's names of arguments that have other names here. The first one that a command has is meant.
+    /// Ceph's argument names that differ from the native ones. The first native name that a command has is used.
     private static let names: [String: [String]] = [
         "addr": ["client", "range"], "app": ["application"], "args": ["place"], "bucket": ["name"],
         "caps": ["capabilities"], "class": ["name", "device_class"], "debugop": ["question"], "destpool": ["other"],
@@ -80,7 +80,7 @@ package struct CephSignature: Sendable {
         "yes_i_really_really_mean_it_not_faking": ["yes_i_really_really_mean_it"],
     ]
 
-    /// Ceph's arguments that are words of one argument here, in this order, by the words of the command.
+    /// Ceph's arguments that are joined, in this order, into one native argument. The key is the command's words.
     private static let lists: [String: (parameter: String, names: [String])] = [
         "osd create": ("words", ["uuid", "id"]), "osd df": ("words", ["output_method", "filter_by", "filter"]),
         "osd pool create": ("words", ["pg_num", "pgp_num", "pool_type", "erasure_code_profile"]),
@@ -88,8 +88,8 @@ package struct CephSignature: Sendable {
         "pg ls-by-primary": ("states", ["pool", "states"]),
     ]
 
-    /// Ceph's arguments that change no result of a command that lacks them here: confirmations that it does not need,
-    /// the layout of its text, and hints for an autoscaler.
+    /// Ceph's arguments that can be ignored if the native command lacks them: confirmations that it does not need,
+    /// options for the text layout, and hints for an autoscaler.
     private static let harmless: Set<String> = [
         "definitely_dead", "detail", "expected_num_objects", "force", "pg_num_max", "pg_num_min", "tags",
         "target_size_bytes", "target_size_ratio", "threshold", "width", "yes_i_really_mean_it",
@@ -118,7 +118,7 @@ package struct CephSignature: Sendable {
         return found
     }
 
-    // MARK: To the program
+    // MARK: Descriptions for the tool
 
     /// What `get_command_descriptions` answers.
     package static let descriptions = Bytes(
@@ -136,10 +136,10 @@ package struct CephSignature: Sendable {
         ]
     }
 
-    // MARK: From the program
+    // MARK: Parsing the tool's arguments
 
-    /// What was typed there, after `first`, by the names of the signature or by Ceph's, which many programs know by
-    /// heart. Throws if there is an argument that the command does not have here.
+    /// Parses the arguments that follow `first`. They may have the signature's names or Ceph's, which many tools
+    /// hard-code. Throws for an argument that the native command does not have.
     func parse(_ given: [String: [String]], after first: [String] = []) throws -> any ClusterCommand {
         let values = try renamed(given)
         var words: [String] = [], ordered = first
@@ -171,11 +171,11 @@ extension Optional: OptionalValue {}
 private protocol ListValue {}
 extension Array: ListValue {}
 
-/// What a property of a command is to its command line.
+/// The role of a command's property on the command line.
 private protocol ParameterShape {
     static var kind: CephSignature.Kind { get }
     static var value: Any.Type { get }
-    /// The type whose properties these are, where it stands for others.
+    /// The type of an option group, whose properties take the place of this one.
     static var inner: (any ParsableArguments.Type)? { get }
 }
 

@@ -43,18 +43,19 @@ enum AccessCommands {
             AccessReport(administrator: EntityReport(administrator), waiting: names(up), absent: names(down)))
     }
 
-    /// From now on, every connection needs proof of identity.
+    /// From now on, every connection must authenticate.
     static func require(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
         guard draft.records.serviceKeys != nil, draft.records.entity(.administrator) != nil else {
             throw CommandFailure(EINVAL, "there are no keys yet: `auth enable` makes them")
         }
-        if !draft.records.requiresProof { draft.setRecord(MonitorRecords.required, to: .empty) }
+        if !draft.records.requiresAuth { draft.setRecord(MonitorRecords.required, to: .empty) }
         return CommandResult("authentication is enabled")
     }
 
-    /// Connections without proof are allowed again, but only if all daemons listen on this host's loopback interface. Entities stay.
+    /// Allows unauthenticated connections again, but only if all daemons listen on this host's loopback interface.
+    /// Entities are kept.
     static func release(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
@@ -62,20 +63,20 @@ enum AccessCommands {
         for (_, record) in view.map.osdsInOrder where record.isUp {
             places += [record.endpoint, record.clusterEndpoint].compactMap { $0 }
         }
-        if draft.records.requiresProof, let place = places.first(where: { !$0.isLoopback }) {
+        if draft.records.requiresAuth, let place = places.first(where: { !$0.isLoopback }) {
             throw CommandFailure(
                 EINVAL,
                 "\(place) can be reached from other hosts, which needs authentication: only a cluster whose daemons all listen at "
                     + "loopback addresses can do without")
         }
-        if draft.records.requiresProof { draft.setRecord(MonitorRecords.required, to: nil) }
+        if draft.records.requiresAuth { draft.setRecord(MonitorRecords.required, to: nil) }
         if draft.records.serviceKeys != nil { draft.setRecord(MonitorRecords.serviceKeys, to: nil) }
         return CommandResult("authentication is disabled")
     }
 
     private static let osdCapabilities = ["mon": "profile osd", "osd": "allow *"]
 
-    /// Enters the key that a new OSD has made for itself. Refused when another key is registered for this OSD.
+    /// Registers the key that a new OSD has generated. Refused when another key is registered for this OSD.
     static func enter(
         _ osd: OSDID, _ draft: inout MapDraft, _ arguments: CommandArguments
     ) throws(CommandFailure) {

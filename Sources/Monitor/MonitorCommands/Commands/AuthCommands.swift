@@ -116,7 +116,8 @@ enum AuthCommands {
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
         var entry = try existingOrNew(&draft, view, arguments)
-        // As `ceph` does: its text output has no capabilities, so that a file made from it has only the key. Its JSON has them.
+        // As `ceph` does: its text output has no capabilities, so that a file made from it has only the key. Its JSON
+        // has them.
         if !arguments.isOfCeph { entry.capabilities = [:] }
         return CommandResult([EntityReport(entry)])
     }
@@ -206,7 +207,7 @@ enum AuthCommands {
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
         var entry = try draft.records.existing(arguments.entity())
-        if draft.records.requiresProof, let osd = MonitorRecords.osd(ofKey: MonitorRecords.key(of: entry.name)),
+        if draft.records.requiresAuth, let osd = MonitorRecords.osd(ofKey: MonitorRecords.key(of: entry.name)),
             view.map.osds[osd] != nil,
             !view.osdsWithKey().contains(osd) || view.watch.reports[osd]?.statistics.changesKey != true
         {
@@ -217,7 +218,7 @@ enum AuthCommands {
         }
         let secret = view.newSecret(for: entry.name, cipher: try arguments.cipher())
         try draft.guardType(of: secret)
-        // OSDs, monitors, and gateways that are here are given theirs.
+        // OSDs, monitors and connected gateways are sent their new key.
         let isGateway = draft.records.takesKeys(entry.name) && view.entitiesHere().contains(entry.name.text)
         if entry.name.isOfDaemon || isGateway { draft.renew(entry, secret) }
         entry.secret = secret
@@ -284,7 +285,7 @@ extension MonitorRecords {
 
     /// Refuses a change after which no client could undo it.
     func checkAdministrators(_ before: MonitorRecords) throws(CommandFailure) {
-        guard requiresProof, let last = before.administrators.first, administrators.isEmpty else { return }
+        guard requiresAuth, let last = before.administrators.first, administrators.isEmpty else { return }
         throw CommandFailure(
             EPERM, "nobody but \(last) may change keys: first make another who may, with mon 'allow *' osd 'allow *'")
     }
@@ -309,7 +310,7 @@ extension MapDraft {
         set(entry)
     }
 
-    /// Refuses a key that earlier releases would take for a damaged one.
+    /// Refuses a key that earlier releases would mistake for a damaged one.
     func guardType(of secret: Secret?) throws(CommandFailure) {
         if secret?.cipher == .aes256k { try require(.third, for: "a key of type aes256k") }
     }

@@ -147,7 +147,8 @@ enum BlocklistCommands {
         return CommandResult(all.map { BlocklistReport(addr: $0.entry.name, until: Text.time($0.end)) })
     }
 
-    /// Ceph's format. Ceph prints the ranges as a second list, which is no valid JSON: here they end the first one.
+    /// Ceph's format. Ceph prints the ranges as a second list, which is not valid JSON. Here they follow in the first
+    /// list.
     static func listForScripts(
         _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
@@ -160,8 +161,8 @@ enum BlocklistCommands {
         return CommandResult(CephReport(fields, text: text, note: "listed \(fields.count) entries"))
     }
 
-    /// The entry in the argument `client`: an address, or `client.` and a number in hexadecimal digits. For one of
-    /// Ceph's clients also its address, which may be in the argument `addr`.
+    /// The entry in the argument `client`: an address, or `client.` and a hexadecimal number. For a Ceph client, also
+    /// returns its address, which may be in the argument `addr`.
     private static func named(
         _ arguments: CommandArguments, _ view: ClusterView
     ) throws(CommandFailure) -> (entry: BlocklistEntry, address: CephAddress?) {

@@ -10,13 +10,13 @@ enum BlocklistEntry: Hashable {
     /// All clients at an address, or in a range.
     case addresses(BlockedAddress)
 
-    /// The entry for an address as Ceph's programs give it: with a nonce for one client, without for all that are
-    /// there. Nil if this is no address.
+    /// The entry for an address in Ceph's notation: with a nonce for one client, and without for all clients at the
+    /// address. Nil if the text is not an address.
     static func at(_ text: String) throws(CommandFailure) -> BlocklistEntry? {
         guard let address = CephAddress(typed: text), let host = address.host.numeric,
             let client = CephInstance.number(of: address)
         else { return nil }
-        // Whoever asks for a range believes that nobody writes from there any more.
+        // A range must not be mistaken for one client: the user would believe that the whole range is fenced.
         let hasPort = NumericAddress(String(text.prefix { $0 != "/" })) == nil
         guard hasPort || BlockedAddress(host, prefix: Int(address.nonce)) == nil else {
             throw CommandFailure(EINVAL, "'\(Text.short(text))' is a range: use `osd blocklist range`")
@@ -39,7 +39,7 @@ enum BlocklistEntry: Hashable {
         return .addresses(range)
     }
 
-    /// All entries of a map with the seconds in which they end: clients, addresses, ranges.
+    /// All entries of a map with their expiry times in seconds: clients, addresses, ranges.
     static func all(in map: OSDMap) -> [(entry: BlocklistEntry, end: UInt64)] {
         var all: [(entry: BlocklistEntry, end: UInt64)] = []
         for (client, end) in map.blocklist.sorted(by: { $0.key < $1.key }) { all.append((.client(client), end)) }
@@ -70,7 +70,8 @@ enum BlocklistEntry: Hashable {
         }
     }
 
-    /// As Ceph's programs know it. Without any of its clients, a client keeps the name that `rbd status` shows.
+    /// The address as Ceph's tools know it. If Ceph's clients are not admitted, a client keeps the name that `rbd
+    /// status` shows.
     func address(_ records: MonitorRecords) -> String {
         switch self {
         case .client(let client):
@@ -81,7 +82,7 @@ enum BlocklistEntry: Hashable {
         }
     }
 
-    /// The same in a text, where ranges are marked.
+    /// The address for text output, in which ranges are marked.
     func markedAddress(_ records: MonitorRecords) -> String { (isRange ? "cidr:" : "") + address(records) }
 }
 

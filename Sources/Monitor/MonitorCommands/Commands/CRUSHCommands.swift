@@ -17,7 +17,7 @@ enum CRUSHCommands {
         var arguments: [String: String] { ["name": name, "type": type, "args": place.joined(separator: " ")] }
     }
 
-    /// Makes a bucket, below another one if a place is given. An existing bucket of the same type is not an error,
+    /// Creates a bucket, below another one if a location is given. An existing bucket of the same type is not an error,
     /// because the sender may have missed the first answer.
     static func addBucket(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
@@ -66,7 +66,7 @@ enum CRUSHCommands {
         var arguments: [String: String] { placed.arguments }
     }
 
-    /// Sets the weight and the place of an OSD, wherever it was before.
+    /// Sets the weight and the location of an OSD, wherever it was before.
     static func set(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
@@ -296,7 +296,7 @@ enum CRUSHCommands {
         do throws(CRUSHError) { try body(&crush) } catch { throw CommandFailure(EINVAL, "\(error)") }
     }
 
-    /// The place of the argument `args`: words such as `host=pearl`.
+    /// The location in the argument `args`: words such as `host=pearl`.
     private static func location(
         _ arguments: CommandArguments, _ crush: CRUSHMap
     ) throws(CommandFailure) -> [TypeID: String] {
@@ -323,7 +323,7 @@ enum CRUSHCommands {
 
     private static func shown(_ weight: CRUSHWeight) -> String { "\(share(weight.rawValue))" }
 
-    /// A CRUSH weight, by convention in TiB, truncated to 16 binary places as Ceph's tools do.
+    /// A CRUSH weight, by convention in TiB, truncated to 16 fractional bits as Ceph's tools do.
     static func weight(_ text: String) throws(CommandFailure) -> CRUSHWeight {
         guard let weight = CRUSHWeight(text: text), weight <= CRUSHLimits.weight else {
             throw CommandFailure(

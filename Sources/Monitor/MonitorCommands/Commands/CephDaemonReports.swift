@@ -5,8 +5,8 @@ import Glibc
 import Protocol
 import Wire
 
-/// Information about daemons for scripts written for Ceph. There is no manager: the monitor that leads does its work, and
-/// any other monitor takes over. So the monitors are shown as managers.
+/// Information about daemons for scripts written for Ceph. There is no manager: the monitor that leads does its work,
+/// and any other monitor takes over. So the monitors are shown as managers.
 enum CephDaemonReports {
     // MARK: Monitors
 
@@ -43,8 +43,8 @@ enum CephDaemonReports {
         return CommandResult(CephReport(one))
     }
 
-    /// The machines of monitors, by their names. Monitors do not report them, but OSDs at the same address do. Without
-    /// one, this is the address.
+    /// The machine of each monitor, by the monitor's name. Monitors do not report it, but OSDs at the same address do.
+    /// Without such an OSD, this is the address.
     private static func machines(_ view: ClusterView) -> [String: String] {
         func host(_ endpoint: String) -> String {
             endpoint.lastIndex(of: ":").map { String(endpoint[..<$0]) } ?? endpoint
@@ -281,7 +281,7 @@ enum CephDaemonReports {
         var arguments: [String: String] { ["sort": "mgr"] }
     }
 
-    // MARK: All of them
+    // MARK: All daemons
 
     struct Nodes: ClusterCommand {
         typealias Answer = CephReport

@@ -11,7 +11,7 @@ enum CephMapReports {
         CommandResult(CephReport(fields(view, arguments)))
     }
 
-    /// The map. In our own form, fields that earlier releases have keep their meaning.
+    /// The map. In the native format, the fields of earlier releases keep their meaning.
     static func fields(_ view: ClusterView, _ arguments: CommandArguments) -> JSONFields {
         let map = view.map, isForCeph = arguments.isOfCeph, form = AddressForm(view, arguments)
         var fields = JSONFields(OSDCommands.report(view))
@@ -61,7 +61,7 @@ enum CephMapReports {
         ]
     }
 
-    /// What else Ceph tells of an OSD's past.
+    /// The extended information that Ceph reports for an OSD (`osd_xinfo`).
     private static func history(of id: OSDID, _ record: OSDRecord) -> JSONFields {
         [
             "osd": id.rawValue, "down_stamp": CephFields.never, "laggy_probability": 0, "laggy_interval": 0,

@@ -6,7 +6,7 @@ import Glibc
 import Protocol
 import Wire
 
-/// Questions about OSDs from scripts for Ceph. `osd tree`, `osd df` and `osd dump` answer them, too.
+/// Queries about OSDs from scripts for Ceph. `osd tree`, `osd df` and `osd dump` answer them, too.
 enum CephOSDReports {
     struct Status: ClusterCommand {
         typealias Answer = CephReport
@@ -24,12 +24,12 @@ enum CephOSDReports {
             let state = ["exists"] + (record.isUp ? ["up"] : [])
             fields.append([
                 "id": id.rawValue, "host name": host, "kb used": used >> 10, "kb available": (size - used) >> 10,
-                "write ops rate": whole(writes.things), "write byte rate": whole(writes.bytes),
-                "read ops rate": whole(reads.things), "read byte rate": whole(reads.bytes), "state": state,
+                "write ops rate": whole(writes.items), "write byte rate": whole(writes.bytes),
+                "read ops rate": whole(reads.items), "read byte rate": whole(reads.bytes), "state": state,
             ])
             rows.append([
-                "\(id.rawValue)", host, Layout.bytes(used), Layout.bytes(size - used), "\(whole(writes.things))",
-                Layout.bytes(whole(writes.bytes)), "\(whole(reads.things))", Layout.bytes(whole(reads.bytes)),
+                "\(id.rawValue)", host, Layout.bytes(used), Layout.bytes(size - used), "\(whole(writes.items))",
+                Layout.bytes(whole(writes.bytes)), "\(whole(reads.items))", Layout.bytes(whole(reads.bytes)),
                 state.joined(separator: ","),
             ])
         }

@@ -4,7 +4,7 @@ import Glibc
 import Protocol
 import Wire
 
-/// `pg …` for programs: groups, OSDs and pools, in the fields where programs for Ceph look for them.
+/// `pg …` for programs: PGs, OSDs and pools, in the fields where programs for Ceph look for them.
 enum CephPGReports {
     /// The parts of `pg dump` that can be requested.
     enum Part: String, ExpressibleByArgument, CaseIterable {
@@ -26,7 +26,7 @@ enum CephPGReports {
         return CommandResult(CephReport(fields))
     }
 
-    /// In our own form, the text for people has not changed, and programs find more fields.
+    /// In the native format, the text output is the usual one, and the JSON has additional fields.
     static func dump(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
         let dump = PGCommands.report(view)
         let parts = (arguments.optional("what") ?? "").split(separator: " ").compactMap { Part(rawValue: String($0)) }
@@ -99,8 +99,8 @@ enum CephPGReports {
         var leading: [OSDID: Int] = [:]
         for primary in view.allStates.compactMap(\.group.placement.primary) { leading[primary, default: 0] += 1 }
         let rows = view.map.osdsInOrder.compactMap { id, _ -> [String]? in
-            guard let said = view.watch.reports[id]?.statistics else { return nil }
-            let (size, used) = (said.capacity, min(said.used, said.capacity))
+            guard let reported = view.watch.reports[id]?.statistics else { return nil }
+            let (size, used) = (reported.capacity, min(reported.used, reported.capacity))
             return ["\(id.rawValue)"] + [used, size - used, used, size].map(Layout.bytes)
                 + ["\(held[id, default: 0])", "\(leading[id, default: 0])"]
         }
@@ -117,10 +117,10 @@ enum CephPGReports {
         return Layout.table([("POOLID", .left), ("OBJECTS", .right), ("BYTES", .right)], rows)
     }
 
-    // MARK: Chosen groups
+    // MARK: Chosen PGs
 
-    /// `pg ls` and its forms. Our own program makes these lists from `pg dump`, which monitors of all releases answer.
-    /// Ceph's programs ask for them.
+    /// `pg ls` and its variants. `nacre` builds these lists from `pg dump`, which monitors of all releases answer.
+    /// Ceph's tools request them directly.
     static func list(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
         var states = view.allStates
         let filter = PGFilter((arguments.optional("states") ?? "").split(separator: " "))
@@ -177,7 +177,7 @@ enum CephPGReports {
         }
     }
 
-    // MARK: Single groups
+    // MARK: Single PGs
 
     struct Map: ClusterCommand {
         typealias Answer = CephReport
@@ -212,7 +212,7 @@ enum CephPGReports {
 
     static func stuck(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
         let known = ["inactive", "unclean", "stale", "undersized", "degraded"]
-        // In Ceph, a number is the time after which a group counts as stuck. Here it counts immediately.
+        // In Ceph, a number is the time after which a PG counts as stuck. Here it counts immediately.
         let wanted = (arguments.optional("stuckops") ?? "unclean").split(separator: " ").map(String.init).filter {
             Int($0) == nil
         }
@@ -277,7 +277,7 @@ enum CephPGReports {
 }
 
 extension CommandArguments {
-    /// The group of the argument `pgid`.
+    /// The PG of the argument `pgid`.
     func group(in map: OSDMap) throws(CommandFailure) -> PGID { try Self.group(required("pgid"), in: map) }
 
     static func group(_ text: String, in map: OSDMap) throws(CommandFailure) -> PGID {
@@ -293,7 +293,7 @@ extension CommandArguments {
 }
 
 extension ClusterView {
-    /// The number of copies of groups on each OSD.
+    /// The number of copies of PGs on each OSD.
     var heldGroups: [OSDID: Int] {
         allStates.reduce(into: [:]) { held, state in
             for osd in state.group.placement.acting where osd != .none { held[osd, default: 0] += 1 }

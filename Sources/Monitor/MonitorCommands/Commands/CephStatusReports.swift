@@ -3,8 +3,8 @@ import ClusterMap
 import Protocol
 import Wire
 
-/// The fields that `status`, `df` and other reports on the whole cluster have for programs, beyond those that `nacre`
-/// has always had. They are in the places where programs for Ceph look for them.
+/// The additional JSON fields of `status`, `df` and other cluster-wide reports. They are where tools for Ceph look for
+/// them.
 enum CephStatusReports {
     static func status(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
         let quorum = view.quorumReport
@@ -46,7 +46,7 @@ enum CephStatusReports {
     private static func groups(_ view: ClusterView, _ arguments: CommandArguments) -> JSONFields {
         let counts = view.groupCounts, data = counts.data
         guard arguments.isOfCeph else { return JSONFields(counts) }
-        // Fields that are 0 are omitted, which tells programs that there is nothing to show.
+        // Fields that are 0 are omitted, so that tools show nothing for them.
         func some(_ value: UInt64?) -> UInt64? { value == 0 ? nil : value }
         func some(_ value: Double) -> Double? { value == 0 ? nil : value }
         let waiting: JSONText? = counts.waiting.isEmpty ? nil : JSONText(counts.waiting)
@@ -67,8 +67,8 @@ enum CephStatusReports {
         ]
     }
 
-    /// Groups by state. Monitoring software refuses the whole answer if it does not know a state, and none knows
-    /// `premerge`: such a group has peered, and does not serve.
+    /// PGs by state. Monitoring software refuses the whole answer if it does not know a state, and none knows
+    /// `premerge`: such a PG has peered, and does not serve.
     private static func states(_ counts: PGCounts) -> [JSONFields] {
         var (order, sums) = ([String](), [String: Int]())
         for state in counts.pgsByState {
@@ -149,7 +149,7 @@ enum CephStatusReports {
                 ] as JSONFields))
     }
 
-    /// An address in Ceph's form: a list, with the protocol and a number that distinguishes runs of a daemon.
+    /// An address in Ceph's form: a list, with the protocol and a nonce that distinguishes incarnations of a daemon.
     static func addresses(_ endpoint: String?, nonce: UInt32 = 0) -> JSONFields {
         let one: JSONFields = ["type": "v2", "addr": endpoint ?? "", "nonce": nonce]
         return ["addrvec": endpoint?.isEmpty == false ? [one] : []]
@@ -183,23 +183,23 @@ extension ClusterView {
     /// For how many seconds the same monitor has led.
     var quorumAge: UInt64 { wallSeconds - min(began, wallSeconds) }
 
-    /// Groups whose acting set differs from the up set, which CRUSH has chosen.
+    /// PGs whose acting set differs from the up set, which CRUSH has chosen.
     var remapped: Int { allStates.count { $0.group.placement.up != $0.group.placement.acting } }
 
     /// The client traffic of a pool since its OSDs started.
     func traffic(of pool: PoolID) -> OSDPerformance.ClientTraffic {
         watch.reports.values.reduce(into: .init()) { sum, report in
-            for told in report.statistics.pools where told.pool == pool { sum.add(told.traffic) }
+            for entry in report.statistics.pools where entry.pool == pool { sum.add(entry.traffic) }
         }
     }
 
     /// The client traffic of a pool per second.
-    func rates(of pool: PoolID) -> (reads: (things: Double, bytes: Double), writes: (things: Double, bytes: Double)) {
-        var sum = (reads: (things: 0.0, bytes: 0.0), writes: (things: 0.0, bytes: 0.0))
+    func rates(of pool: PoolID) -> (reads: (items: Double, bytes: Double), writes: (items: Double, bytes: Double)) {
+        var sum = (reads: (items: 0.0, bytes: 0.0), writes: (items: 0.0, bytes: 0.0))
         for rates in watch.reports.values.compactMap({ $0.pools[pool] }) {
             let (reads, writes) = (rates.reads.rate, rates.writes.rate)
-            sum.reads = (sum.reads.things + reads.things, sum.reads.bytes + reads.bytes)
-            sum.writes = (sum.writes.things + writes.things, sum.writes.bytes + writes.bytes)
+            sum.reads = (sum.reads.items + reads.items, sum.reads.bytes + reads.bytes)
+            sum.writes = (sum.writes.items + writes.items, sum.writes.bytes + writes.bytes)
         }
         return sum
     }

@@ -3,7 +3,8 @@ import Glibc
 import Protocol
 import Wire
 
-/// The queries of `ceph tell` and `ceph daemon`. The monitors know the answers, so the client does not connect to the daemon.
+/// The queries of `ceph tell` and `ceph daemon`. The monitors know the answers, so the client does not connect to the
+/// daemon.
 enum CephTellReports {
     static func ask(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
         let who = try arguments.required("who")
@@ -82,12 +83,12 @@ enum CephTellReports {
 
     /// Counters since the start of the daemon, under the names that monitoring software reads.
     private static func performance(_ osd: OSDID, _ view: ClusterView) -> JSONFields {
-        let said = view.watch.reports[osd]?.statistics
-        let traffic = said?.performance?.traffic ?? .init()
-        let (size, used) = (said?.capacity ?? 0, min(said?.used ?? 0, said?.capacity ?? 0))
+        let reported = view.watch.reports[osd]?.statistics
+        let traffic = reported?.performance?.traffic ?? .init()
+        let (size, used) = (reported?.capacity ?? 0, min(reported?.used ?? 0, reported?.capacity ?? 0))
         let leading = view.allStates.count { $0.group.placement.primary == osd }
         let held = view.heldGroups[osd, default: 0]
-        let (reads, writes) = (said?.reads ?? OperationTimes(), said?.writes ?? OperationTimes())
+        let (reads, writes) = (reported?.reads ?? OperationTimes(), reported?.writes ?? OperationTimes())
         return [
             "osd": [
                 "op_latency": latency(reads.count &+ writes.count, reads.sum &+ writes.sum),
@@ -95,7 +96,7 @@ enum CephTellReports {
                 "op": traffic.reads &+ traffic.writes, "op_in_bytes": traffic.writtenBytes,
                 "op_out_bytes": traffic.readBytes, "op_r": traffic.reads, "op_r_out_bytes": traffic.readBytes,
                 "op_w": traffic.writes, "op_w_in_bytes": traffic.writtenBytes,
-                "recovery_ops": said?.recoveredObjects ?? 0, "recovery_bytes": said?.recoveredBytes ?? 0,
+                "recovery_ops": reported?.recoveredObjects ?? 0, "recovery_bytes": reported?.recoveredBytes ?? 0,
                 "numpg": held, "numpg_primary": leading, "numpg_replica": held - leading, "stat_bytes": size,
                 "stat_bytes_used": used, "stat_bytes_avail": size - used,
             ] as JSONFields

@@ -5,7 +5,7 @@ import Glibc
 import Protocol
 import Wire
 
-/// `config generate-minimal-conf`: what Ceph's clients have to know of this cluster.
+/// `config generate-minimal-conf`: the configuration that Ceph's clients need for this cluster.
 enum ClientConfiguration {
     struct Show: ClusterCommand {
         typealias Answer = ClientConfigurationReport
@@ -16,7 +16,7 @@ enum ClientConfiguration {
     }
 
     static func show(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        // A name would mean the first form of their protocol.
+        // A host name would make the clients use msgr1.
         let monitors = view.monitors.mons.map(\.addr).filter { Endpoint($0).flatMap { CephAddress($0) } != nil }
         guard !monitors.isEmpty else {
             throw CommandFailure(EINVAL, "no monitor has a numeric address: Ceph's clients find none by a name")
@@ -24,6 +24,6 @@ enum ClientConfiguration {
         return CommandResult(
             ClientConfigurationReport(
                 fsid: view.map.cluster.description, monHost: monitors.map { "v2:\($0)" },
-                needsKeys: view.records.requiresProof))
+                needsKeys: view.records.requiresAuth))
     }
 }

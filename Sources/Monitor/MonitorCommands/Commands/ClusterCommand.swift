@@ -42,7 +42,7 @@ package struct CommandEntry: Sendable {
     package let family: String
     /// What it does, in one line.
     package let help: String
-    /// More about it.
+    /// The longer help text.
     package let discussion: String
     /// Alternatives for the last word.
     package let aliases: [String]
@@ -56,7 +56,7 @@ package struct CommandEntry: Sendable {
     /// How it answers scripts for Ceph, if that differs.
     let script: CephForm?
 
-    /// An entry with these values. `asked` is for a command that is another name for an existing one, which all monitors know.
+    /// `asked` is for a command that is an alias of an existing one, which all monitors know.
     init(
         _ words: String, _ help: String, discussion: String = "", aliases: [String] = [], asked: String? = nil,
         root: String = "report", isShown: Bool = true, script: CephForm? = nil, _ function: CommandTable.Function
@@ -88,7 +88,7 @@ package struct CommandEntry: Sendable {
     var forms: [String] { [words] + aliases.map { family.isEmpty ? $0 : "\(family) \($0)" } }
 }
 
-/// The report of commands whose message says everything.
+/// The report of commands that return only a message.
 package struct NoReport: ReadableReport {
     package var text: String { "" }
 }

@@ -99,7 +99,7 @@ package enum ClusterCommands {
         CephConstantReports.Orchestrator.self,
     ]
 
-    /// Commands that Ceph's programs ask monitors for, and that our own program composes itself.
+    /// Commands that Ceph's tools send to monitors, and that `nacre` composes itself.
     static let ofPeers: [any ClusterCommand.Type] = [
         CephPGReports.List.self, CephPGReports.ListByPool.self, CephPGReports.ListByOSD.self,
         CephPGReports.ListByPrimary.self,

@@ -7,9 +7,9 @@ import Wire
 package struct CommandFailure: Error {
     package var errno: Int32
     package var message: String
-    /// What scripts get as answer although the command is refused.
+    /// The answer that scripts get although the command is refused.
     var answer: CephReport?
-    /// True when only the epoch is wrong: the command is judged again in the next one.
+    /// True if the command only has to wait: it is judged again in the next epoch.
     var isLater = false
 
     package init(_ errno: Int32, _ message: String, answer: CephReport? = nil) {

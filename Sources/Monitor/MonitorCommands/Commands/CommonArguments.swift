@@ -24,7 +24,7 @@ struct SharedOSD: ParsableArguments {
     var arguments: [String: String] { ["ids": osd, "weight": weight] }
 }
 
-/// An OSD with a weight and a place.
+/// An OSD with a weight and a CRUSH location.
 struct PlacedOSD: ParsableArguments {
     @Argument(help: "A number, or osd.N.") var osd: String
     @Argument(help: "Its weight, by custom its size in TiB.") var weight: String
@@ -34,7 +34,7 @@ struct PlacedOSD: ParsableArguments {
 }
 
 extension [String: String] {
-    /// With a flag, if it is given.
+    /// Adds a flag if it is given.
     func adding(_ flag: String, if isGiven: Bool) -> Self {
         isGiven ? merging([flag: "true"]) { $1 } : self
     }

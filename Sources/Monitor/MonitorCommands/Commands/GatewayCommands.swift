@@ -5,7 +5,8 @@ import Wire
 
 /// `gateway`: the servers that export disks to virtual machines.
 enum GatewayCommands {
-    /// What a gateway reports about itself every few seconds. The map changes only for facts that must survive this monitor.
+    /// What a gateway reports about itself every few seconds. The map changes only for facts that must survive this
+    /// monitor.
     static func report(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {

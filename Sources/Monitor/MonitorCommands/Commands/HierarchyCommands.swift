@@ -207,8 +207,8 @@ private struct Hierarchy {
         stray = map.osds.keys.filter { !held.contains(ItemID($0)) }
     }
 
-    /// The map has no cycles, and `CRUSHLimits.depth` limits its depth. But buckets that are in several places multiply
-    /// from level to level, so a list that is too long to read is cut.
+    /// The map has no cycles, and `CRUSHLimits.depth` limits its depth. But buckets with several parents multiply from
+    /// level to level, so a list that is too long to read is truncated.
     private mutating func append(_ bucket: Bucket, weight: CRUSHWeight, depth: Int) {
         let items = bucket.items.sorted { isBefore($0.id, $1.id) }
         entries.append(Entry(item: bucket.id, weight: weight, depth: depth, children: items.map(\.id)))
@@ -252,11 +252,11 @@ private struct UsageTable {
         self.held = held
         self.ideals = ideals
         reports = view.watch.reports.filter { only?.contains($0.key) != false }
-        let said = reports.values.map(\.statistics)
-        let total = said.reduce(0) { $0 &+ $1.capacity >> 10 }
-        let used = said.reduce(0) { $0 &+ min($1.used, $1.capacity) >> 10 }
+        let reported = reports.values.map(\.statistics)
+        let total = reported.reduce(0) { $0 &+ $1.capacity >> 10 }
+        let used = reported.reduce(0) { $0 &+ min($1.used, $1.capacity) >> 10 }
         let average = total == 0 ? 0 : Double(used) / Double(total) * 100
-        let shares = said.filter { $0.capacity > 0 }.map { Double($0.used) / Double($0.capacity) * 100 }
+        let shares = reported.filter { $0.capacity > 0 }.map { Double($0.used) / Double($0.capacity) * 100 }
         let variance = shares.reduce(0) { $0 + ($1 - average) * ($1 - average) } / Double(max(shares.count, 1))
         let surplus = view.map.osds.filter { $0.value.isUp && $0.value.isIn }.map {
             Double(held[$0.key, default: 0]) - ideals[$0.key, default: 0]
@@ -283,11 +283,11 @@ private struct UsageTable {
             children: entry.children?.map(\.rawValue))
         if let osd = entry.item.osd {
             let record = map.osds[osd]
-            let said = reports[osd]?.statistics
+            let reported = reports[osd]?.statistics
             node.deviceClass = map.crush.device(osd)?.deviceClass
             node.reweight = CRUSHCommands.share(record?.reweight ?? 0)
-            node.kb = (said?.capacity ?? 0) >> 10
-            node.kbUsed = min(said?.used ?? 0, said?.capacity ?? 0) >> 10
+            node.kb = (reported?.capacity ?? 0) >> 10
+            node.kbUsed = min(reported?.used ?? 0, reported?.capacity ?? 0) >> 10
             node.pgs = held[osd, default: 0]
             node.idealPgs = Self.rounded(ideals[osd, default: 0])
             node.status = record?.isUp == true ? "up" : "down"

@@ -18,7 +18,7 @@ enum HostCommands {
 
     // MARK: Draining
 
-    /// Moves the data away from all OSDs of a host, unless the other OSDs cannot hold it. Or lets them have data again.
+    /// Marks all OSDs of a host out, unless the other OSDs cannot hold their data. With `undo`, marks them in again.
     static func drain(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
@@ -28,15 +28,15 @@ enum HostCommands {
             guard let record = draft.map.osds[osd] else { return false }
             return record.isIn == !isUndone || record.isAutomaticallyOut
         }
-        let room = DrainCapacity(without: Set(host.osds), view)
-        if !isUndone { try room.checkDown(host.name) }
+        let remaining = DrainCapacity(without: Set(host.osds), view)
+        if !isUndone { try remaining.checkDown(host.name) }
         guard !osds.isEmpty else {
             return CommandResult(
                 host.osds.isEmpty
                     ? "host \(host.name) has no OSDs"
                     : "all OSDs of host \(host.name) are \(isUndone ? "in" : "out") already")
         }
-        if !isUndone { try room.check(host.name) }
+        if !isUndone { try remaining.check(host.name) }
         for osd in osds {
             guard var record = draft.map.osds[osd] else { continue }
             (record.reweight, record.keptReweight) = (isUndone ? record.keptReweight ?? OSDRecord.fullReweight : 0, nil)
@@ -72,7 +72,7 @@ struct DrainCapacity {
         self.rest = rest
     }
 
-    /// Groups need OSDs that are down until they are clean. Refuses when they could never become so.
+    /// PGs need OSDs that are down until they are clean. Refuses if they could never become clean.
     func checkDown(_ name: String) throws(CommandFailure) {
         guard osds.contains(where: { !view.map.isUp($0) && view.map.osds[$0]?.upFrom != Epoch.none }) else { return }
         for pool in view.map.poolsInOrder {
@@ -106,8 +106,8 @@ struct DrainCapacity {
             }
         }
         for (osd, bytes) in coming.sorted(by: { $0.key < $1.key }) {
-            guard let said = view.watch.reports[osd]?.statistics, said.capacity > 0 else { continue }
-            let share = (Double(said.used) + Double(bytes)) / Double(said.capacity)
+            guard let reported = view.watch.reports[osd]?.statistics, reported.capacity > 0 else { continue }
+            let share = (Double(reported.used) + Double(bytes)) / Double(reported.capacity)
             guard share > FullRatio.near else { continue }
             throw CommandFailure(
                 ENOSPC,
@@ -121,7 +121,7 @@ extension ClusterView {
     /// The state of a host, and what is on it.
     private func report(_ host: HostTable.Host, _ pgs: Int) -> HostReport {
         let records = host.osds.compactMap { map.osds[$0] }
-        let said = host.osds.compactMap { watch.reports[$0]?.statistics }
+        let reported = host.osds.compactMap { watch.reports[$0]?.statistics }
         let here = records.count(where: \.isUp) + host.monitors.count(where: \.isReady)
         let all = records.count + host.monitors.count
         let state =
@@ -135,11 +135,11 @@ extension ClusterView {
         return HostReport(
             host: host.name, state: state, osds: host.osds.map(\.rawValue), osdsUp: records.count(where: \.isUp),
             monitors: host.monitors.map(\.monitor.name), monitorsHere: host.monitors.count(where: \.isReady),
-            gateway: host.gateway?.text, pgs: pgs, bytes: said.reduce(0) { $0 &+ $1.capacity },
-            bytesUsed: said.reduce(0) { $0 &+ $1.used })
+            gateway: host.gateway?.text, pgs: pgs, bytes: reported.reduce(0) { $0 &+ $1.capacity },
+            bytesUsed: reported.reduce(0) { $0 &+ $1.used })
     }
 
-    /// How many groups need each host: those that its OSDs serve or should hold. While one of its OSDs is down, also
+    /// How many PGs need each host: those that its OSDs serve or should hold. While one of its OSDs is down, also
     /// those that may lack data of this OSD.
     func groupsNeeding(_ hosts: [HostTable.Host]) -> [Int] {
         var places: [OSDID: Int] = [:]
@@ -149,7 +149,7 @@ extension ClusterView {
         for state in allStates {
             let placement = state.group.placement
             var needed = Set((placement.acting + placement.up).compactMap { places[$0] })
-            if state.said?.isActiveClean != true { needed.formUnion(broken) }
+            if state.reported?.isActiveClean != true { needed.formUnion(broken) }
             for index in needed { counts[index] += 1 }
         }
         return counts

@@ -4,7 +4,7 @@ import Wire
 
 /// `host keys`: the host of a gateway asks for the keys that it keeps, and so receives those that have changed.
 package enum HostKeys {
-    /// The words that a gateway's key allows.
+    /// The command that a gateway's key allows.
     static let words = "host keys"
     /// Commands that show keys.
     package static let commands: Set<String> = [words, "host rm"]

@@ -19,7 +19,7 @@ extension HostCommands {
         return removal.isRenewed ? finish(removal, &draft, view) : try renew(removal, &draft, view)
     }
 
-    // MARK: The host loses everything it has
+    // MARK: Revoking the host's access
 
     private static func begin(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
@@ -35,7 +35,7 @@ extension HostCommands {
         guard !others.isEmpty || deciding.isEmpty else {
             throw CommandFailure(EBUSY, "host \(host.name) has the only monitor that decides: `mon add` another first")
         }
-        if draft.records.requiresProof {
+        if draft.records.requiresAuth {
             try checkOthers(than: host, view)
             if !isForced { try checkKeys(besides: host, view) }
         } else if let osd = host.osds.first(where: { view.map.isUp($0) }) {
@@ -108,8 +108,8 @@ extension HostCommands {
         )
     }
 
-    /// Refuses while a daemon is offline that would return with an old key. It would be shut out, or anyone with the
-    /// disks of the removed host could connect in its place.
+    /// Refuses while a daemon is offline that would return with an old key. It would be locked out, or anyone with the
+    /// disks of the removed host could impersonate it.
     private static func checkOthers(than host: HostTable.Host, _ view: ClusterView) throws(CommandFailure) {
         func refuse(_ what: String, _ instead: String) -> CommandFailure {
             CommandFailure(
@@ -166,18 +166,18 @@ extension HostCommands {
         _ removal: HostRemoval, _ draft: inout MapDraft, _ view: ClusterView
     ) throws(CommandFailure) -> CommandResult {
         var removal = removal
-        let hasProof = draft.records.requiresProof
-        // A monitor that others still talk to would be told the new keys.
+        let usesKeys = draft.records.requiresAuth
+        // A removed monitor that is still connected would learn the new keys.
         let strangers = view.quorum.filter { !draft.records.mayDecide($0.monitor.name) }.map {
             "mon.\($0.monitor.name) to be shut out"
         }
-        guard !hasProof || strangers.isEmpty else {
+        guard !usesKeys || strangers.isEmpty else {
             return CommandResult(HostRemovalReport(host: removal.host, waiting: strangers))
         }
         try removeBucket(removal.host, &draft)
         removal.isRenewed = true
         draft.setRecord(HostRemoval.key, to: removal.record)
-        guard hasProof else { return finish(removal, &draft, view) }
+        guard usesKeys else { return finish(removal, &draft, view) }
         var administrator: EntityReport?
         for var entity in draft.records.entities {
             if entity.name == .administrator {
@@ -190,7 +190,7 @@ extension HostCommands {
                 draft.renew(entity, view.newSecret(for: entity.name))
             }
         }
-        draft.setRecord(MonitorRecords.serviceTurns, to: Bytes("\(ServiceKeys.count)"))
+        draft.setRecord(MonitorRecords.rotationsLeft, to: Bytes("\(ServiceKeys.count)"))
         return CommandResult(
             HostRemovalReport(
                 host: removal.host, waiting: ["the others to take their new keys"], administrator: administrator))
@@ -208,7 +208,7 @@ extension HostCommands {
         do throws(CRUSHError) {
             for osd in osds { try crush.remove(osd) }
             crush.removeEmptyDisks(among: bucket.items.compactMap { crush.bucket($0.id) })
-            // An administrator has put anything else that is in the bucket, so it stays.
+            // Anything else in the bucket was put there by an administrator, so it stays.
             if crush.bucket(named: name)?.items.isEmpty == true { try crush.removeBucket(named: name) }
         } catch {
             throw CommandFailure(EBUSY, "host \(name) cannot leave the CRUSH map: \(error)")
@@ -226,13 +226,13 @@ extension HostCommands {
             && !draft.records.volunteerNames.contains(monitor)
     }
 
-    // MARK: The end
+    // MARK: Finishing
 
     private static func finish(
         _ removal: HostRemoval, _ draft: inout MapDraft, _ view: ClusterView
     ) -> CommandResult {
         var waiting = draft.records.withFormerKeys.map { "\($0) to take its new key" }
-        if draft.records[MonitorRecords.serviceTurns] != nil { waiting.append("old tickets to end") }
+        if draft.records[MonitorRecords.rotationsLeft] != nil { waiting.append("old tickets to end") }
         var report = HostRemovalReport(host: removal.host, waiting: waiting)
         if waiting.isEmpty {
             report.clients = draft.records.entities.filter { entity in

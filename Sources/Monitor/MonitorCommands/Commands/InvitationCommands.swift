@@ -4,8 +4,8 @@ import Glibc
 import Protocol
 import Wire
 
-/// How another host joins: it gets a key that is valid for one hour and permits only one thing, fetching the
-/// administrator's key. A host that has joined removes the invitation. A host that failed on the way can try again.
+/// How another host joins: it gets a key that is valid for one hour, and only permits fetching the administrator's key.
+/// A host that has joined removes the invitation. A host whose attempt failed can try again.
 enum InvitationCommands {
     struct Invite: ClusterCommand {
         typealias Answer = InvitationReport
@@ -18,7 +18,7 @@ enum InvitationCommands {
     static func invite(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
-        guard draft.records.requiresProof else {
+        guard draft.records.requiresAuth else {
             throw CommandFailure(
                 EINVAL, "authentication is not enabled, so no other host may join: `nacre auth enable`")
         }

@@ -30,7 +30,7 @@ enum KeyValueCommands {
         guard value.count <= limit else {
             throw CommandFailure(EFBIG, "the value has \(value.count) bytes, the limit is \(limit)")
         }
-        try draft.guardRoom(for: key, "")
+        try draft.guardCapacity(for: key, "")
         if draft.records[key] != value { draft.setRecord(key, to: value) }
         return CommandResult("set \(Text.short(name))")
     }

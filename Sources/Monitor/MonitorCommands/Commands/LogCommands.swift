@@ -3,7 +3,7 @@ import ClusterMap
 import Glibc
 import Wire
 
-/// `log`, `log last`: what has happened.
+/// `log`, `log last`: the cluster log.
 enum LogCommands {
     struct Write: ClusterCommand {
         static let entry = CommandEntry(
@@ -82,7 +82,7 @@ extension ClusterView {
         return found
     }
 
-    /// The last so many of them that people read.
+    /// The newest `count` lines of level info or higher.
     func newestLines(_ count: Int) -> [LogReport] {
         clusterLog.filter { $0.level.rawValue >= LogLine.Level.info.rawValue }.suffix(count).map {
             LogReport($0, in: .cluster)

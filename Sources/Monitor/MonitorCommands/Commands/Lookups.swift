@@ -3,7 +3,8 @@ import ClusterMap
 import Glibc
 import Wire
 
-/// Looks up in the map what a command names. If it does not exist, the error names the command that lists those that do.
+/// Looks up in the map what a command names. If it does not exist, the error names the command that lists those that
+/// do.
 extension OSDMap {
     /// The record of an OSD.
     func existing(_ osd: OSDID) throws(CommandFailure) -> OSDRecord {

@@ -31,12 +31,12 @@ enum MaintenanceLockCommands {
             let other = draft.records.turn.map { "host \($0.host) has it" } ?? "no host has it"
             throw CommandFailure(ENOENT, "host '\(Text.short(host))' does not have the turn: \(other)")
         }
-        draft.setRecord(MonitorRecords.hostTurn, to: nil)
+        draft.setRecord(MonitorRecords.hostLock, to: nil)
         return CommandResult("the turn of host \(host) has ended")
     }
 
-    /// Gives a host its turn if no other host has it and the cluster is whole. The host repeats the request while it is at
-    /// work.
+    /// Grants a host the maintenance lock if no other host holds it, all daemons are up and all PGs are complete. The
+    /// host repeats the request while it is at work.
     static func take(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
@@ -58,18 +58,18 @@ enum MaintenanceLockCommands {
             // A daemon that is down now is still waited for.
             turn.osds = Set(turn.osds).union(present.osds).sorted()
             turn.monitors = Set(turn.monitors).union(present.monitors).sorted()
-            if turn != present { draft.setRecord(MonitorRecords.hostTurn, to: turn.json()) }
+            if turn != present { draft.setRecord(MonitorRecords.hostLock, to: turn.json()) }
         } else {
             let troubles = view.troubles(besides: turn)
             guard troubles.isEmpty else {
                 return CommandResult(MaintenanceLockReport(isGranted: false, waiting: troubles))
             }
-            draft.setRecord(MonitorRecords.hostTurn, to: turn.json())
+            draft.setRecord(MonitorRecords.hostLock, to: turn.json())
             let line = "host \(host) has the turn: \(turn.purpose)"
             draft.log(
                 LogLine(seconds: view.wallSeconds, monitor: view.identity.name, level: .info, text: line), in: .cluster)
         }
-        // To restart a daemon of this host may be what repairs another one.
+        // Restarting one daemon of this host may be what repairs another one.
         let troubles = view.troubles(besides: arguments.flag("stopping") ? turn : nil)
         return CommandResult(MaintenanceLockReport(isGranted: true, waiting: troubles))
     }
@@ -83,7 +83,7 @@ enum MaintenanceLockCommands {
 }
 
 extension MaintenanceLock {
-    /// Whether it is the turn of the same host. Machines with the same name have different daemons.
+    /// Whether both locks are of the same host. Machines with the same name have different daemons.
     fileprivate func isOf(_ other: MaintenanceLock) -> Bool {
         let isApart = Set(osds).isDisjoint(with: other.osds) && Set(monitors).isDisjoint(with: other.monitors)
         return host == other.host && !isApart

@@ -2,7 +2,8 @@ import ArgumentParser
 import Glibc
 import Wire
 
-/// `osd add-noout`, `set-group`: OSDs that stay in even if they are down for long, such as those of a host that is being upgraded.
+/// `osd add-noout`, `set-group`: OSDs that stay in even if they are down for long, such as those of a host that is
+/// being upgraded.
 enum NoOutCommands {
     struct Add: ClusterCommand {
         static let entry = CommandEntry(
@@ -51,7 +52,7 @@ enum NoOutCommands {
                     ENOENT, "'\(Text.short(word))' is no OSD, bucket or class: `osd tree` names what there is")
             }
             let key = MonitorRecords.keptInKey(name)
-            try draft.guardRoom(for: key, isSet ? "" : nil)
+            try draft.guardCapacity(for: key, isSet ? "" : nil)
             if (draft.records[key] != nil) != isSet { draft.setRecord(key, to: isSet ? .empty : nil) }
         }
         return CommandResult("")

@@ -8,9 +8,9 @@ import Wire
 enum OSDCommands {
     // MARK: Changes
 
-    /// Registers a store. It gets the lowest free number, and a place under its host in the CRUSH map: the host that is
-    /// named, or else that of its machine. `disk` names the disk on this host that several OSDs share. If the same
-    /// store is registered again, it gets the same number.
+    /// Registers a store. It gets the lowest free number, and a CRUSH location under the named host, or else under the
+    /// host of its machine. `disk` names the disk on this host that several OSDs share. If the same store is registered
+    /// again, it gets the same number.
     static func new(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
@@ -310,7 +310,7 @@ enum OSDCommands {
         var arguments: [String: String] { share.arguments }
     }
 
-    /// Sets the primary affinity: the share of groups that an OSD leads, of those that it could lead.
+    /// Sets the primary affinity: the share of PGs that an OSD leads, of those that it could lead.
     static func primaryAffinity(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {

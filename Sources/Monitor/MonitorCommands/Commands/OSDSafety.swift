@@ -16,21 +16,21 @@ enum OSDSafety {
         var arguments: [String: String] { osds.arguments }
     }
 
-    /// Checks whether these OSDs can be stopped together. They cannot if a group would stop serving, or would be left
+    /// Checks whether these OSDs can be stopped together. They cannot if a PG would stop serving, or would be left
     /// with copies that lack something.
     static func okToStop(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
         let osds = try known(arguments, view)
         for pool in view.map.poolsInOrder {
             for state in view.states(of: pool) where state.group.placement.acting.contains(where: osds.contains) {
-                guard let said = state.said else {
+                guard let reported = state.reported else {
                     throw CommandFailure(EAGAIN, "pg \(state.id) has not reported: try again")
                 }
                 let left = state.group.placement.acting.filter { !osds.contains($0) }.count
-                guard said.contains(.active), left >= Int(pool.minSize) else {
+                guard reported.contains(.active), left >= Int(pool.minSize) else {
                     throw CommandFailure(
                         EBUSY, "pg \(state.id) is \(state.name) and would have \(left) OSDs, it needs \(pool.minSize)")
                 }
-                guard said.isDisjoint(with: [.recovering, .recoveryUnfound]) else {
+                guard reported.isDisjoint(with: [.recovering, .recoveryUnfound]) else {
                     throw CommandFailure(EBUSY, "pg \(state.id) is \(state.name): wait until nothing is missing")
                 }
             }
@@ -56,7 +56,7 @@ enum OSDSafety {
         return CommandResult("\(list(osds)) can be destroyed")
     }
 
-    /// A new leader does not know the state of all groups yet, but soon receives the reports.
+    /// A new leader does not know the state of all PGs yet, but soon receives the reports.
     private static func expectReports(_ view: ClusterView) throws(CommandFailure) {
         guard !view.watch.awaited.isEmpty else { return }
         throw CommandFailure(
@@ -72,15 +72,15 @@ enum OSDSafety {
                 throw CommandFailure(EBUSY, "\(osd) holds pg \(state.id): mark it out and wait until it has none")
             }
             // An OSD that is down may have a copy that no report mentions.
-            guard state.said?.isActiveClean == true else {
+            guard state.reported?.isActiveClean == true else {
                 throw CommandFailure(
-                    EAGAIN, "pg \(state.id) is \(state.name): \(whatHelps(state.id, without: osds, view.map))")
+                    EAGAIN, "pg \(state.id) is \(state.name): \(advice(state.id, without: osds, view.map))")
             }
         }
     }
 
-    /// How a group becomes clean without these OSDs. Waiting is enough if the others have space for its copies.
-    private static func whatHelps(_ group: PGID, without osds: Set<OSDID>, _ map: OSDMap) -> String {
+    /// How a PG becomes clean without these OSDs. Waiting is enough if the others have space for its copies.
+    private static func advice(_ group: PGID, without osds: Set<OSDID>, _ map: OSDMap) -> String {
         var rest = map
         for osd in osds { rest.osds[osd]?.reweight = 0 }
         let (places, size) = (rest.placement(of: group).up.count, Int(map.pools[group.pool]?.size ?? 0))
@@ -95,7 +95,8 @@ enum OSDSafety {
             + "it is active+clean"
     }
 
-    /// Refuses to remove OSDs that groups may still need. Once they are out of the map, groups continue without their data.
+    /// Refuses to remove OSDs that PGs may still need. Once they are out of the map, PGs continue without their
+    /// data.
     static func guardRemoval(of osds: Set<OSDID>, _ view: ClusterView) throws(CommandFailure) {
         try expectReports(view)
         do throws(CommandFailure) {
@@ -117,7 +118,7 @@ enum OSDSafety {
         var arguments: [String: String] { osds.arguments.adding("yes-i-really-mean-it", if: yesIReallyMeanIt) }
     }
 
-    /// Gives up the data that only OSDs that are down have, so that groups continue without it.
+    /// Gives up the data that only OSDs that are down have, so that PGs continue without it.
     static func lost(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
@@ -134,7 +135,7 @@ enum OSDSafety {
             }
             record.lostAt = draft.epoch
             draft.set(id, record)
-            // Whatever copy of it comes back is as good as any.
+            // Any copy of its disk is now acceptable, however old.
             draft.forgetJournal(of: id)
             done.append("marked \(id) lost in epoch \(draft.epoch)")
         }

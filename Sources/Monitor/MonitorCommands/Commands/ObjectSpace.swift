@@ -25,7 +25,7 @@ enum ObjectSpace {
         var total: UInt64 = 0
         for pool in all {
             var sum = PoolSum()
-            for said in view.states(of: pool).compactMap(\.statistics) { sum.add(said.counts) }
+            for reported in view.states(of: pool).compactMap(\.statistics) { sum.add(reported.counts) }
             total &+= sum.objects
             guard only == nil || only == pool.id else { continue }
             let (used, traffic) = (sum.bytes &* UInt64(pool.size), view.traffic(of: pool.id))

@@ -27,10 +27,11 @@ extension ClusterView {
         let slow = Dictionary(slowOSDs.map { ($0.id, $0.why) }, uniquingKeysWith: { $1 })
         func disk(_ id: OSDID) -> Overview.OSD? {
             guard let record = map.osds[id] else { return nil }
-            let said = record.isUp ? watch.reports[id]?.statistics : nil
+            let reported = record.isUp ? watch.reports[id]?.statistics : nil
             return Overview.OSD(
-                id: id.rawValue, up: record.isUp, in: record.isIn, bytes: said?.capacity ?? 0,
-                bytesUsed: said?.used ?? 0, commitMs: said?.performance?.commitMilliseconds ?? 0, slow: slow[id])
+                id: id.rawValue, up: record.isUp, in: record.isIn, bytes: reported?.capacity ?? 0,
+                bytesUsed: reported?.used ?? 0, commitMs: reported?.performance?.commitMilliseconds ?? 0,
+                slow: slow[id])
         }
         var left = Set(map.osds.keys)
         var hosts: [Overview.Host] = []
@@ -42,7 +43,7 @@ extension ClusterView {
         return left.isEmpty ? hosts : hosts + [.init(name: "", osds: left.sorted().compactMap(disk))]
     }
 
-    /// What gateways that serve say of images, the busiest first.
+    /// The images that serving gateways report, the busiest first.
     fileprivate var imagesInUse: [Overview.Image] {
         var images: [Name: Overview.Image] = [:]
         for (name, gateway) in gateways.seen where gateways.silence(of: name) == nil {
@@ -55,7 +56,7 @@ extension ClusterView {
                         slowestCause: "")
                 image.writeOpPerSec += UInt64(load.writes)
                 image.readOpPerSec += UInt64(load.reads)
-                // Of several gateways the slower one is what somebody complains of.
+                // With several gateways, the slowest one counts, because users notice that one.
                 image.writeMs = max(image.writeMs, Double(load.writeTime) / 1000)
                 image.readMs = max(image.readMs, Double(load.readTime) / 1000)
                 if Double(load.slowest) / 1000 > image.slowestMs {

@@ -5,7 +5,7 @@ import ClusterState
 import Glibc
 import Wire
 
-/// `pg …` and `osd map`: where groups and objects are, and their state.
+/// `pg …` and `osd map`: where PGs and objects are, and their state.
 enum PGCommands {
     struct Stat: ClusterCommand {
         typealias Answer = PGCounts
@@ -37,7 +37,7 @@ enum PGCommands {
         PGDump(epoch: view.map.epoch.rawValue, pgStats: view.allStates.map(entry), pgReady: true)
     }
 
-    /// A group in the answer to `pg dump`.
+    /// A PG in the answer to `pg dump`.
     static func entry(of state: PGState) -> PGDump.Group {
         PGDump.Group(
             pgid: state.id.description, state: state.name, version: state.lastUpdate?.description ?? "0'0",
@@ -88,7 +88,7 @@ enum PGCommands {
 }
 
 extension ClusterView {
-    /// Numbers of pools and groups, and the space they use.
+    /// Numbers of pools and PGs, and the space they use.
     var groupCounts: PGCounts {
         let states = allStates
         var byState: [String: Int] = [:]
@@ -104,7 +104,7 @@ extension ClusterView {
             data: DataReport(dataCounts))
     }
 
-    /// The reasons why groups do not serve, ordered by the first group of each.
+    /// The reasons why PGs do not serve, ordered by the first PG of each.
     private func waiting(_ states: [PGState]) -> [PGCounts.Waiting] {
         var found: [PGCounts.Waiting] = []
         var places: [String: Int] = [:]

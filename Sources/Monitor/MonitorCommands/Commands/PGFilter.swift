@@ -1,4 +1,4 @@
-/// The words of `pg ls` that choose groups: states such as `active+clean`, and the number of a pool.
+/// The words of `pg ls` that choose PGs: states such as `active+clean`, and the number of a pool.
 package struct PGFilter {
     private let pool: Int64?
     private let states: [Set<Substring>]
@@ -8,7 +8,7 @@ package struct PGFilter {
         states = words.filter { Int64($0) == nil }.map { Set(String($0).split(separator: "+")) }
     }
 
-    /// True for a group of the pool, if one is given, that is in all parts of one of the states, if any are given.
+    /// True for a PG that matches the pool, if one is given, and all parts of one of the states, if any are given.
     package func admits(_ state: String, inPool pool: Int64?) -> Bool {
         guard self.pool == nil || self.pool == pool else { return false }
         let parts = Set(state.split(separator: "+"))

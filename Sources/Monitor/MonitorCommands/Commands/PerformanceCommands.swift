@@ -14,8 +14,8 @@ enum PerformanceCommands {
 
     static func show(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
         let infos = view.map.osdsInOrder.compactMap { id, record -> PerformanceReport.OSD? in
-            guard record.isUp, let said = view.watch.reports[id]?.statistics.performance else { return nil }
-            let latency = said.commitMilliseconds
+            guard record.isUp, let reported = view.watch.reports[id]?.statistics.performance else { return nil }
+            let latency = reported.commitMilliseconds
             return .init(
                 id: id.rawValue,
                 perfStats: .init(
@@ -25,8 +25,8 @@ enum PerformanceCommands {
         return CommandResult(PerformanceReport(osdstats: .init(osdPerfInfos: infos)))
     }
 
-    /// What each OSD says of the images that Ceph's clients use, as it says it. Gateways give their names: only one of them
-    /// tells Prometheus of these images, so that nothing is counted twice.
+    /// Each OSD's report on the images that Ceph's clients use, unchanged. Gateways send their names, and only one of
+    /// them gets the reports to export to Prometheus, so that nothing is counted twice.
     static func images(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
         let gateway = arguments.optional("gateway")
         guard gateway == nil || view.watch.awaited.isEmpty else {

@@ -1,8 +1,8 @@
 import Wire
 
-/// Which commands wait until somebody has looked whether images need a pool.
+/// The commands that wait for a check of whether images need a pool.
 package enum PoolInspection {
-    /// The option that deletes a pool without that.
+    /// The option that deletes a pool without this check.
     package static let skip = "without-check"
 
     /// The pool that a command would delete; nil for other commands, and for one that is refused anyway.

@@ -14,7 +14,8 @@ enum PoolOptions {
         case hint(String)
         /// Always has this value. Another value is refused with this reason.
         case fixed(String, String)
-        /// Always has this value. Another value is accepted without effect, since nothing is lost, and the user is told this reason.
+        /// Always has this value. Another value is accepted without effect, since nothing is lost, and the user gets
+        /// this reason.
         case pointless(String, String)
     }
 
@@ -39,7 +40,7 @@ enum PoolOptions {
         ("recovery_op_priority", .hint("recovery yields to clients automatically")),
     ]
 
-    /// How many of them are shown with all variables.
+    /// How many of them `osd pool get POOL all` shows.
     private static let usual = 11
 
     static func kind(_ name: String) -> Kind? { all.first { $0.name == name }?.kind }
@@ -127,7 +128,7 @@ enum PoolOptions {
         if variable != "all" { values.removeAll { $0.name != variable } }
         guard !values.isEmpty else { throw PoolCommands.unknownVariable(variable) }
         let text = values.map { "\($0.name): \($0.text)\n" }.joined()
-        // In Ceph's form, programs get only the variables. In our own form they get the whole pool.
+        // In Ceph's format, programs get only the variables. In the native format, they get the whole pool.
         var fields: JSONFields =
             arguments.isOfCeph ? ["pool": pool.name, "pool_id": pool.id.rawValue] : JSONFields(PoolReport(pool))
         for value in values where arguments.isOfCeph || kind(value.name) != nil { fields[value.name] = value.json }
@@ -139,12 +140,12 @@ extension MapDraft {
     /// Sets a value of a pool, or removes it if `value` is nil.
     mutating func setOption(_ name: String, of pool: PoolID, to value: String?) throws(CommandFailure) {
         let key = MonitorRecords.key(of: name, of: pool)
-        try guardRoom(for: key, value)
+        try guardCapacity(for: key, value)
         if records[key].map({ String($0) }) != value { setRecord(key, to: value.map { Bytes($0) }) }
     }
 
     /// Refuses a new record when there are too many.
-    func guardRoom(for key: Bytes, _ value: String?) throws(CommandFailure) {
+    func guardCapacity(for key: Bytes, _ value: String?) throws(CommandFailure) {
         guard value != nil, records[key] == nil, records.count >= MonitorBounds.records else { return }
         throw CommandFailure(
             ENOSPC, "the monitors keep \(MonitorBounds.records) values, which is the limit: remove some")

@@ -2,7 +2,7 @@ import ArgumentParser
 import ClusterMap
 import Wire
 
-/// `osd pool stats` and similar: the client traffic of pools, and their numbers of groups.
+/// `osd pool stats` and similar: the client traffic of pools, and their numbers of PGs.
 enum PoolTraffic {
     struct Names: ClusterCommand {
         typealias Answer = CephReport
@@ -48,16 +48,16 @@ enum PoolTraffic {
                 ] as JSONFields, "recovery_rate": [:] as JSONFields,
                 "client_io_rate": [
                     "read_bytes_sec": some(whole(reads.bytes)), "write_bytes_sec": some(whole(writes.bytes)),
-                    "read_op_per_sec": some(whole(reads.things)), "write_op_per_sec": some(whole(writes.things)),
+                    "read_op_per_sec": some(whole(reads.items)), "write_op_per_sec": some(whole(writes.items)),
                 ] as JSONFields,
             ])
             var lines: [String] = []
             if degraded > 0 { lines.append("\(degraded)/\(copies) objects degraded") }
             if misplaced > 0 { lines.append("\(misplaced)/\(copies) objects misplaced") }
-            if whole(reads.things) + whole(writes.things) > 0 {
+            if whole(reads.items) + whole(writes.items) > 0 {
                 lines.append(
                     "client io \(Layout.bytes(whole(reads.bytes)))/s rd, \(Layout.bytes(whole(writes.bytes)))/s wr, "
-                        + "\(whole(reads.things)) op/s rd, \(whole(writes.things)) op/s wr")
+                        + "\(whole(reads.items)) op/s rd, \(whole(writes.items)) op/s wr")
             }
             if lines.isEmpty { lines = ["nothing is going on"] }
             text += "pool \(pool.name) id \(pool.id)\n" + lines.map { "  \($0)\n" }.joined() + "\n"
@@ -72,7 +72,7 @@ enum PoolTraffic {
             .read(scaling))
     }
 
-    /// Nothing changes the number of groups automatically.
+    /// Nothing changes the number of PGs automatically.
     static func scaling(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
         let capacity = view.groupCounts.bytesTotal
         var (rows, found) = ([[String]](), [JSONFields]())

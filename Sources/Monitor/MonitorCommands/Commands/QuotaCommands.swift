@@ -35,7 +35,8 @@ enum QuotaCommands {
         default:
             throw CommandFailure(EINVAL, "a pool has no quota of '\(Text.short(field))': give max_bytes or max_objects")
         }
-        // This takes effect immediately: a pool over its new limit becomes full, and one that is below it can be written again.
+        // This takes effect immediately: a pool over its new limit becomes full, and one that is below it can be
+        // written again.
         quota.isReached = quota.isReached(by: view.contents(of: pool))
         let next = quota.bytes == 0 && quota.objects == 0 ? nil : quota
         if next != pool.quota {

@@ -34,7 +34,8 @@ enum RuleCommands {
         var arguments: [String: String] { ["name": name, "root": root, "type": type] }
     }
 
-    /// Makes a rule for replicated pools. Repeating the command is not an error, because the sender may have missed the first answer.
+    /// Makes a rule for replicated pools. Repeating the command is not an error, because the sender may have missed the
+    /// first answer.
     static func createReplicated(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
@@ -60,7 +61,8 @@ enum RuleCommands {
         var arguments: [String: String] { ["name": name] }
     }
 
-    /// Removes a rule that no pool uses. A missing one is not an error, because the sender may have missed the first answer.
+    /// Removes a rule that no pool uses. A missing one is not an error, because the sender may have missed the first
+    /// answer.
     static func remove(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
@@ -192,7 +194,7 @@ extension OSDMap {
 
     /// Why `crush` must not become the CRUSH map: the first pool that could not use it. Nil when all can.
     ///
-    /// If the groups of a pool have no OSDs now, because there are none, that is no reason to refuse.
+    /// If the PGs of a pool have no OSDs now, because there are none, that is no reason to refuse.
     func objection(to crush: CRUSHMap) -> String? {
         var next = self
         next.crush = crush
@@ -223,12 +225,12 @@ extension OSDMap {
             + "`osd tree` where they are"
     }
 
-    /// Why a pool must not become `changed`, or this map `next`: the number of groups that have OSDs now and would have
-    /// none. Nil when there are none of these.
+    /// Why a pool must not become `changed`, or this map `next`: the number of PGs that have OSDs now and would have
+    /// none. Nil when there are no such PGs.
     func losses(of pool: Pool, when changed: Pool, in next: OSDMap) -> String? {
         var (before, after) = (PlacementBuffer(), PlacementBuffer())
         var lost = 0
-        // Groups for which CRUSH finds no OSD take the most tries, so the count stops early.
+        // PGs for which CRUSH finds no OSD take the most tries, so the count stops early.
         for seed in 0..<pool.groupCount where lost < Self.countedLosses {
             next.place(seed, in: changed, into: &after)
             guard !after.raw.contains(where: { $0 != .none }) else { continue }

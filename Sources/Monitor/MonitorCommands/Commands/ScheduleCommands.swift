@@ -2,9 +2,9 @@ import Glibc
 import Protocol
 import Wire
 
-/// What gateways ask and tell when they run schedules.
+/// The queries and reports of gateways that run schedules.
 enum ScheduleCommands {
-    /// Seconds by which two right clocks may seem to differ.
+    /// The seconds by which two correct clocks may seem to differ.
     private static let tolerance: UInt64 = 30
 
     /// The monitor keeps the report in memory. Only the fact that the pool has schedules is stored.
@@ -19,7 +19,7 @@ enum ScheduleCommands {
         return CommandResult("")
     }
 
-    /// Refuses a time of day unless more than half of the hosts have it. The leader's clock may be the wrong one.
+    /// Refuses a time of day unless more than half of the hosts agree with it. The leader's clock may be the wrong one.
     static func confirmTime(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult
     {
         guard let seconds = UInt64(try arguments.required("seconds")) else {

@@ -3,12 +3,12 @@ import ClusterState
 import Protocol
 import Wire
 
-/// What `pg dump` tells programs of groups, pools and OSDs, with all the fields that Ceph has.
+/// The JSON of `pg dump` for PGs, pools and OSDs, with all the fields that Ceph has.
 extension CephPGReports {
-    /// With more groups than this, fields are left out whose value is the same for all: an answer has a limit.
+    /// With more PGs than this, fields with a constant value are left out, because the size of a reply is limited.
     private static let most = 15_000
 
-    // MARK: Groups
+    // MARK: PGs
 
     static func fields(of states: [PGState], _ view: ClusterView) -> [JSONFields] {
         let now = CephFields.time(view.wallSeconds), isWhole = states.count <= most
@@ -18,21 +18,21 @@ extension CephPGReports {
         }
     }
 
-    /// Primaries report every few seconds, and what their last report says holds until now.
+    /// Primaries report every few seconds, so their last report counts as current.
     private static func fields(
         of state: PGState, _ view: ClusterView, now: String, isWhole: Bool
     ) -> JSONFields {
-        let placement = state.group.placement, said = state.said ?? []
-        func time(if holds: Bool) -> String { holds && state.said != nil ? now : CephFields.never }
-        let isActive = said.contains(.active), isClean = said.contains(.clean)
+        let placement = state.group.placement, reported = state.reported ?? []
+        func time(if holds: Bool) -> String { holds && state.reported != nil ? now : CephFields.never }
+        let isActive = reported.contains(.active), isClean = reported.contains(.clean)
         let epoch = placement.primary.flatMap { view.watch.reports[$0]?.statistics.epoch.rawValue } ?? 0
         let scrub = state.statistics?.lastScrub ?? 0, deepScrub = state.statistics?.lastDeepScrub ?? 0
         return [
             "pgid": state.id.description, "version": state.lastUpdate?.description ?? "0'0", "reported_epoch": epoch,
             "state": state.name, "last_fresh": time(if: true), "last_active": time(if: isActive),
-            "last_peered": time(if: isActive || said.contains(.peered)), "last_clean": time(if: isClean),
+            "last_peered": time(if: isActive || reported.contains(.peered)), "last_clean": time(if: isClean),
             "last_unstale": time(if: true), "last_undegraded": time(if: !state.isDegraded),
-            "last_fullsized": time(if: !said.contains(.undersized)),
+            "last_fullsized": time(if: !reported.contains(.undersized)),
             "mapping_epoch": state.statistics?.interval.rawValue ?? 0,
             "created": view.map.pools[state.id.pool]?.created.rawValue ?? 0, "last_epoch_clean": isClean ? epoch : 0,
             "last_scrub_stamp": CephFields.time(scrub), "last_deep_scrub_stamp": CephFields.time(deepScrub),
@@ -45,12 +45,12 @@ extension CephPGReports {
         ]
     }
 
-    private static func contents(of said: PGStatistics, isWhole: Bool) -> JSONFields {
+    private static func contents(of reported: PGStatistics, isWhole: Bool) -> JSONFields {
         let own: JSONFields = [
-            "num_objects_inconsistent": said.inconsistent, "num_scrub_errors": said.scrubErrors,
-            "last_scrub_stamp": said.lastScrub, "last_deep_scrub_stamp": said.lastDeepScrub,
+            "num_objects_inconsistent": reported.inconsistent, "num_scrub_errors": reported.scrubErrors,
+            "last_scrub_stamp": reported.lastScrub, "last_deep_scrub_stamp": reported.lastDeepScrub,
         ]
-        let all = sum(said.counts).with(own)
+        let all = sum(reported.counts).with(own)
         return isWhole ? all.with(CephFields.contentsOfGroup) : all
     }
 
@@ -88,7 +88,7 @@ extension CephPGReports {
         }
     }
 
-    /// What all copies take.
+    /// The space that all copies take.
     private static func stored(_ counts: PGStatistics.Counts, in pool: Pool) -> JSONFields {
         let bytes = counts.bytes &* UInt64(pool.size)
         return ["allocated": bytes, "data_stored": bytes]
@@ -99,8 +99,8 @@ extension CephPGReports {
     static func osds(_ view: ClusterView) -> [JSONFields] {
         let held = view.heldGroups
         return view.map.osdsInOrder.compactMap { id, record in
-            guard let said = view.watch.reports[id]?.statistics else { return nil }
-            let late = UInt64(said.performance?.commitMilliseconds ?? 0)
+            guard let reported = view.watch.reports[id]?.statistics else { return nil }
+            let late = UInt64(reported.performance?.commitMilliseconds ?? 0)
             let own: JSONFields = [
                 "osd": id.rawValue, "up_from": record.upFrom.rawValue, "num_pgs": held[id, default: 0], "num_osds": 1,
                 "num_per_pool_osds": 1, "num_per_pool_omap_osds": 1,
@@ -109,14 +109,14 @@ extension CephPGReports {
                     "apply_latency_ns": late * 1_000_000,
                 ] as JSONFields,
             ]
-            var fields = own.with(space(said.capacity, said.used)).with(CephFields.statistics)
+            var fields = own.with(space(reported.capacity, reported.used)).with(CephFields.statistics)
             fields["num_shards_repaired"] = view.records.repairs(of: id).total
             return fields
         }
     }
 
-    private static func space(_ size: UInt64, _ said: UInt64) -> JSONFields {
-        let used = min(said, size)
+    private static func space(_ size: UInt64, _ reported: UInt64) -> JSONFields {
+        let used = min(reported, size)
         let store: JSONFields = [
             "total": size, "available": size - used, "allocated": used, "data_stored": used,
         ]

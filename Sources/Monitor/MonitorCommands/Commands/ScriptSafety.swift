@@ -3,7 +3,7 @@ import Glibc
 import Protocol
 import Wire
 
-/// How `osd ok-to-stop` and `osd safe-to-destroy` answer scripts: the groups and OSDs that matter, under Ceph's names.
+/// How `osd ok-to-stop` and `osd safe-to-destroy` answer scripts: the PGs and OSDs that matter, under Ceph's names.
 extension OSDSafety {
     static func okToStopForScripts(
         _ view: ClusterView, _ arguments: CommandArguments
@@ -14,10 +14,10 @@ extension OSDSafety {
             for state in view.states(of: pool) where state.group.placement.acting.contains(where: osds.contains) {
                 let name = state.id.description
                 let left = state.group.placement.acting.count { !osds.contains($0) }
-                if let said = state.said {
+                if let reported = state.reported {
                     let isOk =
-                        said.contains(.active) && left >= Int(pool.minSize)
-                        && said.isDisjoint(with: [.recovering, .recoveryUnfound])
+                        reported.contains(.active) && left >= Int(pool.minSize)
+                        && reported.isDisjoint(with: [.recovering, .recoveryUnfound])
                     if isOk { good.append(name) } else { bad.append(name) }
                 } else {
                     silent.append(name)
@@ -46,8 +46,8 @@ extension OSDSafety {
         let there = osds.filter { view.map.osds[$0] != nil }
         let held = view.heldGroups
         let active = there.filter { held[$0, default: 0] > 0 }
-        // A group that is not clean may have data on any of them.
-        let isClean = view.allStates.allSatisfy { $0.said?.isActiveClean == true }
+        // A PG that is not clean may have data on any of them.
+        let isClean = view.allStates.allSatisfy { $0.reported?.isActiveClean == true }
         let stored = isClean ? [] : there.filter { !active.contains($0) }
         let safe = osds.filter { !active.contains($0) && !stored.contains($0) }
         let fields: JSONFields = [

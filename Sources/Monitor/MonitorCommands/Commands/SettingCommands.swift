@@ -7,7 +7,7 @@ import Wire
 
 /// `config …`: the settings that administrators change for running daemons and clients.
 enum SettingCommands {
-    /// What can stand before a name.
+    /// The help for the target of a setting.
     private static let whoHelp: ArgumentHelp = "global, mon, osd, client, or one of them such as osd.3."
 
     struct Change: ClusterCommand {
@@ -40,8 +40,8 @@ enum SettingCommands {
             throw CommandFailure(EINVAL, "monitors decide together: set \(option.name) for mon")
         }
         let isKnown =
-            draft.records.requiresProof || EntityName(target.text).map { draft.records.entity($0) != nil } ?? false
-        // Ceph's clients name themselves even without a key.
+            draft.records.requiresAuth || EntityName(target.text).map { draft.records.entity($0) != nil } ?? false
+        // Ceph's clients send their entity name even without a key.
         guard target.owner != .clients || !target.isOne || isKnown || (option.isForCeph && !option.isUsed) else {
             throw CommandFailure(
                 EINVAL,

@@ -50,17 +50,17 @@ enum SpaceCommands {
         let pools = view.map.poolsInOrder.map { pool in
             let contents = view.contents(of: pool)
             let used = contents.bytes &* UInt64(pool.size)
-            let room = view.room(in: pool)
+            let available = view.available(in: pool)
             let traffic = view.traffic(of: pool.id)
-            let whole = Double(used) + Double(room) * Double(pool.size)
+            let whole = Double(used) + Double(available) * Double(pool.size)
             return SpaceReport.Pool(
                 name: pool.name, id: pool.id.rawValue, pgNum: pool.groupCount,
                 stats: .init(
                     stored: contents.bytes, storedRaw: used, objects: contents.objects, kbUsed: (used &+ 1023) >> 10,
                     bytesUsed: used,
-                    percentUsed: whole > 0 ? Double(used) / whole : 0, maxAvail: room,
+                    percentUsed: whole > 0 ? Double(used) / whole : 0, maxAvail: available,
                     quotaObjects: pool.quota?.objects ?? 0, quotaBytes: pool.quota?.bytes ?? 0,
-                    availRaw: room &* UInt64(pool.size), rd: traffic.reads,
+                    availRaw: available &* UInt64(pool.size), rd: traffic.reads,
                     rdBytes: traffic.readBytes, wr: traffic.writes, wrBytes: traffic.writtenBytes))
         }
         total.numOsds = view.watch.reports.count
@@ -69,18 +69,18 @@ enum SpaceCommands {
 }
 
 extension ClusterView {
-    /// How many bytes a pool can take before the first OSD is full, if new data is spread like its groups.
-    fileprivate func room(in pool: Pool) -> UInt64 {
+    /// How many bytes a pool can take before the first OSD is full, if new data is spread like its PGs.
+    fileprivate func available(in pool: Pool) -> UInt64 {
         var held: [OSDID: Int] = [:]
         let all = groups.groups[pool.id] ?? []
         for group in all { for osd in group.wanted where osd != .none { held[osd, default: 0] += 1 } }
-        let rooms = held.map { osd, copies -> Double in
-            guard let said = watch.reports[osd]?.statistics else { return 0 }
-            let free = Double(said.capacity) * FullRatio.full - Double(said.used)
-            // Every group contains an equal part of the pool.
+        let limits = held.map { osd, copies -> Double in
+            guard let reported = watch.reports[osd]?.statistics else { return 0 }
+            let free = Double(reported.capacity) * FullRatio.full - Double(reported.used)
+            // Every PG contains an equal part of the pool.
             return max(0, free) * Double(all.count) / Double(copies)
         }
         // Limited, so that wrong numbers from an OSD cannot crash the monitor.
-        return UInt64(min(rooms.min() ?? 0, 0x1p62))
+        return UInt64(min(limits.min() ?? 0, 0x1p62))
     }
 }

@@ -4,7 +4,7 @@ import ClusterMap
 import Glibc
 import Wire
 
-/// `osd pg-upmap-items`, `osd rm-pg-upmap-items` and `osd balance`: exceptions from where CRUSH places groups.
+/// `osd pg-upmap-items`, `osd rm-pg-upmap-items` and `osd balance`: exceptions from where CRUSH places PGs.
 enum UpmapCommands {
     struct SetItems: ClusterCommand {
         static let entry = CommandEntry(
@@ -16,7 +16,7 @@ enum UpmapCommands {
         var arguments: [String: String] { ["pgid": pgid, "ids": osds.joined(separator: " ")] }
     }
 
-    /// Replaces OSDs of a group. Refuses items that would have no effect, or that would break the rule.
+    /// Replaces OSDs of a PG. Refuses items that would have no effect, or that would break the rule.
     static func set(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
@@ -75,7 +75,7 @@ enum UpmapCommands {
 
     // MARK: Balance
 
-    /// Replaces OSDs of groups until every OSD has its share, or only shows these replacements.
+    /// Replaces OSDs of PGs until every OSD has its share, or only shows these replacements.
     static func balance(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {

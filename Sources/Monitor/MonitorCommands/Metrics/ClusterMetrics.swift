@@ -10,13 +10,13 @@ struct ClusterMetric: Sendable {
     let kind: MetricsText.Kind
     let help: String
     /// Writes its lines.
-    let tell: @Sendable (ClusterFigures, inout MetricsText) -> Void
+    let write: @Sendable (ClusterFigures, inout MetricsText) -> Void
 
     init(
         _ name: String, _ kind: MetricsText.Kind, _ help: String,
-        _ tell: @escaping @Sendable (ClusterFigures, inout MetricsText) -> Void
+        _ write: @escaping @Sendable (ClusterFigures, inout MetricsText) -> Void
     ) {
-        (self.name, self.kind, self.help, self.tell) = (name, kind, help, tell)
+        (self.name, self.kind, self.help, self.write) = (name, kind, help, write)
     }
 
     /// A metric with a single value and no labels.
@@ -25,10 +25,9 @@ struct ClusterMetric: Sendable {
         of value: @escaping @Sendable (ClusterFigures) -> Double
     ) {
         (self.name, self.kind, self.help) = (name, kind, help)
-        tell = { figures, text in text.add([], value(figures)) }
+        write = { figures, text in text.add([], value(figures)) }
     }
 
-    /// All metrics.
     static let all = ofCluster + ofMonitors + ofOSDs + ofPools + ofGroups
 }
 
@@ -38,9 +37,9 @@ struct ClusterFigures {
     let health: HealthReport
     let space: SpaceReport
     let data: DataCounts
-    /// The groups of each pool.
+    /// The PGs of each pool.
     let groups: [(pool: Pool, states: [PGState])]
-    let osds: [(id: OSDID, record: OSDRecord, said: OSDStatistics?)]
+    let osds: [(id: OSDID, record: OSDRecord, reported: OSDStatistics?)]
 
     init(_ view: ClusterView) {
         self.view = view
@@ -61,7 +60,7 @@ extension ClusterView {
         var text = MetricsText()
         for metric in ClusterMetric.all {
             text.begin(metric.name, metric.kind, metric.help)
-            metric.tell(figures, &text)
+            metric.write(figures, &text)
         }
         return text.text
     }
@@ -111,12 +110,12 @@ extension ClusterMetric {
                 }
             },
             ClusterMetric("ceph_healthcheck_slow_ops", .gauge, "Slow requests") { figures in
-                figures.osds.reduce(0) { $0 + Double($1.said?.slowWrites ?? 0) }
+                figures.osds.reduce(0) { $0 + Double($1.reported?.slowWrites ?? 0) }
             },
             ClusterMetric("ceph_daemon_health_metrics", .gauge, "Slow requests of each OSD") { figures, text in
                 for osd in figures.osds {
                     text.add(
-                        [("type", "SLOW_OPS"), ("ceph_daemon", "\(osd.id)")], UInt64(osd.said?.slowWrites ?? 0))
+                        [("type", "SLOW_OPS"), ("ceph_daemon", "\(osd.id)")], UInt64(osd.reported?.slowWrites ?? 0))
                 }
             },
             ClusterMetric("ceph_num_objects_degraded", .gauge, "Missing copies of objects") {

@@ -3,7 +3,7 @@ import Protocol
 import Wire
 
 extension ClusterMetric {
-    private typealias OSD = (id: OSDID, record: OSDRecord, said: OSDStatistics?)
+    private typealias OSD = (id: OSDID, record: OSDRecord, reported: OSDStatistics?)
 
     /// A disk, named as node_exporter names it.
     private struct Disk: Hashable {
@@ -12,7 +12,7 @@ extension ClusterMetric {
 
         /// Nil if the OSD has not reported a device.
         init?(of osd: OSD) {
-            guard let place = osd.said?.place, !place.device.isEmpty else { return nil }
+            guard let place = osd.reported?.place, !place.device.isEmpty else { return nil }
             device = place.devicePath
             host = String((osd.record.machine ?? "").prefix { $0 != "." })
         }
@@ -84,49 +84,51 @@ extension ClusterMetric {
             }
         },
         ofEach("ceph_osd_commit_latency_ms", .gauge, "Milliseconds until a write is on its disk") {
-            $0.said?.performance.map { Double($0.commitMilliseconds) }
+            $0.reported?.performance.map { Double($0.commitMilliseconds) }
         },
         ofEach("ceph_osd_apply_latency_ms", .gauge, "The same") {
-            $0.said?.performance.map { Double($0.commitMilliseconds) }
+            $0.reported?.performance.map { Double($0.commitMilliseconds) }
         },
         ofEach("ceph_osd_op", .counter, "Requests of clients that read or write data") {
-            $0.said?.performance.map { Double($0.traffic.reads &+ $0.traffic.writes) }
+            $0.reported?.performance.map { Double($0.traffic.reads &+ $0.traffic.writes) }
         },
-        ofEach("ceph_osd_op_r", .counter, "Reads of clients") { $0.said?.performance.map { Double($0.traffic.reads) } },
+        ofEach("ceph_osd_op_r", .counter, "Reads of clients") {
+            $0.reported?.performance.map { Double($0.traffic.reads) }
+        },
         ofEach("ceph_osd_op_w", .counter, "Writes of clients") {
-            $0.said?.performance.map { Double($0.traffic.writes) }
+            $0.reported?.performance.map { Double($0.traffic.writes) }
         },
         ofEach("ceph_osd_op_r_out_bytes", .counter, "Bytes that clients have read") {
-            $0.said?.performance.map { Double($0.traffic.readBytes) }
+            $0.reported?.performance.map { Double($0.traffic.readBytes) }
         },
         ofEach("ceph_osd_op_w_in_bytes", .counter, "Bytes that clients have written") {
-            $0.said?.performance.map { Double($0.traffic.writtenBytes) }
+            $0.reported?.performance.map { Double($0.traffic.writtenBytes) }
         },
         ofEach("ceph_osd_op_r_latency_sum", .counter, "Seconds that reads of clients took") {
-            $0.said.map { Double($0.reads.sum) / 1e6 }
+            $0.reported.map { Double($0.reads.sum) / 1e6 }
         },
         ofEach("ceph_osd_op_r_latency_count", .counter, "Reads of clients that were measured") {
-            $0.said.map { Double($0.reads.count) }
+            $0.reported.map { Double($0.reads.count) }
         },
         ofEach("ceph_osd_op_w_latency_sum", .counter, "Seconds that writes of clients took") {
-            $0.said.map { Double($0.writes.sum) / 1e6 }
+            $0.reported.map { Double($0.writes.sum) / 1e6 }
         },
         ofEach("ceph_osd_op_w_latency_count", .counter, "Writes of clients that were measured") {
-            $0.said.map { Double($0.writes.count) }
+            $0.reported.map { Double($0.writes.count) }
         },
         ClusterMetric("nacre_osd_op_seconds", .histogram, "How long requests of clients take") { figures, text in
             for osd in figures.osds {
-                guard let said = osd.said else { continue }
-                text.add([("ceph_daemon", "\(osd.id)"), ("type", "read")], said.reads)
-                text.add([("ceph_daemon", "\(osd.id)"), ("type", "write")], said.writes)
+                guard let reported = osd.reported else { continue }
+                text.add([("ceph_daemon", "\(osd.id)"), ("type", "read")], reported.reads)
+                text.add([("ceph_daemon", "\(osd.id)"), ("type", "write")], reported.writes)
             }
         },
         ofEach("ceph_osd_recovery_ops", .counter, "Copies of objects that its groups have recovered") {
-            $0.said.map { Double($0.recoveredObjects) }
+            $0.reported.map { Double($0.recoveredObjects) }
         },
-        ofEach("ceph_osd_recovery_bytes", .counter, "Their bytes") { $0.said.map { Double($0.recoveredBytes) } },
-        ofEach("ceph_osd_stat_bytes", .gauge, "The size of an OSD") { $0.said.map { Double($0.capacity) } },
-        ofEach("ceph_osd_stat_bytes_used", .gauge, "Bytes in use on it") { $0.said.map { Double($0.used) } },
+        ofEach("ceph_osd_recovery_bytes", .counter, "Their bytes") { $0.reported.map { Double($0.recoveredBytes) } },
+        ofEach("ceph_osd_stat_bytes", .gauge, "The size of an OSD") { $0.reported.map { Double($0.capacity) } },
+        ofEach("ceph_osd_stat_bytes_used", .gauge, "Bytes in use on it") { $0.reported.map { Double($0.used) } },
         ClusterMetric("ceph_osd_numpg", .gauge, "Copies of groups that an OSD serves") { figures, text in
             var counts: [OSDID: UInt64] = [:]
             for (_, states) in figures.groups {

@@ -44,7 +44,7 @@ extension ClusterMetric {
         ofEach("ceph_pool_wr_bytes", .counter, "Their bytes") { $0.wrBytes },
     ]
 
-    /// One metric for each state, because a group may be in several.
+    /// One metric for each state, because a PG may be in several.
     static let ofGroups: [ClusterMetric] =
         [
             ClusterMetric("ceph_pg_total", .gauge, "Placement groups") { figures, text in
@@ -55,14 +55,14 @@ extension ClusterMetric {
             ClusterMetric("ceph_pg_\(word)", .gauge, "Placement groups whose state contains \(word)") {
                 figures, text in
                 for (pool, states) in figures.groups {
-                    text.add([("pool_id", "\(pool.id)")], UInt64(states.count { $0.said?.contains(state) == true }))
+                    text.add([("pool_id", "\(pool.id)")], UInt64(states.count { $0.reported?.contains(state) == true }))
                 }
             }
         }
         + [
             ClusterMetric("ceph_pg_unknown", .gauge, "Placement groups that have not reported") { figures, text in
                 for (pool, states) in figures.groups {
-                    text.add([("pool_id", "\(pool.id)")], UInt64(states.count { $0.said == nil }))
+                    text.add([("pool_id", "\(pool.id)")], UInt64(states.count { $0.reported == nil }))
                 }
             }
         ]

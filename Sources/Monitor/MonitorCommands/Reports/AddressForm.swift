@@ -7,20 +7,20 @@ struct AddressForm {
     private let isOfCeph: Bool
     private let admitsCephClients: Bool
 
-    /// The form for whoever has asked.
+    /// The form for the sender of a command.
     init(_ view: ClusterView, _ arguments: CommandArguments) {
         isOfCeph = arguments.isOfCeph
         admitsCephClients = view.records.admitsCephClients
     }
 
-    /// Where the reader's clients find the monitor that listens at `HOST:PORT`.
+    /// The address at which the reader's clients reach the monitor that listens at `HOST:PORT`.
     func monitor(_ place: String) -> String {
         guard isOfCeph, admitsCephClients, var endpoint = Endpoint(place) else { return place }
         endpoint.port = CephMonitorMap.port(for: endpoint.port)
         return endpoint.description
     }
 
-    /// As in fields such as `public_addr`. An empty place stays empty.
+    /// As in fields such as `public_addr`. An empty address stays empty.
     func single(_ place: String, nonce: UInt32 = 0) -> String {
         isOfCeph && !place.isEmpty ? "\(place)/\(nonce)" : place
     }
@@ -32,6 +32,6 @@ struct AddressForm {
 }
 
 extension OSDRecord {
-    /// What tells this run of the OSD from others for Ceph's clients.
+    /// Distinguishes this incarnation of the OSD from others for Ceph's clients.
     var nonce: UInt32 { endpoint == nil ? 0 : CephOSDMap.nonce(of: incarnation) }
 }

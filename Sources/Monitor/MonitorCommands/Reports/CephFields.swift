@@ -1,7 +1,7 @@
 import Wire
 
-/// Fields that Ceph's reports have and that nothing here corresponds to, each with the value that Ceph shows for none.
-/// Programs fail when a field is missing, even if they do not use its value.
+/// Fields of Ceph's reports that have no counterpart here, each with Ceph's empty value. Programs fail when a field is
+/// missing, even if they do not use its value.
 enum CephFields {
     /// A time that is not known.
     static let never = "0.000000"
@@ -11,7 +11,7 @@ enum CephFields {
         seconds == 0 ? never : Text.time(seconds).replacing("+0000", with: ".000000+0000")
     }
 
-    /// The features of a release 16, as a number.
+    /// The feature bits of Ceph 16.
     static let features: UInt64 = 0x3f01_cfbd_fffd_ffff
 
     private static func zeros(_ names: String) -> JSONFields {
@@ -20,7 +20,7 @@ enum CephFields {
 
     // MARK: The map
 
-    /// Of a pool.
+    /// The fields of a pool.
     static let pool = JSONFields([
         ("create_time", never), ("peering_crush_bucket_mandatory_member", Int(Int32.max)),
         ("last_pg_merge_meta", merge), ("last_change", "0"), ("last_force_op_resend", "0"),
@@ -42,7 +42,7 @@ enum CephFields {
         "target_version": "0'0",
     ]
 
-    /// Of the map of OSDs.
+    /// The fields of the OSD map.
     static let map: JSONFields = [
         "created": never, "modified": never, "cluster_snapshot": "",
         "erasure_code_profiles": [:] as JSONFields,
@@ -53,24 +53,24 @@ enum CephFields {
         ] as JSONFields,
     ]
 
-    /// Of the map of monitors. Two names end with a colon and a space in Ceph, too.
+    /// The fields of the monitor map. Two names end with a colon and a space in Ceph, too.
     static let monitors: JSONFields = [
         "modified": never, "created": never, "election_strategy": 1, "disallowed_leaders: ": "", "stretch_mode": false,
         "tiebreaker_mon": "", "removed_ranks: ": "",
         "features": ["persistent": monitorFeatures, "optional": [String]()] as JSONFields,
     ]
 
-    /// What monitors of this release of Ceph can do.
+    /// The features of monitors in this release of Ceph.
     static let monitorFeatures = [
         "kraken", "luminous", "mimic", "osdmap-prune", "nautilus", "octopus", CephRelease.name, "elector-pinging",
     ]
 
-    /// Of a monitor.
+    /// The fields of a monitor.
     static let monitor: JSONFields = ["priority": 0, "weight": 0, "crush_location": "{}"]
 
-    // MARK: Groups
+    // MARK: PGs
 
-    /// Of the sum of what is in groups.
+    /// The fields of a sum of PG contents.
     static let contents = zeros(
         """
         num_object_clones num_objects_missing_on_primary num_objects_missing num_objects_dirty num_whiteouts \
@@ -80,13 +80,13 @@ enum CephFields {
         num_large_omap_objects num_objects_manifest num_omap_bytes num_omap_keys num_objects_repaired
         """)
 
-    /// The same of a single group or pool, for which nobody counts what was recovered.
+    /// The same for a single PG or pool, for which recovery is not counted.
     static let contentsOfOne = contents.with(zeros("num_objects_recovered num_bytes_recovered"))
 
-    /// The same of a single group, for which nobody counts requests.
+    /// The same for a single PG, for which requests are not counted either.
     static let contentsOfGroup = contentsOfOne.with(zeros("num_read num_read_kb num_write num_write_kb"))
 
-    /// Of a group.
+    /// The fields of a PG.
     static let group = JSONFields([
         ("last_change", never), ("last_became_active", never), ("last_became_peered", never), ("log_start", "0'0"),
         ("ondisk_log_start", "0'0"), ("parent", "0.0"), ("last_scrub", "0'0"), ("last_deep_scrub", "0'0"),
@@ -96,7 +96,7 @@ enum CephFields {
         ("purged_snaps", [Int]()),
     ]).with(zeros("reported_seq parent_split_bits log_size ondisk_log_size snaptrimq_len"))
 
-    /// What has changed since the statistics of groups were summed last: they are summed for each answer.
+    /// The change since the PG statistics were last summed. It is empty, because they are summed for each reply.
     static let change: JSONFields = [
         "stat_sum": contentsOfGroup.with(
             zeros(
@@ -107,17 +107,17 @@ enum CephFields {
         "ondisk_log_size": 0, "up": 0, "acting": 0, "num_store_stats": 0, "stamp_delta": never,
     ]
 
-    /// Of the space that stores count.
+    /// The fields of a store's space usage.
     static let space = zeros(
         """
         internally_reserved data_compressed data_compressed_allocated data_compressed_original omap_allocated \
         internal_metadata
         """)
 
-    /// The space that a pool's objects take, which its OSDs do not count.
+    /// The fields of a pool's space usage, which its OSDs do not track.
     static let poolSpace = space.with(zeros("total available"))
 
-    /// Of an OSD in the statistics of groups.
+    /// The fields of an OSD in the PG statistics.
     static let statistics = JSONFields([
         ("hb_peers", [Int]()), ("op_queue_age_hist", ["histogram": [Int](), "upper_bound": 1] as JSONFields),
         ("alerts", [String]()), ("network_ping_times", [Int]()),

@@ -1,7 +1,7 @@
 import Wire
 
-/// An answer whose text for people and JSON for programs are both made by the monitor. Commands that exist only for
-/// Ceph's scripts answer in this form. So do other commands if these scripts expect something else than `nacre` has always printed.
+/// An answer whose text and JSON are both made by the monitor. Commands that exist only for Ceph's scripts answer in
+/// this form. So do other commands if these scripts expect different output than `nacre` prints.
 package struct CephReport: ReadableReport, Hashable, Sendable {
     /// The answer for programs.
     package var json: String
@@ -10,7 +10,6 @@ package struct CephReport: ReadableReport, Hashable, Sendable {
     /// An additional line that is not part of the result.
     package var note: String?
 
-    /// An answer with these forms.
     package init(_ value: some JSONPart, text: String? = nil, note: String? = nil) {
         (json, plain, self.note) = (value.json, text, note)
     }
@@ -29,7 +28,7 @@ struct CephForm: Sendable {
         case programsOfCeph
         /// Every client that calls `ceph`.
         case allOfCeph
-        /// All programs. The answer also contains what they already know.
+        /// All programs. The answer also contains the fields of the normal one.
         case programs
         /// All programs, and every client that calls `ceph`.
         case programsAndCeph

@@ -18,7 +18,7 @@ public struct ClusterStatus: Report, Hashable, Sendable {
     public var monmap: Monitors
     /// The OSDs.
     public var osdmap: OSDCounts
-    /// Pools, groups and usage.
+    /// Pools, PGs and usage.
     public var pgmap: PGCounts
     /// The gateways; absent from monitors of earlier releases.
     public var gateways: GatewayCounts?
@@ -50,21 +50,21 @@ public struct OSDCounts: Report, Hashable, Sendable {
     public var numInOsds: Int
 }
 
-/// The answer to `pg stat`: pools, groups and usage in numbers.
+/// The answer to `pg stat`: pools, PGs and usage in numbers.
 public struct PGCounts: Report, Hashable, Sendable {
-    /// Groups in one state.
+    /// PGs in one state.
     public struct State: Codable, Hashable, Sendable {
         /// The state.
         public var stateName: String
-        /// How many groups are in it.
+        /// How many PGs are in it.
         public var count: Int
     }
 
-    /// Groups that do not serve for one reason.
+    /// PGs that do not serve for one reason.
     public struct Waiting: Codable, Hashable, Sendable {
-        /// The reason, as the end of a sentence that begins with the group.
+        /// The reason, as the end of a sentence that begins with the PG.
         public var reason: String
-        /// How many groups.
+        /// How many PGs.
         public var count: Int
         /// The first of them.
         public var pgid: String
@@ -72,11 +72,11 @@ public struct PGCounts: Report, Hashable, Sendable {
 
     /// How many pools there are.
     public var numPools: Int
-    /// How many groups there are.
+    /// How many PGs there are.
     public var numPgs: Int
-    /// Groups by state, the most frequent first.
+    /// PGs by state, the most frequent first.
     public var pgsByState: [State]
-    /// Why groups do not serve.
+    /// Why PGs do not serve.
     public var waiting: [Waiting]
     /// Bytes used on all OSDs that report.
     public var bytesUsed: UInt64
@@ -119,7 +119,7 @@ public struct PGDump: Report, Hashable, Sendable {
 
     /// The map's epoch.
     public var epoch: UInt32
-    /// All groups in order.
+    /// All PGs in order.
     public var pgStats: [Group]
     /// Programs for Ceph wait until this is true.
     public var pgReady: Bool?

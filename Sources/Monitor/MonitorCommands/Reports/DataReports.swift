@@ -1,7 +1,7 @@
 import Protocol
 import Wire
 
-/// The numbers of objects and copies in all groups.
+/// The numbers of objects and copies in all PGs.
 public struct DataReport: Report, Hashable, Sendable {
     /// Objects.
     public var numObjects: UInt64
@@ -55,8 +55,8 @@ public struct DataReport: Report, Hashable, Sendable {
         recoverySecondsLeft = data.secondsLeft
         // Limited, so that wrong counts from an OSD cannot crash the monitor.
         func whole(_ rate: Double) -> UInt64 { UInt64(min(max(0, rate.rounded()), 1e18)) }
-        (readOpPerSec, readBytesSec) = (whole(data.reads.things), whole(data.reads.bytes))
-        (writeOpPerSec, writeBytesSec) = (whole(data.writes.things), whole(data.writes.bytes))
+        (readOpPerSec, readBytesSec) = (whole(data.reads.items), whole(data.reads.bytes))
+        (writeOpPerSec, writeBytesSec) = (whole(data.writes.items), whole(data.writes.bytes))
     }
 }
 
@@ -93,7 +93,7 @@ extension PGCounts {
 }
 
 extension PGDump {
-    /// The contents of a group, and when they were scrubbed.
+    /// The contents of a PG, and when they were scrubbed.
     public struct GroupData: Codable, Hashable, Sendable {
         /// Objects.
         public var numObjects: UInt64
@@ -115,16 +115,16 @@ extension PGDump {
         public var lastDeepScrubStamp: UInt64
 
         /// Converts the report of a primary.
-        public init(_ said: PGStatistics) {
-            numObjects = said.counts.objects
-            numBytes = said.counts.bytes
-            numObjectsDegraded = said.counts.degraded
-            numObjectsMisplaced = said.counts.misplaced
-            numObjectsUnfound = said.counts.unfound
-            numObjectsInconsistent = said.inconsistent
-            numScrubErrors = said.scrubErrors
-            lastScrubStamp = said.lastScrub
-            lastDeepScrubStamp = said.lastDeepScrub
+        public init(_ reported: PGStatistics) {
+            numObjects = reported.counts.objects
+            numBytes = reported.counts.bytes
+            numObjectsDegraded = reported.counts.degraded
+            numObjectsMisplaced = reported.counts.misplaced
+            numObjectsUnfound = reported.counts.unfound
+            numObjectsInconsistent = reported.inconsistent
+            numScrubErrors = reported.scrubErrors
+            lastScrubStamp = reported.lastScrub
+            lastDeepScrubStamp = reported.lastDeepScrub
         }
     }
 }

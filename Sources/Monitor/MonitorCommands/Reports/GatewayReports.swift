@@ -8,9 +8,9 @@ public struct GatewayCounts: Report, Hashable, Sendable {
     public var numRefused: Int
     /// How many are silent.
     public var numSilent: Int
-    /// The first of the refused, by name.
+    /// The names of the first refused gateways.
     public var refused: [String]
-    /// The first of the silent.
+    /// The names of the first silent gateways.
     public var silent: [String]
 }
 
@@ -38,21 +38,22 @@ package struct GatewayLine: Codable, Hashable, Sendable {
     package var state: String
     /// Since when it has been silent; absent while it serves.
     package var silentSince: String?
-    /// The entity whose key it shows; empty if no key is needed.
+    /// The entity that it authenticates as; empty if no key is needed.
     package var entity: String
     /// The addresses where clients connect.
     package var addrs: [String]
-    /// How many images are in use, and by how many clients. This and the following field are absent if the gateway has not reported.
+    /// How many images are in use, and by how many clients. This and the following field are absent if the gateway has
+    /// not reported.
     package var numImages: UInt32?
     package var numClients: UInt32?
     /// The first of these images.
     package var exports: [Export]?
 
-    init(_ name: String, _ record: GatewayRecord, _ state: GatewayState, _ said: GatewayReport?) {
+    init(_ name: String, _ record: GatewayRecord, _ state: GatewayState, _ reported: GatewayReport?) {
         (self.name, self.state, entity, addrs) = (name, state.rawValue, record.entity, record.addresses)
         if record.silentSince != 0 { silentSince = Text.time(record.silentSince) }
-        (numImages, numClients) = (said?.exportCount, said?.clientCount)
-        exports = said?.exports.map { Export(image: $0.image, numClients: $0.clientCount, clients: $0.clients) }
+        (numImages, numClients) = (reported?.exportCount, reported?.clientCount)
+        exports = reported?.exports.map { Export(image: $0.image, numClients: $0.clientCount, clients: $0.clients) }
     }
 }
 

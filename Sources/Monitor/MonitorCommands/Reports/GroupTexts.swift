@@ -28,7 +28,7 @@ extension PGDump: ReadableReport {
 }
 
 extension PGDump {
-    /// The groups with their contents, as `pg ls` shows them.
+    /// The PGs with their contents, as `pg ls` shows them.
     package var listing: String {
         func set(_ osds: [Int32]) -> String { "[\(osds.map(String.init).joined(separator: ","))]" }
         let rows = pgStats.map { group -> [String] in

@@ -5,9 +5,9 @@ package struct HostReport: Report, Hashable, Sendable {
         case up
         case partlyDown = "partly down"
         case down
-        /// Its OSDs are out, but groups still need them.
+        /// Its OSDs are out, but PGs still need them.
         case draining
-        /// Its OSDs are out, and no group needs them.
+        /// Its OSDs are out, and no PG needs them.
         case drained
         /// It only exists as a name in the hierarchy.
         case empty

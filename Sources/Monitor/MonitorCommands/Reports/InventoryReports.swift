@@ -47,7 +47,7 @@ package struct VersionCounts: ReadableReport {
     var overall: [String: Int]
     /// While versions differ: the monitors, and the hosts with OSDs, that run each.
     var runBy: [String: [String]]?
-    /// While stores are converted to the newest format: how far each OSD has come that is up and not done.
+    /// While stores are converted to the newest format: the progress of each OSD that is up and not done.
     var converting: [String: String]?
 
     /// Always JSON, as administrators know it from Ceph.
@@ -62,7 +62,7 @@ package struct ClusterName: ReadableReport {
     package var text: String { fsid }
 }
 
-/// The least that a file for Ceph's clients says.
+/// The minimal configuration file for Ceph's clients.
 package struct ClientConfigurationReport: ReadableReport {
     var fsid: String
     var monHost: [String]
@@ -71,7 +71,7 @@ package struct ClientConfigurationReport: ReadableReport {
     package var text: String {
         var lines = ["[global]", "fsid = \(fsid)", "mon_host = \(monHost.joined(separator: ","))"]
         if !needsKeys { lines += ["client", "cluster", "service"].map { "auth_\($0)_required = none" } }
-        // The kernel's module speaks another protocol by itself.
+        // The kernel module uses msgr1 by default.
         lines += ["[client]", "rbd_default_map_options = ms_mode=prefer-crc"]
         return lines.joined(separator: "\n")
     }

@@ -11,9 +11,9 @@ package enum Layout {
         return lines.reduce(into: "") { text, line in
             var cells = ""
             for (column, cell) in line.enumerated() {
-                let room = String(repeating: " ", count: widths[column] - width(of: cell))
+                let padding = String(repeating: " ", count: widths[column] - width(of: cell))
                 if column > 0 { cells += "  " }
-                cells += titles[column].1 == .left ? cell + room : room + cell
+                cells += titles[column].1 == .left ? cell + padding : padding + cell
             }
             while cells.last == " " { cells.removeLast() }
             text += cells + "\n"

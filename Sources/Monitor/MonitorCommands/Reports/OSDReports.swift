@@ -24,7 +24,7 @@ public struct OSDTree: Report, Hashable, Sendable {
         public var status: String?
         /// The share of its weight that is used, from 0 to 1; absent for a bucket.
         public var reweight: Double?
-        /// The share of groups that it leads, of those that it could lead, from 0 to 1; absent for a bucket.
+        /// The share of PGs that it leads, of those that it could lead, from 0 to 1; absent for a bucket.
         public var primaryAffinity: Double?
         /// The numbers of the items below it, in the reverse order of the list; absent for an OSD.
         public var children: [Int32]?
@@ -52,7 +52,7 @@ public struct MapDump: Report, Hashable, Sendable {
         public var `in`: Int
         /// The share of its CRUSH weight that is used.
         public var weight: Double
-        /// The share of groups that it leads, of those that it could lead.
+        /// The share of PGs that it leads, of those that it could lead.
         public var primaryAffinity: Double
         /// The epoch that marked it up last.
         public var upFrom: UInt32
@@ -64,15 +64,15 @@ public struct MapDump: Report, Hashable, Sendable {
         public var publicAddr: String
     }
 
-    /// A group with an explicit list of OSDs.
+    /// A PG with an explicit list of OSDs.
     public struct Upmap: Codable, Hashable, Sendable {
-        /// The group.
+        /// The PG.
         public var pgid: String
         /// Its OSDs.
         public var osds: [Int32]
     }
 
-    /// A group in which OSDs are replaced.
+    /// A PG in which OSDs are replaced.
     public struct UpmapItems: Codable, Hashable, Sendable {
         /// One replacement.
         public struct Mapping: Codable, Hashable, Sendable {
@@ -82,15 +82,15 @@ public struct MapDump: Report, Hashable, Sendable {
             public var to: Int32
         }
 
-        /// The group.
+        /// The PG.
         public var pgid: String
         /// Its replacements.
         public var mappings: [Mapping]
     }
 
-    /// A group with an explicit primary.
+    /// A PG with an explicit primary.
     public struct Primary: Codable, Hashable, Sendable {
-        /// The group.
+        /// The PG.
         public var pgid: String
         /// Its primary.
         public var osd: Int32
@@ -100,23 +100,24 @@ public struct MapDump: Report, Hashable, Sendable {
     public var epoch: UInt32
     /// The cluster's id.
     public var fsid: String
-    /// What is stopped for a while, as one line. This and the following fields are absent if the monitor does not know them.
+    /// The flags that are set, as one line. This and the following fields are absent if the monitor does not know them.
     public var flags: String?
     /// The same flags as a list.
     public var flagsSet: [String]?
-    /// The oldest release that may take part, which determines the formats that are stored and sent. Absent from older monitors.
+    /// The oldest release that may take part, which determines the formats that are stored and sent. Absent from older
+    /// monitors.
     public var requireOsdRelease: String?
     /// The pools in order.
     public var pools: [PoolReport]
     /// The OSDs in order.
     public var osds: [OSD]
-    /// The groups whose OSDs replace CRUSH's choice.
+    /// The PGs whose OSDs replace CRUSH's choice.
     public var pgUpmap: [Upmap]
-    /// The groups in which single OSDs are replaced.
+    /// The PGs in which single OSDs are replaced.
     public var pgUpmapItems: [UpmapItems]
-    /// The groups with a temporary acting set.
+    /// The PGs with a temporary acting set.
     public var pgTemp: [Upmap]
-    /// The groups with a temporary primary.
+    /// The PGs with a temporary primary.
     public var primaryTemp: [Primary]
 }
 
@@ -150,9 +151,9 @@ public struct OSDUsage: Report, Hashable, Sendable {
         public var utilization: Double
         /// This percentage as a multiple of the cluster's.
         public var `var`: Double
-        /// How many copies of groups it should hold.
+        /// How many copies of PGs it should hold.
         public var pgs: Int
-        /// How many copies of groups it should hold according to its weight and the rules of the pools.
+        /// How many copies of PGs it should hold according to its weight and the rules of the pools.
         public var idealPgs: Double
         /// `up` or `down`; empty for a bucket.
         public var status: String
@@ -182,9 +183,9 @@ public struct OSDUsage: Report, Hashable, Sendable {
         public var maxVar: Double
         /// The standard deviation of the OSDs' used percentages.
         public var dev: Double
-        /// How many copies of groups the OSD furthest below its ideal number lacks, as 0 or a negative number.
+        /// The largest deficit of an OSD against its ideal number of PG copies, as 0 or a negative number.
         public var lowestPgs: Double
-        /// How many copies of groups the OSD furthest above its ideal number has too many, 0 or more.
+        /// The largest surplus of an OSD over its ideal number of PG copies, 0 or more.
         public var highestPgs: Double
         /// All used space counts as data. This is absent from monitors of earlier releases.
         public var totalKbUsedData: UInt64?
@@ -224,9 +225,9 @@ public struct BalanceReport: Report, Hashable, Sendable {
         public var reason: String?
     }
 
-    /// A group whose replacements change.
+    /// A PG whose replacements change.
     public struct Change: Codable, Hashable, Sendable {
-        /// The group.
+        /// The PG.
         public var pgid: String
         /// Its new replacements; empty for none.
         public var mappings: [MapDump.UpmapItems.Mapping]
@@ -262,7 +263,7 @@ public struct PoolReport: Report, Hashable, Sendable {
     public var poolName: Name
     /// Copies of every object.
     public var size: Int
-    /// The number of copies that must be available before a group serves.
+    /// The number of copies that must be available before a PG serves.
     public var minSize: Int
     /// Placement groups.
     public var pgNum: UInt32

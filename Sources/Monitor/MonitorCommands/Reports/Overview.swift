@@ -1,6 +1,6 @@
 import Wire
 
-/// The answer to `overview`: what people look at while the cluster works. `nacre top` and the page in the browser draw it.
+/// The answer to `overview`: a live summary of the cluster. `nacre top` and the web page display it.
 package struct Overview: Report, Hashable, Sendable {
     /// A host and its disks.
     package struct Host: Codable, Hashable, Sendable {
@@ -17,7 +17,7 @@ package struct Overview: Report, Hashable, Sendable {
         package var bytesUsed: UInt64
         /// Milliseconds until a write is on its disk.
         package var commitMs: UInt32
-        /// Why it is named for being slow; absent where it is not.
+        /// Why it is reported as slow; absent if it is not.
         package var slow: String?
     }
 
@@ -30,7 +30,7 @@ package struct Overview: Report, Hashable, Sendable {
         /// Milliseconds that a request takes.
         package var writeMs: Double
         package var readMs: Double
-        /// Those of the slowest in the last minutes, and where most of that went.
+        /// The milliseconds of the slowest request in the last minutes, and where it spent most of them.
         package var slowestMs: Double
         package var slowestCause: String
     }
@@ -46,7 +46,7 @@ package struct Overview: Report, Hashable, Sendable {
     package var hosts: [Host]
     /// The busiest first.
     package var images: [Image]
-    /// The newest lines of the log, the last of them at the end.
+    /// The newest lines of the log, oldest first.
     package var log: [LogReport]
 }
 
@@ -69,7 +69,7 @@ package enum ImageOrder: Character, CaseIterable, Sendable {
     }
 }
 
-/// A line of a screen, without what would break it, and how it looks.
+/// A line of a screen, without control characters, and its style.
 package struct ScreenLine: Hashable, Sendable {
     package enum Tone: Hashable, Sendable { case plain, title, good, warning, bad }
     package var text: String
@@ -79,7 +79,7 @@ package struct ScreenLine: Hashable, Sendable {
 }
 
 extension Overview {
-    /// What a screen of this size shows: of images and the log as much as there is room for.
+    /// The lines for a screen of this size, with as many images and log lines as fit.
     package func screen(width: Int, height: Int = .max, by order: ImageOrder = .writes) -> [ScreenLine] {
         var lines = [ScreenLine(text: summary, tone: health.status.tone)]
         for (_, check) in health.inOrder.prefix(5) where check.muted != true {

@@ -2,8 +2,8 @@
 public struct QuorumReport: ReadableReport, Hashable, Sendable {
     /// A monitor.
     public struct Member: Report, Hashable, Sendable {
-        /// Its position among the voting monitors, which identifies it there. If all are equal, the first one leads. -1
-        /// for monitors without a vote.
+        /// Its position among the voting monitors, which identifies it there. If all are equally well connected, the
+        /// first one leads. -1 for monitors without a vote.
         public var rank: Int32
         /// Its name.
         public var name: String

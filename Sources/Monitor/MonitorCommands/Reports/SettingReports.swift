@@ -77,7 +77,7 @@ struct OptionReport: ReadableReport {
     var services: [String]
     /// Daemons apply it while they run.
     var canUpdateAtRuntime = true
-    /// Fields of Ceph that say nothing here; absent from monitors of earlier releases.
+    /// Fields of Ceph that have no meaning here; absent from monitors of earlier releases.
     var level: String? = "advanced"
     var flags: [String]? = ["runtime"]
     var longDesc: String? = ""

@@ -29,7 +29,7 @@ extension ClusterStatus: ReadableReport {
 }
 
 extension PGCounts.Waiting {
-    /// Why groups do not serve, as a sentence.
+    /// Why PGs do not serve, as a sentence.
     fileprivate var text: String {
         let others = count == 1 ? "" : " and \(count - 1) more: each"
         return "pg \(pgid)\(others) \(reason)"

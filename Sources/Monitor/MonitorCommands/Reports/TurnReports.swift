@@ -7,13 +7,12 @@ extension [MaintenanceLock] {
     }
 }
 
-/// The answer to a host that asks for its turn, or that has it and reports that it is still at work.
+/// The answer to a host that requests the maintenance lock, or that holds it and reports that it is still at work.
 package struct MaintenanceLockReport: Report, Hashable, Sendable {
-    /// Whether the host has the turn.
+    /// Whether the host holds the lock.
     package var isGranted: Bool
-    /// What must happen before the host gets the turn, or before it may stop another daemon.
+    /// What must happen before the host gets the lock, or before it may stop another daemon.
     package var waiting: [String]
 
-    /// An answer with these values.
     package init(isGranted: Bool, waiting: [String]) { (self.isGranted, self.waiting) = (isGranted, waiting) }
 }

@@ -3,10 +3,10 @@ import Protocol
 import Wire
 
 extension ClusterView {
-    /// More repairs than this are no accident.
+    /// More repairs than this indicate a bad disk.
     private static let usualRepairs: UInt64 = 10
 
-    /// Names disks that fail, hang or return wrong data, also if their OSDs are out.
+    /// Reports disks that fail, hang or return wrong data, even if their OSDs are out.
     func checkDiskFaults(_ add: AddCheck) {
         let osds = map.osdsInOrder.map(\.id)
         let failed = osds.compactMap { osd in records.troubleOfDisk(of: osd).map { "\(osd)\(machine(of: osd)): \($0)" }

@@ -5,7 +5,7 @@ import Wire
 /// Checks the parts of a cluster that fail as a whole: hosts, and disks with several OSDs.
 extension ClusterView {
     func checkDomains(_ add: AddCheck) {
-        // On a single host, nobody expects copies on others.
+        // With a single host, copies on other hosts are not expected.
         if let hosts, hosts.names.count > 1 {
             checkCopies(hosts, "TOO_FEW_HOSTS", "all copies of an object may lie on one host", add)
         }

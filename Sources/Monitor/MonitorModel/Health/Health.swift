@@ -7,7 +7,7 @@ public enum FullRatio {
     public static let near = 0.85
     /// `OSD_FULL`: the OSD takes no more data.
     public static let full = 0.95
-    /// `POOL_NEAR_FULL`: of a pool's quota.
+    /// `POOL_NEAR_FULL`: the share of a pool's quota.
     static let nearQuota = 0.9
 }
 
@@ -24,7 +24,7 @@ extension ClusterView {
                 severity: severity, summary: .init(message: message, count: count), detail: lines,
                 advice: Self.advice[name], muted: false)
         }
-        if !records.requiresProof {
+        if !records.requiresAuth {
             let note = HealthReport.Check.Summary(message: "authentication is none: for this host only", count: 1)
             notes = ["AUTH_NONE": HealthReport.Check(severity: .ok, summary: note, detail: [])]
         }
@@ -52,7 +52,7 @@ extension ClusterView {
         checkHistories(add)
         checkRivals(add)
         checkDomains(add)
-        checkTurn(add)
+        checkLock(add)
         checkMachines(add)
         checkGroups(add)
         checkGateways(add)
@@ -127,10 +127,10 @@ extension ClusterView {
         var near: [String] = []
         var full: [String] = []
         for (id, _) in osds {
-            guard let said = watch.reports[id]?.statistics, said.capacity > 0 else { continue }
-            let ratio = Double(said.used) / Double(said.capacity)
+            guard let reported = watch.reports[id]?.statistics, reported.capacity > 0 else { continue }
+            let ratio = Double(reported.used) / Double(reported.capacity)
             let line = "\(id) is \(Int(ratio * 100)) % full"
-            if said.isFull || ratio >= FullRatio.full {
+            if reported.isFull || ratio >= FullRatio.full {
                 full.append(line)
             } else if ratio >= FullRatio.near {
                 near.append(line)
@@ -141,13 +141,13 @@ extension ClusterView {
         checkSpeed(add)
     }
 
-    /// Reports OSDs that answer late, according to the peers that wait for them. There is only one network, the one
-    /// that Ceph calls back.
+    /// Reports OSDs that answer late, according to the peers that wait for them. There is only one network, which Ceph
+    /// calls the back network.
     private func checkSpeed(_ add: AddCheck) {
         var slow: [(delay: UInt32, line: String)] = []
         for (id, record) in map.osdsInOrder where record.isUp {
-            guard let said = watch.reports[id]?.statistics else { continue }
-            for peer in said.slowPeers where map.osds[peer.osd]?.isUp == true {
+            guard let reported = watch.reports[id]?.statistics else { continue }
+            for peer in reported.slowPeers where map.osds[peer.osd]?.isUp == true {
                 slow.append((peer.milliseconds, "\(peer.osd) answers \(id) after \(peer.milliseconds) ms"))
             }
         }

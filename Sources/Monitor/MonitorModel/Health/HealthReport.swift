@@ -24,7 +24,6 @@ public struct HealthReport: Codable, Hashable, Sendable {
     public struct Check: Codable, Hashable, Sendable {
         /// A line, and the number of affected items.
         public struct Summary: Codable, Hashable, Sendable {
-            /// The line.
             public var message: String
             /// How many items are affected.
             public var count: Int
@@ -58,7 +57,7 @@ public struct HealthReport: Codable, Hashable, Sendable {
         public var sticky: Bool
         /// What the check had found when it was muted.
         public var summary: String
-        /// How many items that were.
+        /// How many items it had found.
         public var count: UInt64
 
         init(_ mute: HealthMute, now: UInt64) {
@@ -73,7 +72,7 @@ public struct HealthReport: Codable, Hashable, Sendable {
     public var checks: [String: Check]
     /// The muted checks; absent from monitors of earlier releases.
     public var mutes: [Mute]?
-    /// Information that is no problem. It is separate because programs take every check for a problem. Monitors of
+    /// Information that is not a problem. It is separate because programs treat every check as a problem. Monitors of
     /// earlier releases have it among the checks.
     public var notes: [String: Check]?
 }

@@ -2,7 +2,8 @@ import CRUSH
 import ClusterMap
 import Wire
 
-/// Checks that the hosts of the CRUSH map are separate machines, because copies on different hosts should fail independently.
+/// Checks that the hosts of the CRUSH map are separate machines, because copies on different hosts should fail
+/// independently.
 extension ClusterView {
     func checkMachines(_ add: AddCheck) {
         var hosts: [OSDID: Bucket] = [:]
@@ -41,7 +42,8 @@ extension ClusterView {
             "OSD_SHARED_MACHINE", .warning, "\(groups) pgs have several copies on one machine", affected.count, lines)
     }
 
-    /// Reports hosts that consist of several machines. Copies are never on two of them, so much of their space cannot be used.
+    /// Reports hosts that consist of several machines. Copies are never on two of them, so much of their space cannot
+    /// be used.
     private func checkNamesakes(_ hosts: [OSDID: Bucket], _ addresses: [String: [OSDID]], _ add: AddCheck) {
         var places: [String: Set<String>] = [:]
         for (address, osds) in addresses {

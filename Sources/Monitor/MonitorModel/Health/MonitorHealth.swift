@@ -33,7 +33,7 @@ extension ClusterView {
         }
     }
 
-    /// A monitor whose disk was set back or copied gets no vote automatically while another monitor has its place.
+    /// A monitor whose disk was rolled back or cloned gets no vote automatically while a voter has its name.
     private func checkCopies(_ deciding: [QuorumMember], _ add: AddCheck) {
         let copies = quorum.filter { !$0.isMember && $0.isReady }.compactMap { copy in
             deciding.first { $0.monitor.name == copy.monitor.name }.map { (copy: copy.monitor, original: $0.monitor) }
@@ -47,7 +47,7 @@ extension ClusterView {
             })
     }
 
-    /// A monitor ends when its disk is full.
+    /// A monitor stops when its disk is full.
     private func checkDisks(_ deciding: [QuorumMember], _ add: AddCheck) {
         let low = deciding.filter { $0.diskFree.map { UInt64($0) < setting(.diskWarning) } ?? false }
         let names = low.map(\.monitor.name).joined(separator: ",")

@@ -8,11 +8,12 @@ extension ClusterView {
         var (writes, oldest): (UInt64, UInt32) = (0, 0)
         var lines: [String] = []
         for (id, record) in map.osdsInOrder where record.isUp {
-            guard let said = watch.reports[id]?.statistics, said.slowWrites > 0 else { continue }
-            writes += UInt64(said.slowWrites)
-            oldest = max(oldest, said.oldestWrite)
-            lines.append("\(id) has \(said.slowWrites) slow ops, oldest one blocked for \(said.oldestWrite) sec")
-            for write in said.performance?.slowWrites ?? [] where !write.waitingFor.isEmpty {
+            guard let reported = watch.reports[id]?.statistics, reported.slowWrites > 0 else { continue }
+            writes += UInt64(reported.slowWrites)
+            oldest = max(oldest, reported.oldestWrite)
+            lines.append(
+                "\(id) has \(reported.slowWrites) slow ops, oldest one blocked for \(reported.oldestWrite) sec")
+            for write in reported.performance?.slowWrites ?? [] where !write.waitingFor.isEmpty {
                 let others = write.waitingFor.map { "\($0)\(device(of: $0))" }.joined(separator: ", ")
                 lines.append("pg \(write.group) on \(id): a write waits \(write.seconds) sec for the disk of \(others)")
             }
@@ -32,29 +33,29 @@ extension ClusterView {
         add("OSD_SLOW", .warning, "\(slow.count) slow osd(s)", slow.count, slow)
     }
 
-    /// Those, and why each is named.
+    /// The slow OSDs, each with the reason.
     package var slowOSDs: [(id: OSDID, why: String)] {
-        let paces = map.osdsInOrder.compactMap { id, record -> (id: OSDID, said: OSDPerformance)? in
-            guard record.isUp, let said = watch.reports[id]?.statistics.performance else { return nil }
-            return (id, said)
+        let paces = map.osdsInOrder.compactMap { id, record -> (id: OSDID, reported: OSDPerformance)? in
+            guard record.isUp, let reported = watch.reports[id]?.statistics.performance else { return nil }
+            return (id, reported)
         }
-        let times = paces.map(\.said.commitMilliseconds).sorted()
+        let times = paces.map(\.reported.commitMilliseconds).sorted()
         guard !times.isEmpty else { return [] }
         let usual = times[(times.count - 1) / 2]
-        return paces.compactMap { id, said -> (id: OSDID, why: String)? in
-            if said.standstill >= SlowOSD.standstill {
+        return paces.compactMap { id, reported -> (id: OSDID, why: String)? in
+            if reported.standstill >= SlowOSD.standstill {
                 return (
                     id,
-                    "\(id) stood still for \(said.standstill) % of the last seconds: its machine is overloaded, or its "
+                    "\(id) stood still for \(reported.standstill) % of the last seconds: its machine is overloaded, or its "
                         + "disk holds it up"
                 )
             }
-            guard said.commitMilliseconds >= SlowOSD.milliseconds,
-                UInt64(said.commitMilliseconds) >= UInt64(usual) * SlowOSD.timesAsLong
+            guard reported.commitMilliseconds >= SlowOSD.milliseconds,
+                UInt64(reported.commitMilliseconds) >= UInt64(usual) * SlowOSD.timesAsLong
             else { return nil }
             return (
                 id,
-                "\(id) takes \(said.commitMilliseconds) ms for a write, others \(usual) ms: look at its \(records.disk(of: id))"
+                "\(id) takes \(reported.commitMilliseconds) ms for a write, others \(usual) ms: look at its \(records.disk(of: id))"
             )
         }
     }

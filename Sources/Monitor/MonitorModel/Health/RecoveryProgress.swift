@@ -2,15 +2,15 @@ import ClusterState
 import Protocol
 import Wire
 
-/// The numbers of objects and copies in all groups, and the speed of recovery.
+/// The numbers of objects and copies in all PGs, and the speed of recovery.
 package struct DataCounts {
     package var counts = PGStatistics.Counts()
     package var scrubErrors: UInt64 = 0
     package var objectsPerSecond = 0.0
     package var bytesPerSecond = 0.0
     /// The requests of clients per second.
-    package var reads = (things: 0.0, bytes: 0.0)
-    package var writes = (things: 0.0, bytes: 0.0)
+    package var reads = (items: 0.0, bytes: 0.0)
+    package var writes = (items: 0.0, bytes: 0.0)
 
     /// Seconds until every copy is where it should be, at the present rate; nil when there is nothing to do, or when
     /// nothing progresses.
@@ -20,31 +20,31 @@ package struct DataCounts {
         return UInt64((left / objectsPerSecond).rounded(.up))
     }
 
-    /// Nothing is recovered.
+    /// Sums the statistics of these PGs. The rates stay 0.
     package init(_ states: [PGState]) {
-        for said in states.compactMap(\.statistics) {
-            counts.objects &+= said.counts.objects
-            counts.bytes &+= said.counts.bytes
-            counts.copies &+= said.counts.copies
-            counts.degraded &+= said.counts.degraded
-            counts.misplaced &+= said.counts.misplaced
-            counts.unfound &+= said.counts.unfound
-            scrubErrors += UInt64(said.scrubErrors)
+        for reported in states.compactMap(\.statistics) {
+            counts.objects &+= reported.counts.objects
+            counts.bytes &+= reported.counts.bytes
+            counts.copies &+= reported.counts.copies
+            counts.degraded &+= reported.counts.degraded
+            counts.misplaced &+= reported.counts.misplaced
+            counts.unfound &+= reported.counts.unfound
+            scrubErrors += UInt64(reported.scrubErrors)
         }
     }
 }
 
 extension ClusterView {
-    /// The sums of what primaries report about the groups that the map gives them.
+    /// The sums of what primaries report about the PGs that the map gives them.
     package var dataCounts: DataCounts {
         var sum = DataCounts(allStates)
         for report in watch.reports.values {
             let rate = report.progress.rate
-            sum.objectsPerSecond += rate.things
+            sum.objectsPerSecond += rate.items
             sum.bytesPerSecond += rate.bytes
             let (reads, writes) = (report.reads.rate, report.writes.rate)
-            sum.reads = (sum.reads.things + reads.things, sum.reads.bytes + reads.bytes)
-            sum.writes = (sum.writes.things + writes.things, sum.writes.bytes + writes.bytes)
+            sum.reads = (sum.reads.items + reads.items, sum.reads.bytes + reads.bytes)
+            sum.writes = (sum.writes.items + writes.items, sum.writes.bytes + writes.bytes)
         }
         return sum
     }

@@ -2,7 +2,7 @@ import ClusterMap
 import Protocol
 import Wire
 
-/// The pools that have schedules are stored. How far these are, only the leader knows, from the reports of gateways.
+/// Only the fact that a pool has schedules is stored. The leader learns their progress from the reports of gateways.
 extension MonitorRecords {
     static func schedules(_ pool: PoolID) -> Bytes { Bytes("schedules/\(pool.rawValue)") }
 }
@@ -15,7 +15,8 @@ extension MapDraft {
 }
 
 extension ClusterView {
-    /// Seconds after which a run is late. Gateways look once a minute, and take over from each other after two.
+    /// Seconds after which a scheduled run is late. Gateways check once a minute, and take over from each other after
+    /// two.
     private static let scheduleGrace: UInt64 = 600
 
     /// The schedules of all pools, as they were reported last.

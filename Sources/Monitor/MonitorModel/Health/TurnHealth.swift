@@ -4,30 +4,31 @@ import Protocol
 import Wire
 
 extension ClusterView {
-    /// How many milliseconds a host may be silent before an administrator should know: more than a server takes to restart.
+    /// How many milliseconds a host may be silent before an administrator should know: more than a server takes to
+    /// restart.
     private static let longSilence: UInt64 = 900_000
 
-    /// The daemons of a host that do not serve. Those that were removed from the cluster are not missed.
+    /// The daemons of a host that do not serve. Those that were removed from the cluster do not count.
     package func missing(of turn: MaintenanceLock) -> [String] {
-        // One that was marked out is not waited for.
+        // An OSD that was marked out is not waited for.
         let osds = turn.osds.filter { map.osds[OSDID($0)].map { $0.isIn && !$0.isUp } ?? false }
         let monitors = quorum.filter { $0.isMember && !$0.isReady && turn.monitors.contains($0.monitor.name) }
         return osds.map { "osd.\($0)" } + monitors.map { "mon.\($0.monitor.name)" }
     }
 
-    /// True while the host of an OSD has the turn. It stops its daemons on purpose.
-    package func isInTurn(_ osd: OSDID) -> Bool {
-        records.turn?.osds.contains(osd.rawValue) == true && turnSilence < Self.longSilence
+    /// True while the host of an OSD holds the maintenance lock. It stops its daemons on purpose.
+    package func holdsLock(_ osd: OSDID) -> Bool {
+        records.turn?.osds.contains(osd.rawValue) == true && lockSilence < Self.longSilence
     }
 
     /// Only the administrator knows whether a host is gone for good.
-    func checkTurn(_ add: AddCheck) {
-        guard let turn = records.turn, turnSilence >= Self.longSilence else { return }
+    func checkLock(_ add: AddCheck) {
+        guard let turn = records.turn, lockSilence >= Self.longSilence else { return }
         let missing = missing(of: turn)
         let isStuck = !missing.isEmpty || !hasReturned(turn, wasAway: false) && troubles().isEmpty
         add(
             "HOST_TURN_SILENT", .warning,
-            "host \(turn.host) has the turn and has been silent for \(turnSilence / 60_000) minutes: no other host can be upgraded",
+            "host \(turn.host) has the turn and has been silent for \(lockSilence / 60_000) minutes: no other host can be upgraded",
             isStuck ? 1 : 0, missing.isEmpty ? ["it has not restarted"] : missing.map { "\($0) is down" })
     }
 
@@ -39,15 +40,15 @@ extension ClusterView {
         return osds.isEmpty ? wasAway : osds.allSatisfy { $0.upFrom > Epoch(epoch) }
     }
 
-    /// Why no daemon should be stopped now, as lines; empty when the cluster is whole. The daemons of a host that asks for
-    /// its turn are left out, because it may have to restart them to repair them.
+    /// Why no daemon should be stopped now, as lines; empty when all daemons are up and all PGs are complete. The
+    /// daemons of a host that requests the lock are left out, because it may have to restart them to repair them.
     package func troubles(besides host: MaintenanceLock? = nil) -> [String] {
         let down = map.osdsInOrder.filter { !$0.record.isUp && $0.record.isIn }.map(\.id)
         let away = quorum.filter { $0.isMember && !$0.isReady }.map(\.monitor.name)
         let osds = down.filter { host?.osds.contains($0.rawValue) != true }
         let monitors = away.filter { host?.monitors.contains($0) != true }
         let lines = monitors.map { "mon.\($0) is down" } + osds.map { "\($0) is down: start it, or mark it out" }
-        // Groups lack what a daemon of the host has as long as that is down.
+        // PGs cannot be complete while an OSD of that host is down.
         guard lines.isEmpty, osds.count == down.count else { return lines }
         let groups = allStates.filter(\.isIncomplete)
         guard let first = groups.first else { return [] }
@@ -56,10 +57,11 @@ extension ClusterView {
 }
 
 extension PGState {
-    /// Whether it lacks copies that it could have. A group for which there are too few OSDs would never be whole.
+    /// Whether it lacks copies that it could have. Copies for which there are too few OSDs do not count, because they
+    /// would never appear.
     fileprivate var isIncomplete: Bool {
-        guard isServing, let said else { return true }
-        return !said.isDisjoint(with: [.recovering, .backfilling, .backfillWait])
+        guard isServing, let reported else { return true }
+        return !reported.isDisjoint(with: [.recovering, .backfilling, .backfillWait])
             || group.placement.acting.count < group.wanted.count
     }
 }

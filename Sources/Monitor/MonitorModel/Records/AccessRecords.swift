@@ -6,8 +6,8 @@ extension MonitorRecords {
     package static let required = Bytes("auth-required")
     package static let serviceKeys = Bytes("service-keys/osd")
 
-    /// True once every connection needs proof of identity.
-    package var requiresProof: Bool { self[Self.required] != nil }
+    /// True once every connection must authenticate.
+    package var requiresAuth: Bool { self[Self.required] != nil }
 
     /// The keys for tickets to OSDs; nil until authentication is prepared.
     package var serviceKeys: ServiceKeys? { self[Self.serviceKeys].flatMap { try? ServiceKeys(decoding: $0) } }
@@ -21,7 +21,8 @@ extension MonitorRecords {
         return Admission(secret: secret, peer: AuthenticatedPeer(entity: name.text, capabilities: capabilities))
     }
 
-    /// The current capabilities of an entity, which may differ from those at the time it connected. None if it was removed.
+    /// The current capabilities of an entity, which may differ from those at the time it connected. None if it was
+    /// removed.
     package func capabilities(of peer: AuthenticatedPeer) -> Capabilities {
         EntityName(peer.entity).flatMap { entity($0) }.map { Capabilities(words: $0.capabilities) } ?? Capabilities([:])
     }

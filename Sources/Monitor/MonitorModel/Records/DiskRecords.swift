@@ -5,18 +5,18 @@ import Wire
 /// The damaged copies of an OSD that were replaced, since the count was last cleared.
 package struct RepairCount: Hashable {
     package var total: UInt64 = 0
-    /// The run that has reported last, and how many it had found by then.
+    /// The incarnation that reported last, and how many it had found by then.
     fileprivate var incarnation: UInt64 = 0
     fileprivate var ofRun: UInt64 = 0
 
-    /// The count after a report of a run.
+    /// The count after a report of an incarnation.
     package func adding(_ repairs: UInt64, ofRun run: UInt64) -> RepairCount {
         let known = run == incarnation ? ofRun : 0
         return repairs > known ? RepairCount(total: total &+ (repairs - known), incarnation: run, ofRun: repairs) : self
     }
 }
 
-/// What OSDs have reported about their disks. It outlasts the OSDs' processes, and their being marked out.
+/// What OSDs have reported about their disks. It is kept when an OSD stops or is marked out.
 extension MonitorRecords {
     static func diskFault(_ osd: OSDID) -> Bytes { Bytes("osd-disk/\(osd.rawValue)") }
     static func repairs(_ osd: OSDID) -> Bytes { Bytes("osd-repairs/\(osd.rawValue)") }

@@ -29,7 +29,8 @@ extension MapDraft {
         setRecord(MonitorRecords.key(of: entry.name), to: Bytes(Keyring([entry]).text))
     }
 
-    /// Removes an entity, its former key, and the records of gateways that use its key, so that these are not reported as missing.
+    /// Removes an entity, its former key, and the records of gateways that use its key, so that these are not reported
+    /// as missing.
     package mutating func remove(_ name: EntityName) {
         forgetFormerKey(of: name)
         setRecord(MonitorRecords.key(of: name), to: nil)
@@ -38,14 +39,14 @@ extension MapDraft {
 }
 
 extension ClusterView {
-    /// A key that no entity has, by default of the type that the entity has now. Those of clients have the size that
-    /// Ceph's clients know.
+    /// A new key for an entity, by default of the type that it has now. The keys of clients have the size that Ceph's
+    /// clients support.
     package func newSecret(for entity: EntityName, cipher wanted: Secret.Cipher? = nil) -> Secret {
         let cipher = wanted ?? records.entity(entity)?.secret?.cipher ?? .aes
         return newSecret(size: entity.isOfDaemon ? Secret.standardSize : cipher.keySize, cipher: cipher)
     }
 
-    /// A key that nobody has.
+    /// A new random key.
     package func newSecret(size: Int = Secret.standardSize, cipher: Secret.Cipher = .aes) -> Secret {
         let made = Secret.Moment(seconds: UInt32(truncatingIfNeeded: clocks.upperBound))
         guard let secret = Secret(unguessable(size), made: made, cipher: cipher) else {

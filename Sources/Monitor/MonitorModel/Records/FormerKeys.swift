@@ -1,8 +1,8 @@
 import Authentication
 import Wire
 
-/// Keys that were replaced, while the daemons that used them may not have the new ones yet. So a daemon is not shut out
-/// if its connection breaks in between.
+/// Keys that were replaced, while the daemons that used them may not have the new ones yet. So a daemon is not locked
+/// out if its connection breaks in between.
 extension MonitorRecords {
     private static let formers = "auth-former/"
     fileprivate static func former(_ name: EntityName) -> Bytes { Bytes("\(formers)\(name)") }
@@ -42,13 +42,13 @@ extension MapDraft {
 
 extension MonitorRecords {
     /// How many more times the ticket keys must rotate without waiting for their regular time.
-    package static let serviceTurns = Bytes("service-turns")
+    package static let rotationsLeft = Bytes("service-turns")
 }
 
 extension MapDraft {
     /// Counts one rotation of the ticket keys.
-    package mutating func countTurn() {
-        guard let left = records[MonitorRecords.serviceTurns].flatMap({ Int(String($0)) }) else { return }
-        setRecord(MonitorRecords.serviceTurns, to: left > 1 ? Bytes("\(left - 1)") : nil)
+    package mutating func countRotation() {
+        guard let left = records[MonitorRecords.rotationsLeft].flatMap({ Int(String($0)) }) else { return }
+        setRecord(MonitorRecords.rotationsLeft, to: left > 1 ? Bytes("\(left - 1)") : nil)
     }
 }

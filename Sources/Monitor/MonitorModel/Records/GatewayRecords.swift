@@ -1,18 +1,18 @@
 import Authentication
 import Wire
 
-/// What monitors remember about a gateway, from its first report until it shuts down cleanly or an administrator removes it.
+/// What monitors remember about a gateway, from its first report until it shuts down cleanly or an administrator
+/// removes it.
 package struct GatewayRecord: Hashable {
     /// The addresses where it listens.
     package var addresses: [String]
-    /// The entity whose key it has shown; empty if it needed no key.
+    /// The entity that it has authenticated as; empty if it needed no key.
     package var entity: String
     /// A checksum that distinguishes this key from others.
     package var keyMark: UInt32
     /// Since when it has been silent, in seconds since 1970; 0 while it serves.
     package var silentSince: UInt64 = 0
 
-    /// A record with these values.
     package init(addresses: [String], entity: String, keyMark: UInt32, silentSince: UInt64 = 0) {
         self.addresses = addresses
         self.entity = entity

@@ -1,8 +1,8 @@
 import Wire
 
-/// OSDs with epochs of another history: the monitors were set back to an older copy, and then made different epochs
-/// with the same numbers. Such an OSD may have the only copy of some writes, and would discard it in favour of copies
-/// that do not have them. So it does not come up.
+/// OSDs with epochs of another history: the monitors were rolled back to an older copy, and then created different
+/// epochs with the same numbers. Such an OSD may have the only copy of some writes, and would discard it in favour of
+/// copies that do not have them. So it does not come up.
 extension MonitorRecords {
     /// The record of an OSD that was refused for this reason. Its value is the epoch that the OSD knows.
     package static func estranged(_ osd: OSDID) -> Bytes { Bytes("\(estrangedPrefix)\(osd.rawValue)") }

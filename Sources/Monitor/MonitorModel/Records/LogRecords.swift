@@ -29,7 +29,6 @@ package struct LogLine: Hashable, Sendable {
     /// Its number in its channel, once it is stored.
     package var number: UInt64 = 0
 
-    /// A line with these values.
     package init(seconds: UInt64, monitor: String, level: Level, text: String, number: UInt64 = 0) {
         self.seconds = seconds
         self.monitor = monitor
@@ -60,7 +59,7 @@ extension MonitorRecords {
 }
 
 extension MapDraft {
-    /// Stores a line in the place of the oldest one.
+    /// Stores a line. In a full channel, it replaces the oldest one.
     package mutating func log(_ line: LogLine, in channel: LogLine.Channel) {
         if channel == .cluster { logEarlierLines() }
         let number = records.nextLine(channel)

@@ -1,7 +1,7 @@
 import Wire
 
-/// The turn of a host: while it lasts, only this host may stop its daemons. `turn show` lists it, and the monitors
-/// store it as a record in the same form.
+/// The maintenance lock of a host: while it is held, only this host may stop its daemons. `turn show` lists it, and the
+/// monitors store it as a record in the same form.
 package struct MaintenanceLock: Report, Hashable, Sendable {
     /// The name of the host.
     package var host: String
@@ -10,12 +10,11 @@ package struct MaintenanceLock: Report, Hashable, Sendable {
     /// The numbers of its OSDs, and the names of its monitors.
     package var osds: [Int32]
     package var monitors: [String]
-    /// When the turn began, in seconds since 1970.
+    /// When the lock was taken, in seconds since 1970.
     package var since: UInt64
-    /// The epoch in which the host said that it may restart as a whole. Its OSDs come up in later ones.
+    /// The epoch in which the host announced that it may reboot. Its OSDs come up in later ones.
     package var restartsAfter: UInt32?
 
-    /// A turn with these values.
     package init(
         host: String, purpose: String, osds: [Int32], monitors: [String], since: UInt64, restartsAfter: UInt32? = nil
     ) {
@@ -29,8 +28,8 @@ package struct MaintenanceLock: Report, Hashable, Sendable {
 }
 
 extension MonitorRecords {
-    /// The host that has the turn.
-    package static let hostTurn = Bytes("host-turn")
+    /// The key of the maintenance lock's record.
+    package static let hostLock = Bytes("host-turn")
 
-    package var turn: MaintenanceLock? { self[Self.hostTurn].flatMap { try? MaintenanceLock(json: $0) } }
+    package var turn: MaintenanceLock? { self[Self.hostLock].flatMap { try? MaintenanceLock(json: $0) } }
 }

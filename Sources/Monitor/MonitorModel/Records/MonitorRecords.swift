@@ -10,17 +10,17 @@ import Wire
 /// | `auth-required` | empty; exists once authentication is enabled |
 /// | `service-keys/` + word of the service | `ServiceKeys` |
 /// | `service-turns` | how many more times these rotate without waiting for their regular time |
-/// | `host-turn` | `MaintenanceLock` as JSON; exists while a host has the turn to stop its daemons |
+/// | `host-turn` | `MaintenanceLock` as JSON; exists while a host holds the lock to stop its daemons |
 /// | `host-removal` | `HostRemoval`; exists while a host is being removed |
 /// | `mon-volunteers/` + name | its address, or empty; exists for each monitor that gets a vote as soon as there are enough |
 /// | `config/` + option + `/` + target | the value that is set |
 /// | `blocklisted/` + instance id | the address of that client of Ceph's; from `FormatLevel` 3 on |
 /// | `mute/` + check | `HealthMute` |
-/// | `snapshots/` + pool + `/` + place | `SnapshotPlaces` |
+/// | `snapshots/` + pool + `/` + place | `SnapshotNamespaces` |
 /// | `pool/` + number + `/` + name | an administrator's setting for a pool, such as `nodelete` |
 /// | `osd-place/` + OSD | the device and the directory of its store |
 /// | `osd-journal/` + OSD | the newest record that its journal had |
-/// | `estranged/` + OSD | an epoch that it knows otherwise than the monitors do, for which it was refused |
+/// | `estranged/` + OSD | an epoch in which its history differs from the monitors', for which it was refused |
 /// | `noout/` + OSD, bucket or class | empty; there while these OSDs stay in |
 /// | `gateway/` + name | `GatewayRecord` |
 /// | `key/` + name | a value of `config-key set` |
@@ -33,7 +33,6 @@ public struct MonitorRecords: Sendable {
     /// The records of a log.
     package init(_ values: [Bytes: Bytes]) { self.values = values }
 
-    /// No records.
     public init() { values = [:] }
 
     /// The number of records.
@@ -63,7 +62,6 @@ public struct RecordChange: Hashable, Sendable {
     /// The new value; nil when the record is removed.
     public var value: Bytes?
 
-    /// A change to this value.
     public init(key: Bytes, value: Bytes?) {
         self.key = key
         self.value = value
@@ -82,7 +80,6 @@ extension RecordChange {
         }
     }
 
-    /// Writes this change.
     package func encode(into writer: inout ByteWriter) {
         writer.writeBytes(key)
         writer.writeOptional(value) { $0.writeBytes($1) }

@@ -12,7 +12,6 @@ package struct HealthMute: Hashable {
     package var summary: String
     package var count: UInt64
 
-    /// A mute with these values.
     package init(code: String, end: UInt64, isSticky: Bool, summary: String, count: UInt64) {
         self.code = code
         self.end = end

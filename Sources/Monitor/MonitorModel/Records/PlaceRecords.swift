@@ -32,7 +32,8 @@ extension ClusterView {
         return Text.clean(", \(machine)in \(place.directory)" + (place.device.isEmpty ? "" : " (\(place.device))"))
     }
 
-    /// OSDs whose directory has the name of another OSD on the same machine, so that an administrator may remove the wrong one.
+    /// OSDs whose directory has the name of another OSD on the same machine, so that an administrator may remove the
+    /// wrong one.
     var misnamedDirectories: [String] {
         map.osdsInOrder.compactMap { id, record in
             guard let place = records.place(of: id), let name = place.directory.split(separator: "/").last,

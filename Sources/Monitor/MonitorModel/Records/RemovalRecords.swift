@@ -35,8 +35,8 @@ extension MonitorRecords {
     /// The removal in progress.
     package var removal: HostRemoval? { HostRemoval(self[HostRemoval.key]) }
 
-    /// False for a monitor whose key was taken away.
+    /// False for a monitor whose key was removed.
     package func mayDecide(_ name: String) -> Bool {
-        !requiresProof || EntityName.monitor(name).flatMap { entity($0) } != nil
+        !requiresAuth || EntityName.monitor(name).flatMap { entity($0) } != nil
     }
 }

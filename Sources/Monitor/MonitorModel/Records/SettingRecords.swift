@@ -93,7 +93,7 @@ extension MonitorRecords {
     /// The same value as a number.
     package func number(_ option: DaemonOption) -> UInt64? { value(option).flatMap { UInt64($0) } }
 
-    /// Whether Ceph's clients are let in. Monitors follow the setting of OSDs.
+    /// Whether Ceph's clients are admitted. Monitors follow the setting of OSDs.
     package var admitsCephClients: Bool {
         SettingTarget("osd").flatMap { setting(.cephClients, for: $0)?.value } == "true"
     }

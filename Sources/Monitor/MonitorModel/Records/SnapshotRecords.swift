@@ -6,7 +6,7 @@ import Wire
 ///
 /// Snapshots with neighbouring numbers share a record, so that a change stores little however many there are. Snapshots
 /// of clients that did not name a namespace are in no record.
-struct SnapshotPlaces {
+struct SnapshotNamespaces {
     private var snapshots: [Name: SnapIntervals] = [:]
 
     /// How many numbers share a record.
@@ -53,8 +53,9 @@ struct SnapshotPlaces {
 }
 
 extension MonitorRecords {
-    fileprivate func places(around snap: SnapID, of pool: PoolID) -> SnapshotPlaces {
-        self[SnapshotPlaces.key(snap, of: pool)].flatMap { try? SnapshotPlaces(decoding: $0) } ?? SnapshotPlaces()
+    fileprivate func places(around snap: SnapID, of pool: PoolID) -> SnapshotNamespaces {
+        self[SnapshotNamespaces.key(snap, of: pool)].flatMap { try? SnapshotNamespaces(decoding: $0) }
+            ?? SnapshotNamespaces()
     }
 
     /// The namespace in which a snapshot was taken; nil if it is not known.
@@ -62,13 +63,14 @@ extension MonitorRecords {
 }
 
 extension MapDraft {
-    /// Records where a snapshot was taken, or removes that if `namespace` is nil. If there is no space for it, it is not recorded.
+    /// Records the namespace of a snapshot, or removes that if `namespace` is nil. If there is no space for it, it is
+    /// not recorded.
     package mutating func note(_ snap: SnapID, of pool: PoolID, in namespace: Name?) {
         let isNoted = (namespace?.utf8.count ?? 0) <= MapLimits.name && records.count < MonitorBounds.records / 2
         var places = records.places(around: snap, of: pool)
         let before = places[snap]
         places[snap] = isNoted ? namespace : nil
-        if places[snap] != before { setRecord(SnapshotPlaces.key(snap, of: pool), to: places.encoded) }
+        if places[snap] != before { setRecord(SnapshotNamespaces.key(snap, of: pool), to: places.encoded) }
     }
 
     /// Removes all records of a pool.

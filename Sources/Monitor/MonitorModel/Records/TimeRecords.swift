@@ -1,10 +1,10 @@
 import ClusterMap
 import Wire
 
-/// When the state of OSDs changed last. Maps have epochs, and no times.
+/// When the state of OSDs last changed. Maps have only epochs, and no times.
 extension MonitorRecords {
     /// What can change.
-    package enum Happening: String, CaseIterable {
+    package enum OSDChange: String, CaseIterable {
         /// An OSD went up or down.
         case up
         /// An OSD was marked in or out.
@@ -21,19 +21,19 @@ extension MonitorRecords {
     }
 
     /// The time in seconds since 1970; 0 if it has not happened since the monitors record it.
-    package func time(of happening: Happening) -> UInt64 { self[happening.key].flatMap { UInt64(String($0)) } ?? 0 }
+    package func time(of change: OSDChange) -> UInt64 { self[change.key].flatMap { UInt64(String($0)) } ?? 0 }
 }
 
 extension MapDraft {
     /// Records the time if the state of an OSD differs from the previous map.
     package mutating func note(changesSince before: OSDMap, at seconds: UInt64) {
-        for happening in MonitorRecords.Happening.allCases {
+        for change in MonitorRecords.OSDChange.allCases {
             // This happens with every epoch, and there may be thousands of OSDs.
             guard
-                map.osds.contains(where: { !happening.isSame(before.osds[$0.key], $0.value) })
+                map.osds.contains(where: { !change.isSame(before.osds[$0.key], $0.value) })
                     || before.osds.keys.contains(where: { map.osds[$0] == nil })
             else { continue }
-            setRecord(happening.key, to: Bytes("\(seconds)"))
+            setRecord(change.key, to: Bytes("\(seconds)"))
         }
     }
 }

@@ -6,9 +6,9 @@ import Monitor
 import Protocol
 import Wire
 
-/// One of Ceph's clients at the monitor of a world, which leads.
+/// A Ceph client of the monitor in a `World`. That monitor is the leader.
 final class CephCaller {
-    /// What a command came to.
+    /// The result of a command.
     struct Answer {
         var errno: Int32
         var message: String
@@ -22,7 +22,7 @@ final class CephCaller {
     private let inner: SessionID
     private var tid: UInt64 = 0
 
-    /// A client that names an entity, and has proven it if `isProven` says so.
+    /// Creates a client that claims to be `entity`. It has authenticated if `isProven` is set.
     init(_ world: World, as entity: String = "client.admin", isProven: Bool = false, atManager: Bool = false) {
         self.world = world
         peers = CephPeers(World.identity, world.map, records: world.core.records)
@@ -44,7 +44,7 @@ final class CephCaller {
         return try perform(try peers.received(message, from: session, leads: true))
     }
 
-    /// The same for a request that begins with the versions of an older protocol, and the cluster.
+    /// Like `send`, for a request that begins with the version fields of an older protocol and the fsid.
     func request(_ kind: CephMessage.Kind, _ body: (inout ByteWriter) -> Void) throws -> ByteReader {
         let answers = try send(kind) { w in
             w.writeZeros(18 + 16)
@@ -54,7 +54,7 @@ final class CephCaller {
         return ByteReader(answers[0].front)
     }
 
-    /// Follows something from its first version on.
+    /// Subscribes to something from its first version.
     func subscribe(_ name: String) throws -> [CephMessage] {
         try send(.subscribe) { w in
             w.writeU32(1)
@@ -64,22 +64,22 @@ final class CephCaller {
         }
     }
 
-    /// What the client gets when the monitor has seen the records as they are now.
+    /// The messages that the client gets when the monitor sees the current records.
     func followRecords() throws -> [CephMessage] {
         let records = world.core.records
         return try perform(peers.follow(records, after: records.all))
     }
 
-    /// Sends a command to the monitor, or in the form for a single daemon.
+    /// Sends a command to the monitor. With `isTell`, it has the format for a single daemon.
     @discardableResult
-    func command(_ json: String, isTold: Bool = false) throws -> Answer {
-        let answers = try send(isTold ? .managerCommand : .command) { w in
-            w.writeZeros(isTold ? 16 : 18 + 16)
+    func command(_ json: String, isTell: Bool = false) throws -> Answer {
+        let answers = try send(isTell ? .managerCommand : .command) { w in
+            w.writeZeros(isTell ? 16 : 18 + 16)
             w.writeArray([json]) { $0.writeString($1) }
         }
         guard let answer = answers.first else { throw WireError("no answer to \(json)") }
         var reader = ByteReader(answer.front)
-        _ = try reader.readRaw(isTold ? 0 : 18)
+        _ = try reader.readRaw(isTell ? 0 : 18)
         let result = try reader.readI32(), message = try reader.readString(atMost: 4096)
         return Answer(errno: -result, message: message, output: String(answer.data.joined))
     }

@@ -1,7 +1,7 @@
 import KeyValueStore
 import Wire
 
-/// An ordered store in memory that forgets at a crash what was not committed durably.
+/// An ordered in-memory store. A crash loses the writes that are not durable.
 final class MemoryStore: KeyValueStore {
     private var durable: [Bytes: Bytes] = [:]
     /// What is not durable yet; nil where a key is removed.
@@ -35,7 +35,7 @@ final class MemoryStore: KeyValueStore {
         recent = [:]
     }
 
-    /// What a power cut leaves.
+    /// Simulates a power cut.
     func crash() { recent = [:] }
 
     /// Changes one byte of a value, as a failing disk does.

@@ -6,7 +6,8 @@ import Protocol
 import Testing
 import Wire
 
-/// Monitors without I/O in virtual time: sessions between them, stores that forget what was not written at a power cut, and clients.
+/// Monitors in virtual time, without I/O. Simulates their sessions, their clients, and stores that lose unflushed
+/// writes at a power cut.
 final class MonitorNetwork {
     /// A monitor with its store, which survives it.
     final class Host: MonitorProcess {
@@ -15,9 +16,9 @@ final class MonitorNetwork {
         var join: [Endpoint] = []
         fileprivate(set) var monitor: QuorumMonitor?
         fileprivate(set) var stops: [String] = []
-        /// Its disk finishes nothing.
+        /// Its disk completes no writes.
         var isHanging = false
-        /// The power goes instead of the write after so many.
+        /// The number of writes that succeed before the power fails.
         var writesLeft: Int?
         fileprivate var run: UInt64 = 0
         fileprivate var written: UInt64 = 0
@@ -30,9 +31,9 @@ final class MonitorNetwork {
 
         /// Where it listens.
         var endpoint: Endpoint
-        /// Whose key it shows; nil for its own.
+        /// The monitor whose key it authenticates with; nil for its own.
         var keyOwner: String?
-        /// Other monitors to which it shows their own key, each once.
+        /// Monitors to which it authenticates with their own key, once each.
         var borrows: Set<String> = []
         var nowMilliseconds: UInt64 { network.now }
         /// By how many seconds its clock is ahead.
@@ -57,7 +58,7 @@ final class MonitorNetwork {
             if isHanging { return network.after(10) { [self] in end(write, run, stored) } }
             if let left = writesLeft {
                 writesLeft = left - 1
-                // Of what is cut off, it may be there all the same.
+                // The interrupted write may still have reached the disk.
                 if left == 0 {
                     if network.now % 2 == 0 { try! store.write([write.batch], .durable) }
                     return network.kill(name)
@@ -74,7 +75,7 @@ final class MonitorNetwork {
         fileprivate(set) var notes: [String] = []
         func note(_ line: String) { notes.append(line) }
 
-        /// All that it knows of epochs and records.
+        /// All its stored epochs and records.
         var history: [Bytes: Bytes] {
             var found: [Bytes: Bytes] = [:]
             try! store.scan(from: Bytes("m/"), to: Bytes("m0")) { key, value in
@@ -85,32 +86,32 @@ final class MonitorNetwork {
         }
     }
 
-    /// A way between two monitors. The first has opened it, and opens it again.
+    /// A connection between two monitors. The first has opened it, and reopens it.
     private final class Way {
         let ends: [(host: Host, session: SessionID)]
         init(_ ends: [(host: Host, session: SessionID)]) { self.ends = ends }
     }
 
     static let cluster = UniqueID(high: 0x1111_2222_3333_4444, low: 0x5555_6666_7777_8888)
-    /// Of all monitors.
+    /// The IP address of all monitors.
     let address: String
     private(set) var now: UInt64 = 1_000_000
     private(set) var hosts: [String: Host] = [:]
-    /// Counts what was drawn: no two are alike, and every run draws the same.
+    /// A counter that replaces random bytes, so that they are distinct and reproducible.
     fileprivate var drawn: UInt8 = 0
-    /// What one says to the other does not arrive, and is gone when either ends.
+    /// Directed links that are cut. Their messages are held back, and lost if either end stops.
     var cut: Set<[String]> = []
     private var events: [(time: UInt64, number: UInt64, what: () -> Void)] = []
     private var number: UInt64 = 0
     private var dialed: [SessionID: (host: Host, to: Endpoint)] = [:]
     private var ways: [SessionID: Way] = [:]
-    /// The last message of each kind that monitors have said to each other.
+    /// The last message of each kind between monitors.
     private(set) var samples: [[UInt8]: Bytes] = [:]
-    /// What clients were told, by session, and those whose session a monitor has ended.
-    private(set) var told: [SessionID: [MonitorMessage]] = [:]
+    /// The messages sent to clients, by session, and the client sessions that a monitor has closed.
+    private(set) var sentToClients: [SessionID: [MonitorMessage]] = [:]
     private(set) var closed: Set<SessionID> = []
 
-    /// Monitors of these names, which decide together. Their first map has no groups to place.
+    /// Starts a quorum of monitors with these names. Their first map has no PGs.
     init(_ names: [String], ahead: [String: UInt64] = [:], address: String = "127.0.0.1") throws {
         self.address = address
         var map = Self.firstMap
@@ -132,7 +133,7 @@ final class MonitorNetwork {
         return map
     }
 
-    /// An empty store with the first map.
+    /// Adds a host whose store has only the first map.
     func add(_ name: String, _ map: OSDMap = firstMap, join: [String] = []) throws {
         let host = Host(name, self)
         host.join = join.map { hosts[$0]!.endpoint }
@@ -140,7 +141,7 @@ final class MonitorNetwork {
         _ = try MapLog.create(in: host.store, name: name, firstMap: map)
     }
 
-    /// A copy of one's disk, as of a virtual machine.
+    /// Clones a monitor's disk, as with a virtual machine.
     func copy(_ name: String, to other: String) throws {
         let host = Host(other, self)
         host.keyOwner = name
@@ -148,7 +149,7 @@ final class MonitorNetwork {
         try host.store.write([copy(of: name)], .durable)
     }
 
-    /// What one's disk holds.
+    /// The contents of a monitor's disk.
     func copy(of name: String) throws -> KeyBatch {
         var batch = KeyBatchWriter()
         try hosts[name]!.store.scan(from: Bytes("a"), to: Bytes("z")) { key, value in
@@ -158,7 +159,7 @@ final class MonitorNetwork {
         return batch.finish()
     }
 
-    /// One begins again with a copy of its disk in the place of it.
+    /// Restarts a monitor with a copy of its disk.
     func restore(_ name: String, _ copy: KeyBatch) throws {
         kill(name)
         let before = hosts[name]!, host = Host(name, self)
@@ -168,7 +169,7 @@ final class MonitorNetwork {
         try start(name)
     }
 
-    /// One has another address when it starts again, and knows where some others are.
+    /// Restarts a monitor at another address. It is given the addresses of the monitors in `join`.
     func move(_ name: String, join: [String] = []) throws {
         kill(name)
         hosts[name]!.endpoint.port += 100
@@ -199,7 +200,7 @@ final class MonitorNetwork {
         after(100) { [self] in tick(host, run) }
     }
 
-    /// The power of one goes.
+    /// Cuts a monitor's power.
     func kill(_ name: String) {
         let host = hosts[name]!
         guard host.monitor != nil else { return }
@@ -214,7 +215,7 @@ final class MonitorNetwork {
             if dialed[session] != nil {
                 dial(session, isNew: false)
             } else {
-                // Kept for a while, for one that might come back to it.
+                // The session is kept for a while, in case the peer resumes it.
                 after(3000) { other.host.monitor?.closed(session) }
             }
         }
@@ -230,7 +231,7 @@ final class MonitorNetwork {
 
     func run(_ milliseconds: UInt64) { run(atMost: milliseconds) { false } }
 
-    /// Lets time pass until something is so; how long that took, nil when it did not come.
+    /// Advances the time until `isDone` is true. Returns the elapsed time, or nil on a timeout.
     @discardableResult
     func run(atMost milliseconds: UInt64, until isDone: () -> Bool) -> UInt64? {
         let begin = now
@@ -290,7 +291,7 @@ final class MonitorNetwork {
         for end in way.ends where end.host !== host {
             ways[end.session] = nil
             after(1) { [self] in
-                // Who has opened a session opens it again.
+                // The end that opened a session reopens it.
                 guard dialed[end.session] != nil else { return end.host.monitor?.closed(end.session) ?? () }
                 end.host.monitor?.interrupted(end.session)
                 dial(end.session, isNew: false)
@@ -300,15 +301,15 @@ final class MonitorNetwork {
 
     private func send(_ message: MonitorMessage, _ host: Host, _ session: SessionID) {
         guard let way = ways[session] else {
-            if dialed[session] == nil { told[session, default: []].append(message) }
+            if dialed[session] == nil { sentToClients[session, default: []].append(message) }
             return
         }
         let other = way.ends.first { $0.host !== host }!
         if case .quorum(let bytes) = message {
-            // Of those of the machine, behind the member and the version, the kind is told apart, too.
+            // Consensus messages are also told apart by their kind, which follows the member and the version.
             samples[bytes[0] == 2 ? [2, bytes[11]] : [bytes[0]]] = bytes
         }
-        // As it is read at the other end.
+        // Encodes the message, so that the other end has to decode it.
         let bytes = Bytes.encoding { message.encode(into: &$0) }
         deliver(bytes, from: host, to: other.host, other.session, way)
     }
@@ -322,8 +323,8 @@ final class MonitorNetwork {
         }
     }
 
-    /// One monitor says to another what no true one would.
-    func say(_ bytes: Bytes, from name: String, to other: String) {
+    /// Injects arbitrary bytes as a message from one monitor to another.
+    func inject(_ bytes: Bytes, from name: String, to other: String) {
         let from = hosts[name]!, to = hosts[other]!
         let way = ways.sorted { $0.key < $1.key }.map(\.value).first { way in
             way.ends.contains { $0.host === from } && way.ends.contains { $0.host === to }
@@ -353,14 +354,14 @@ final class MonitorNetwork {
     }
 
     func reply(_ session: SessionID) -> CommandReply? {
-        told[session]?.lazy.compactMap { if case .commandReply(let reply) = $0 { reply } else { nil } }.first
+        sentToClients[session]?.lazy.compactMap { if case .commandReply(let reply) = $0 { reply } else { nil } }.first
     }
 
     func refusal(_ session: SessionID) -> String? {
-        told[session]?.lazy.compactMap { if case .noQuorum(let reason) = $0 { reason } else { nil } }.first
+        sentToClients[session]?.lazy.compactMap { if case .noQuorum(let reason) = $0 { reason } else { nil } }.first
     }
 
-    /// Asks as clients do, of one monitor after the other until there is an answer. It must be there in time.
+    /// Sends a command to one monitor after another until there is a reply, as clients do. Throws on a timeout.
     @discardableResult
     func command(
         _ words: String, _ arguments: [String: String] = [:], at names: [String]? = nil, number: UInt64? = nil,
@@ -386,7 +387,7 @@ final class MonitorNetwork {
         throw WireError("no answer to '\(words)' within \(limit) ms from \(names)")
     }
 
-    /// The one that leads, once exactly one does.
+    /// The leader; nil unless there is exactly one.
     var leader: String? {
         let leaders = hosts.values.filter { $0.monitor?.leads == true }.map(\.name)
         return leaders.count == 1 ? leaders[0] : nil

@@ -6,7 +6,7 @@ import Protocol
 import Testing
 import Wire
 
-/// A monitor with everything around it in the test's hands. What it does is written down, a line for each action.
+/// A monitor whose environment the test controls. Each of its actions is recorded as a line.
 final class World: MonitorEnvironment {
     static let cluster = UniqueID(high: 0x1111_2222_3333_4444, low: 0x5555_6666_7777_8888)
     static let identity = MonitorIdentity(name: "a", endpoint: Endpoint(host: "127.0.0.1", port: 6789))
@@ -16,14 +16,14 @@ final class World: MonitorEnvironment {
     var nowMilliseconds: UInt64 = 1_000_000
     var wallSeconds: UInt64 { 1_700_000_000 + nowMilliseconds / 1000 }
     private(set) var log: MapLog
-    /// Counts what was drawn: no two are alike, and every run draws the same.
+    /// A counter that replaces random bytes, so that they are distinct and reproducible.
     private var drawn: UInt8 = 0
     private(set) var pending: MapLogEntry?
     private(set) var lines: [String] = []
     private(set) var notes: [String] = []
-    /// Epochs that others know, and who they are.
+    /// Epochs that the monitor lacks, and the peers that know them.
     private(set) var lacking: [String] = []
-    /// Why the monitor could not go on.
+    /// The reasons why the monitor stopped.
     private(set) var stops: [String] = []
     private(set) var sent: [(session: SessionID, message: MonitorMessage)] = []
     private var monitor: MonitorCore<World>?
@@ -56,7 +56,7 @@ final class World: MonitorEnvironment {
 
     var map: OSDMap { core.map }
 
-    /// Ends the process and starts it again; a proposal under way may have reached the disk or not.
+    /// Restarts the monitor. A pending proposal has reached the disk if `storingProposal` is set.
     func restart(storingProposal: Bool = false) throws {
         if storingProposal, let pending { try log.append(pending) }
         pending = nil
@@ -115,7 +115,7 @@ final class World: MonitorEnvironment {
 
     // MARK: Events
 
-    /// Stores what is proposed and tells the monitor.
+    /// Stores the pending proposal, and notifies the monitor.
     func commit() throws {
         while let entry = pending {
             try log.append(entry)
@@ -130,7 +130,8 @@ final class World: MonitorEnvironment {
         do { try commit() } catch { Issue.record(error) }
     }
 
-    /// `entity` is who it has proven to be, with what the monitor knows of it; `level` the newest forms that it reads.
+    /// Opens a session. `entity` is the authenticated identity, and `level` the newest format level that the peer
+    /// supports.
     func open(
         _ role: MonitorPeer.Role, incarnation: UInt64 = 7, as entity: String? = nil, level: FormatLevel = .newest
     ) -> SessionID {
@@ -149,7 +150,7 @@ final class World: MonitorEnvironment {
         settle()
     }
 
-    /// Lets time pass, with ticks in it.
+    /// Advances the time, with a tick every second.
     func advance(_ milliseconds: UInt64) {
         var left = milliseconds
         repeat {
@@ -159,7 +160,7 @@ final class World: MonitorEnvironment {
         } while left > 0
     }
 
-    /// Lets time pass without a tick before its end.
+    /// Advances the time with a single tick at the end, as if the monitor was paused.
     func holdUp(_ milliseconds: UInt64) {
         nowMilliseconds += milliseconds
         core.tick()
@@ -176,7 +177,7 @@ final class World: MonitorEnvironment {
         receive(.command(request), from: session)
     }
 
-    /// The ends of all commands so far, by errno.
+    /// The errno of every reply so far.
     var ends: [Int32] {
         sent.compactMap { if case .commandReply(let reply) = $0.message { reply.errno } else { nil } }
     }
@@ -220,7 +221,7 @@ final class World: MonitorEnvironment {
         return lines
     }
 
-    /// Lets sessions of a finished run be forgotten.
+    /// Clears the recorded lines, messages and notes.
     func clear() {
         lines = []
         sent = []
@@ -253,15 +254,15 @@ struct TestOSD {
                 id: id, incarnation: incarnation, epoch: map.epoch, capacity: capacity, used: used, groups: groups))
     }
 
-    /// What it says when every group that it leads is in this state.
+    /// Its statistics when every PG for which it is primary has this state.
     func leading(_ map: OSDMap, _ state: PGStatistics.State) -> MonitorMessage {
         let led = map.poolsInOrder.flatMap { Array($0.groups) }.filter { map.placement(of: $0).primary == id }
         return statistics(
             map,
             groups: led.map { group in
-                var said = PGStatistics(group: group, state: state, waitingFor: [], lastUpdate: .zero)
-                said.interval = map.epoch
-                return said
+                var reported = PGStatistics(group: group, state: state, waitingFor: [], lastUpdate: .zero)
+                reported.interval = map.epoch
+                return reported
             })
     }
 }

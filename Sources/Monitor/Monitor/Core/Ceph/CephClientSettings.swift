@@ -12,7 +12,7 @@ struct CephClientSettings {
         }
     }
 
-    /// Those that apply to an entity. The most specific target takes precedence.
+    /// The settings that apply to an entity. The most specific target takes precedence.
     func values(for entity: String) -> [String: String] {
         var values: [String: String] = [:]
         for target in ["global", "client", entity] { values.merge(sections[target] ?? [:]) { $1 } }

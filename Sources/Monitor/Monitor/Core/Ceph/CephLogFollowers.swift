@@ -2,16 +2,16 @@ import CephWire
 import Protocol
 import Wire
 
-/// Ceph's clients that follow the cluster's log, such as `ceph -w`, and what they have of it. Each line is a version.
+/// The Ceph clients that follow the cluster log, such as `ceph -w`, and their positions in it. Each line is a version.
 struct CephLogFollowers {
     private struct Follower {
         var level: LogLine.Level
-        /// The first version that it does not have; 0 for one that begins.
+        /// The first version that it does not have; 0 for a new subscriber.
         var next: UInt64
     }
 
     /// New lines for a client, and the version that it has with them.
-    struct News {
+    struct LogUpdate {
         var session: SessionID
         var lines: [CephLogLine]
         var version: UInt64
@@ -19,14 +19,14 @@ struct CephLogFollowers {
 
     private var followers: [SessionID: Follower] = [:]
 
-    /// By the names of what clients subscribe to.
+    /// Log levels by subscription name.
     private static let levels: [String: LogLine.Level] = [
         "log-debug": .debug, "log-info": .info, "log-sec": .warning, "log-warn": .warning, "log-error": .error,
     ]
 
     var sessions: [SessionID] { followers.keys.sorted() }
 
-    /// False for something else than the log.
+    /// Returns false if the subscription is not for the log.
     mutating func add(_ session: SessionID, _ subscription: CephMonitorRequest.Subscription) -> Bool {
         guard let level = Self.levels[subscription.name] else { return false }
         followers[session] = Follower(level: level, next: subscription.start)
@@ -35,15 +35,16 @@ struct CephLogFollowers {
 
     mutating func remove(_ session: SessionID) { followers[session] = nil }
 
-    /// What each client does not have yet of all lines. One that begins gets the newest, and so sees that it is heard.
-    mutating func news(_ lines: [LogLine]) -> [News] {
+    /// The lines that each client does not have yet. A new subscriber gets the newest line, which confirms its
+    /// subscription.
+    mutating func news(_ lines: [LogLine]) -> [LogUpdate] {
         let version = lines.last.map { $0.number + 1 } ?? 0
         return sessions.compactMap { session in
             guard let follower = followers[session], version >= follower.next else { return nil }
             followers[session]?.next = version + 1
             let known = lines.filter { $0.level.rawValue >= follower.level.rawValue }
             let new = follower.next == 0 ? known.suffix(1) : known.filter { $0.number + 1 >= follower.next }[...]
-            return new.isEmpty ? nil : News(session: session, lines: new.map(CephLogLine.init), version: version)
+            return new.isEmpty ? nil : LogUpdate(session: session, lines: new.map(CephLogLine.init), version: version)
         }
     }
 }

@@ -3,16 +3,16 @@ import ClusterMap
 import SecureTransport
 import Wire
 
-/// Login tickets, by which one of Ceph's clients shows to any monitor that a number is its own.
+/// Login tickets, with which a Ceph client proves to any monitor that it owns a global id.
 ///
-/// A client may need its ticket after days, when the keys of other tickets have long been replaced. So the entity and
-/// the number are signed with keys that last: those of the monitors and of the administrator, who can read all keys
-/// anyway. The ticket is a list of these signatures. One is enough, so it outlasts the replacement of some keys.
+/// A client may need its ticket after days, when the keys of other tickets have long been rotated. So the entity and
+/// the id are signed with long-lived keys: those of the monitors and of the administrator, who can read all keys
+/// anyway. The ticket is a list of these signatures. One is enough, so it survives the replacement of some keys.
 package struct CephLoginTickets {
     private let keys: [Secret]
     private let isRequired: Bool
 
-    /// Bytes of a signature. Linux has less than 500 bytes for its whole login.
+    /// The size of a signature in bytes. The Linux kernel client has less than 500 bytes for its whole login.
     private static let size = 16
 
     /// The tickets of the monitor with this name.
@@ -33,7 +33,7 @@ package struct CephLoginTickets {
         }
     }
 
-    /// Whether a client of an entity that shows this ticket may have the number.
+    /// Whether this ticket entitles a client of the entity to the id.
     package func isOwner(_ entity: String, of number: UInt64, showing ticket: Bytes) -> Bool {
         guard isRequired else { return true }
         let expected = signatures(entity, number)

@@ -6,21 +6,21 @@ import ClusterMap
 import Protocol
 import Wire
 
-/// Ceph's clients of a monitor: what they follow, and what they have asked. Each monitor tells them the map itself. Commands go to the one
-/// that leads, as those of our clients do.
+/// The Ceph clients of a monitor, with their subscriptions and pending requests. Each monitor sends them the map
+/// itself. Commands go to the leader, like those of native clients.
 ///
-/// Its owner does what the methods return, in order.
+/// The owner performs the returned actions in order.
 package struct CephPeers {
     package enum Action {
         case send(CephMessage, SessionID)
-        /// Has the monitor that leads answer a command.
+        /// Forwards a command to the leader.
         case ask(CommandRequest, SessionID)
     }
 
     private typealias Subscription = CephMonitorRequest.Subscription
 
-    /// What a client waits for, with the number of its message.
-    private enum Question {
+    /// The kind of reply that a client waits for.
+    private enum RequestKind {
         case command(String, CephCommand, isTold: Bool)
         case version(handle: UInt64)
         /// Of one pool, or of all disks.
@@ -28,11 +28,11 @@ package struct CephPeers {
         case ping
         case poolStatistics([Name])
         case pool
-        /// In which epoch a pool was changed, for a monitor that does not lead.
+        /// The epoch in which a pool was changed. Only a monitor that does not lead has to ask.
         case poolEpoch(SnapID?)
 
-        /// What the monitor that leads knows the question by. It remembers its answers: one that a client asks again, on another
-        /// connection, has the same number, and no other has it.
+        /// The number by which the leader knows the request, and caches its reply. A request that a client resends on
+        /// another connection has the same number, and no other request has it.
         func number(_ tid: UInt64) -> UInt64 {
             let (sort, count): (UInt64, UInt64) =
                 switch self {
@@ -48,17 +48,17 @@ package struct CephPeers {
         }
     }
 
-    private struct Asked {
-        var question: Question
+    private struct PendingRequest {
+        var question: RequestKind
         var tid: UInt64
         var request: CommandRequest
     }
 
     private struct Client {
         let client: CephClient
-        /// What it follows, by name.
+        /// Its subscriptions, by name.
         var follows: [String: Subscription] = [:]
-        var asked: [UInt64: Asked] = [:]
+        var asked: [UInt64: PendingRequest] = [:]
         /// The settings that it was sent last; nil unless it follows them.
         var settings: [String: String]?
     }
@@ -66,18 +66,17 @@ package struct CephPeers {
     private let identity: MonitorIdentity
     private var map: OSDMap
     private var maps = CephMaps()
-    /// The epoch in which this monitor has seen the monitors change last.
+    /// The epoch in which this monitor last saw the set of monitors change.
     private var monitorsSince: Epoch
     private var clients: [SessionID: Client] = [:]
     private var log = CephLogFollowers()
     private var records: MonitorRecords
     private var settings: CephClientSettings
 
-    /// A client that waits for more has lost count.
-    private static let questions = 1024
+    /// The most pending requests of one client.
+    private static let requestLimit = 1024
     private static let epochWords = ["osd", "stat"]
 
-    /// Nobody is connected to the monitor.
     package init(_ identity: MonitorIdentity, _ map: OSDMap, records: MonitorRecords = MonitorRecords()) {
         (self.identity, self.map, monitorsSince) = (identity, map, map.epoch)
         self.records = records
@@ -96,7 +95,7 @@ package struct CephPeers {
         log.remove(session)
     }
 
-    /// As whom the monitor that leads knows a client; nil when it is gone.
+    /// The identity under which the leader knows a client; nil when the client is gone.
     func peer(_ session: SessionID) -> MonitorPeer? {
         clients[session].map { client in
             MonitorPeer(
@@ -105,7 +104,7 @@ package struct CephPeers {
         }
     }
 
-    /// All commands of a client that are not answered, in order: another monitor leads, or is heard again.
+    /// A client's unanswered commands, in order. They are resent when the leader changes or becomes reachable again.
     func unanswered(_ session: SessionID) -> [CommandRequest] {
         clients[session]?.asked.sorted { $0.key < $1.key }.map(\.value.request) ?? []
     }
@@ -118,16 +117,16 @@ package struct CephPeers {
 
     // MARK: Settings
 
-    /// The records are these now, after these changes.
+    /// Adopts the records that result from these changes.
     package mutating func follow(_ next: MonitorRecords, after changes: [RecordChange]) -> [Action] {
         records = next
         guard changes.contains(where: { MonitorRecords.isSetting($0.key) }) else { return [] }
         settings = CephClientSettings(next)
         let followers = clients.filter { $0.value.settings != nil }.keys.sorted()
-        return followers.flatMap { tellSettings($0, ifChanged: true) }
+        return followers.flatMap { sendSettings($0, ifChanged: true) }
     }
 
-    private mutating func tellSettings(_ session: SessionID, ifChanged: Bool) -> [Action] {
+    private mutating func sendSettings(_ session: SessionID, ifChanged: Bool) -> [Action] {
         guard let client = clients[session] else { return [] }
         let values = settings.values(for: client.client.entity)
         if ifChanged, values == client.settings { return [] }
@@ -137,23 +136,24 @@ package struct CephPeers {
 
     // MARK: Maps
 
-    /// Another epoch is decided.
+    /// Adopts a newly committed epoch.
     package mutating func follow(_ next: OSDMap, _ increment: OSDMap.Increment?) -> [Action] {
         guard next.epoch > map.epoch else { return [] }
         if next.monitors != map.monitors { monitorsSince = next.epoch }
         map = next
         maps.follow(next, increment)
         return clients.keys.sorted().flatMap { session in
-            (clients[session]?.follows ?? [:]).sorted { $0.key < $1.key }.flatMap { tell(session, $0.value) }
+            (clients[session]?.follows ?? [:]).sorted { $0.key < $1.key }.flatMap { sendMap(session, $0.value) }
         }
     }
 
-    /// What a client follows, if it does not have the newest version; else it waits for one that is to come. A client that has lost an OSD
-    /// asks once for the next map, often before the monitors have decided on it, and never again.
-    private mutating func tell(_ session: SessionID, _ subscription: Subscription) -> [Action] {
+    /// Sends a subscribed map if the client lacks its newest version. Otherwise the subscription waits for the next
+    /// version. A client that has lost an OSD requests the next map only once, often before the monitors have committed
+    /// it.
+    private mutating func sendMap(_ session: SessionID, _ subscription: Subscription) -> [Action] {
         let name = subscription.name
         // Every client may know its settings and the monitors.
-        if name == "config" { return tellSettings(session, ifChanged: false) }
+        if name == "config" { return sendSettings(session, ifChanged: false) }
         guard let version = newest(name) else { return [] }
         guard version >= subscription.start, name == "monmap" || mayRead(session) else {
             clients[session]?.follows[name] = subscription
@@ -180,7 +180,7 @@ package struct CephPeers {
         }
     }
 
-    /// This monitor's place among those that clients are told.
+    /// This monitor's rank in the monitor map that clients get.
     var rank: Int64 { Int64(map.monitors.firstIndex { $0.name == identity.name } ?? 0) }
 
     /// The client must find this monitor under the address that it has dialed, whichever that was.
@@ -195,16 +195,16 @@ package struct CephPeers {
             CephMonitorMap(cluster: map.cluster, epoch: monitorsSince.rawValue, monitors: monitors), tid: tid)
     }
 
-    /// The manager is where the client has found this monitor.
+    /// The manager has the address at which the client reached this monitor.
     private func managerMap(for session: SessionID) -> CephMessage? {
         guard let dialed = clients[session]?.client.dialed else { return nil }
         let address = CephAddress(.second, dialed.host, port: dialed.port, nonce: CephManager.nonce)
         return CephManager.map(identity.name, at: address, epoch: 1)
     }
 
-    /// Sends new lines of the log to those who follow it, and may read it. To be called with each epoch, and after a
+    /// Sends new log lines to the subscribers that may read them. Must be called with each epoch, and after a
     /// subscription.
-    package mutating func tellLog(in records: MonitorRecords) -> [Action] {
+    package mutating func sendLog(in records: MonitorRecords) -> [Action] {
         for session in log.sessions {
             guard let proven = clients[session]?.client.proven else { continue }
             let isAllowed = records.capabilities(of: proven).allowsCommand("log last", [:], needing: .read)
@@ -218,7 +218,7 @@ package struct CephPeers {
 
     // MARK: Requests
 
-    /// A client asks something. `leads` says that this monitor knows the newest epoch.
+    /// Handles a client's request. `leads` is true if this monitor knows the newest epoch.
     package mutating func received(_ message: CephMessage, from session: SessionID, leads: Bool) throws(WireError)
         -> [Action]
     {
@@ -228,7 +228,7 @@ package struct CephPeers {
         case .ping: return try ask(.ping, tid, session, ["health"])
         case .getMonitorMap: return [.send(monitorMap(for: session, tid: tid), session)]
         case .subscribe(let subscriptions):
-            return subscriptions.flatMap { log.add(session, $0) ? [] : tell(session, $0) }
+            return subscriptions.flatMap { log.add(session, $0) ? [] : sendMap(session, $0) }
         case .getVersion(let name, let handle):
             guard name == "osdmap", !leads, mayRead(session) else {
                 return [.send(CephMonitorAnswer.version(newest(name) ?? 0, handle: handle, tid: tid), session)]
@@ -248,15 +248,15 @@ package struct CephPeers {
         }
     }
 
-    /// Clients have some things done by a manager. Told that it knows no such command, they do them themselves.
+    /// Clients delegate some tasks to a manager. If it does not know the command, they do the task themselves.
     private mutating func receivedByManager(
         _ message: CephMessage, from session: SessionID
     ) throws(WireError) -> [Action] {
-        // All else that they send to it are reports, which need no answer.
+        // All other messages to the manager are reports, which need no reply.
         guard message.kind == CephMessage.Kind.managerCommand.rawValue else { return [] }
         let text = try CephManager.command(message), words = CephCommand.words(of: text)
         guard CephCommand.isForManager(words) else {
-            // Programs look for exactly this.
+            // Clients look for exactly this text.
             let refusal = "No handler found for '\(words)'"
             return [.send(CephManager.answer(Errno.invalid, refusal, tid: message.tid), session)]
         }
@@ -273,7 +273,7 @@ package struct CephPeers {
         } catch {
             return [.send(Self.answer(text, isTold, Errno.invalid, error.description, .empty, tid), session)]
         }
-        let question = Question.command(text, command, isTold: isTold)
+        let question = RequestKind.command(text, command, isTold: isTold)
         return try ask(question, tid, session, command.words, command.arguments, input: input)
     }
 
@@ -309,15 +309,15 @@ package struct CephPeers {
     }
 
     private mutating func ask(
-        _ question: Question, _ tid: UInt64, _ session: SessionID, _ words: [String],
+        _ question: RequestKind, _ tid: UInt64, _ session: SessionID, _ words: [String],
         _ arguments: [String: String] = [:], input: Bytes = .empty
     ) throws(WireError) -> [Action] {
-        guard let client = clients[session], client.asked.count < Self.questions else {
-            throw WireError("more than \(Self.questions) questions at a time")
+        guard let client = clients[session], client.asked.count < Self.requestLimit else {
+            throw WireError("more than \(Self.requestLimit) questions at a time")
         }
         let number = question.number(tid)
         let request = CommandRequest(number: number, words: words, arguments: arguments, input: input)
-        clients[session]?.asked[number] = Asked(question: question, tid: tid, request: request)
+        clients[session]?.asked[number] = PendingRequest(question: question, tid: tid, request: request)
         return [.ask(request, session)]
     }
 
@@ -330,7 +330,7 @@ package struct CephPeers {
         return CephMonitorAnswer.command(text, errno: errno, message: message, output: output, tid: tid)
     }
 
-    /// The monitor that leads has answered.
+    /// Handles the leader's reply.
     package mutating func answered(_ reply: CommandReply, on session: SessionID, leads: Bool) throws(WireError)
         -> [Action]
     {
@@ -344,7 +344,7 @@ package struct CephPeers {
         case .version(let handle):
             answer = CephMonitorAnswer.version(UInt64(try reply.epoch.rawValue), handle: handle, tid: tid)
         case .space(let pool):
-            // The answer has no place for an error. Ceph, too, gives none to a client without the right.
+            // The reply has no error field. Ceph does not reply to a client without permission either.
             guard reply.errno == 0 else { return [] }
             answer = try SpaceReport(json: reply.output).message(for: pool, of: map.cluster, tid: tid)
         case .ping:
