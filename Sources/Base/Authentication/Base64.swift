@@ -15,14 +15,14 @@ package enum Base64 {
         for start in stride(from: 0, to: input.count, by: 3) {
             let part = input[start..<min(start + 3, input.count)]
             let word = part.reduce(UInt32(0)) { $0 << 8 | UInt32($1) } << (8 * UInt32(3 - part.count))
-            for place in 0..<4 {
-                text.append(place <= part.count ? digits[Int(word >> (18 - 6 * UInt32(place)) & 63)] : padding)
+            for position in 0..<4 {
+                text.append(position <= part.count ? digits[Int(word >> (18 - 6 * UInt32(position)) & 63)] : padding)
             }
         }
         return String(decoding: text, as: UTF8.self)
     }
 
-    /// Nil for what `encode` would not have written.
+    /// Nil for text that `encode` would not produce.
     package static func decode(_ text: String) -> Bytes? {
         let input = Array(text.utf8)
         guard input.count % 4 == 0 else { return nil }

@@ -12,7 +12,7 @@ public struct Capabilities: Hashable, Sendable {
     /// Bytes of the longest text for a service.
     public static let textLimit = 4096
 
-    /// Capabilities with these texts. An invalid text allows nothing: `check` says why.
+    /// An invalid text allows nothing; `check` reports why.
     public init(_ texts: [Service: String]) {
         self.texts = texts
         monitor = texts[.monitor].flatMap { try? CapabilityParser.monitor($0) } ?? []
@@ -89,7 +89,7 @@ public struct MonitorRights: OptionSet, Hashable, Sendable {
     public static let write = MonitorRights(rawValue: 2)
     /// To see keys, and with `write` to change them.
     public static let execute = MonitorRights(rawValue: 4)
-    /// To act as the OSD that it is, and to get the keys of tickets.
+    /// To act as the OSD that the entity names, and to get the service keys for tickets.
     public static let serve = MonitorRights(rawValue: 8)
     /// Everything.
     public static let all = MonitorRights(rawValue: 15)

@@ -57,10 +57,10 @@ struct CapabilityParser {
             }
             return [grant]
         }
-        let place = position
+        let mark = position
         let rights = word()
         if rights == "*" || rights == "all" { return [MonitorGrant(rights: .all)] }
-        guard let rights = Self.letters(rights) else { throw stopped(at: place) }
+        guard let rights = Self.letters(rights) else { throw stopped(at: mark) }
         let known: [(Character, MonitorRights)] = [("r", .read), ("w", .write), ("x", .execute)]
         return [MonitorGrant(rights: known.reduce(into: []) { if rights.contains($1.0) { $0.formUnion($1.1) } })]
     }
@@ -87,7 +87,7 @@ struct CapabilityParser {
     }
 
     private mutating func osdRights() throws(AuthenticationError) -> OSDRights {
-        let place = position
+        let mark = position
         let first = word()
         if first == "*" || first == "all" { return .all }
         var rights: OSDRights = []
@@ -96,11 +96,11 @@ struct CapabilityParser {
             if letters.contains("w") { rights.formUnion([.write, .register]) }
             if letters.contains("x") { rights.formUnion([.classRead, .classWrite, .register]) }
         } else {
-            position = place
+            position = mark
         }
         if accept("class-read") { rights.insert(.classRead) }
         if accept("class-write") { rights.formUnion([.classWrite, .register]) }
-        guard !rights.isEmpty else { throw stopped(at: place) }
+        guard !rights.isEmpty else { throw stopped(at: mark) }
         return rights
     }
 
@@ -131,18 +131,18 @@ struct CapabilityParser {
 
     /// Consumes the next word if it is the expected one.
     private mutating func accept(_ expected: String) -> Bool {
-        let place = position
+        let mark = position
         if word() == expected { return true }
-        position = place
+        position = mark
         return false
     }
 
     /// The name before an equals sign.
     private mutating func argument() -> String? {
-        let place = position
+        let mark = position
         let name = word()
         if !name.isEmpty, position < text.count, text[position] == "=" { return name }
-        position = place
+        position = mark
         return nil
     }
 
@@ -156,16 +156,16 @@ struct CapabilityParser {
         mayHaveSign: Bool = false, mayBeEmpty: Bool = false
     ) throws(AuthenticationError) -> String {
         skipSpaces()
-        let place = position
+        let mark = position
         if mayHaveSign, position < text.count, text[position] == "=" { position += 1 }
         skipSpaces()
         guard position < text.count, text[position] == "\"" || text[position] == "'" else {
             let value = word()
-            guard !value.isEmpty else { throw stopped(at: place) }
+            guard !value.isEmpty else { throw stopped(at: mark) }
             return value
         }
         guard let end = text[(position + 1)...].firstIndex(of: text[position]), mayBeEmpty || end > position + 1 else {
-            throw stopped(at: place)
+            throw stopped(at: mark)
         }
         defer { position = end + 1 }
         return String(text[(position + 1)..<end])
@@ -173,9 +173,9 @@ struct CapabilityParser {
 
     // MARK: Errors
 
-    /// In the words of `ceph`.
-    private func stopped(at place: Int) -> AuthenticationError {
-        let rest = String(text[place...].drop(while: \.isWhitespace))
+    /// Uses the same wording as `ceph`.
+    private func stopped(at mark: Int) -> AuthenticationError {
+        let rest = String(text[mark...].drop(while: \.isWhitespace))
         let found = rest.isEmpty ? "the end" : "'\(rest.prefix(80))'"
         return AuthenticationError(
             "\(service.word) capability parse failed, stopped at \(found) of '\(String(text).prefix(200))'")

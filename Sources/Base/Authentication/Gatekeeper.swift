@@ -7,14 +7,13 @@ public enum Service: UInt8, Sendable, CaseIterable {
     case osd = 2
 }
 
-/// What an initiator shows to authenticate. The label is sent to the peer, the secret never is: the ends prove to each
-/// other that they have it.
+/// The credential with which an initiator authenticates. The label is sent to the peer, but the secret never is: each
+/// end only proves that it has the secret.
 public struct Credential: Sendable {
     /// The name of an entity, for monitors, or a ticket that a monitor has sealed.
     public var label: Bytes
     public var secret: Secret
 
-    /// A credential with these values.
     public init(label: Bytes, secret: Secret) {
         self.label = label
         self.secret = secret
@@ -29,7 +28,6 @@ public struct AuthenticatedPeer: Hashable, Sendable {
     /// The generation of the key with which its ticket was sealed; nil for a peer without a ticket.
     public var generation: UInt64?
 
-    /// A peer with these values.
     public init(entity: String, capabilities: Capabilities, generation: UInt64? = nil) {
         self.entity = entity
         self.capabilities = capabilities
@@ -43,10 +41,9 @@ public struct Admission: Sendable {
     public var secret: Secret
     /// The identity that the peer then has.
     public var peer: AuthenticatedPeer
-    /// The only number under which the peer may appear, if it is one of Ceph's clients and its ticket says so.
+    /// For a Ceph client whose ticket has a client number: the only number that the peer may use.
     public var clientNumber: UInt64?
 
-    /// An admission with these values.
     public init(secret: Secret, peer: AuthenticatedPeer) {
         self.secret = secret
         self.peer = peer
@@ -55,16 +52,15 @@ public struct Admission: Sendable {
 
 /// Decides for a messenger which peers are admitted. Confined to the messenger's event loop.
 public protocol Gatekeeper: AnyObject, SendableMetatype {
-    /// What this end shows to a peer of that service; nil when it has no credential, and connects without
-    /// authentication.
+    /// The credential for a peer of that service. Nil to connect without authentication.
     func credential(for service: Service) -> Credential?
-    /// The same for the one at an address, as in `10.0.0.1:6789`.
+    /// The credential for the peer at an address, such as `10.0.0.1:6789`.
     func credential(for service: Service, at address: String) -> Credential?
-    /// Whom a label belongs to, as far as it is valid now; nil refuses it.
+    /// The owner of a label that is currently valid. Nil rejects the peer.
     func admission(for label: Bytes) -> Admission?
-    /// True when peers of this host may connect without authentication, which is so until authentication is enabled.
+    /// Whether peers on this host may connect without authentication. True until authentication is enabled.
     var admitsUnproven: Bool { get }
-    /// False when the credential of a connected peer has expired: the peer has to reconnect, and show a newer one.
+    /// False when the credential of a connected peer has expired: the peer has to reconnect, with a newer one.
     func isStillValid(_ peer: AuthenticatedPeer) -> Bool
 }
 

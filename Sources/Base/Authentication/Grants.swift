@@ -73,7 +73,7 @@ struct MonitorGrant: Hashable, Sendable {
     var arguments: [String: String] = [:]
     /// The first word of commands that are all allowed.
     var family: String?
-    /// True if the command may not name an address alone.
+    /// True if the command may not name an address without a nonce.
     var needsNonce = false
 
     func names(_ words: String, _ given: [String: String]) -> Bool {
@@ -88,7 +88,7 @@ struct MonitorGrant: Hashable, Sendable {
         !text.hasPrefix("client.") && !text.contains("/") && text.contains { $0 == "." || $0 == ":" }
     }
 
-    /// In Ceph, one command with two names makes all changes of single entries of the blocklist.
+    /// Ceph adds and removes blocklist entries with a single command, which has two names.
     private static func formsOfCeph(_ words: String, _ given: [String: String]) -> [(String, [String: String])] {
         let parts = words.split(separator: " ").map(String.init)
         guard parts.starts(with: ["osd", "blocklist"]), let action = parts.last, action == "add" || action == "rm"

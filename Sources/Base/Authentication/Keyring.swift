@@ -14,7 +14,6 @@ public struct Keyring: Hashable, Sendable {
         /// By the word for the service: `mon`, `osd`.
         public var capabilities: [String: String]
 
-        /// An entry with these values.
         public init(name: EntityName, secret: Secret?, capabilities: [String: String] = [:]) {
             self.name = name
             self.secret = secret
@@ -28,7 +27,6 @@ public struct Keyring: Hashable, Sendable {
     /// Bytes of the largest file that is read.
     public static let sizeLimit = 16 << 20
 
-    /// A keyring with these entries.
     public init(_ entries: [Entry] = []) { self.entries = entries }
 
     /// The entry of an entity.
@@ -141,7 +139,6 @@ public struct Keyring: Hashable, Sendable {
 public struct AuthenticationError: Error, Hashable, CustomStringConvertible {
     public let description: String
 
-    /// An error with this line.
     public init(_ description: String) { self.description = description }
 }
 

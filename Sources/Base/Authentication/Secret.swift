@@ -6,7 +6,7 @@ public struct Secret: Hashable, Sendable, CustomStringConvertible {
     public let bytes: Bytes
     /// When it was created, according to its text: seconds since 1970, and nanoseconds.
     public let made: Moment
-    /// What Ceph's clients encrypt with it. Our own protocol uses only the bytes.
+    /// The cipher that Ceph's clients use with this key. Our own protocol uses only the bytes.
     public let cipher: Cipher
 
     /// The types of keys, with Ceph's numbers and names.
@@ -28,7 +28,6 @@ public struct Secret: Hashable, Sendable, CustomStringConvertible {
         public var seconds: UInt32
         public var nanoseconds: UInt32
 
-        /// A moment with these values.
         public init(seconds: UInt32 = 0, nanoseconds: UInt32 = 0) {
             self.seconds = seconds
             self.nanoseconds = nanoseconds
@@ -37,7 +36,7 @@ public struct Secret: Hashable, Sendable, CustomStringConvertible {
 
     /// Bytes of the secrets that are created here.
     public static let standardSize = 32
-    /// Of those of clients: Ceph's kernel module takes no others.
+    /// Bytes of a client's secret. Ceph's kernel module accepts no other size.
     public static let clientSize = 16
 
     /// A secret of 16 to 64 bytes, and of at least 32 for `aes256k`; nil for any other number.

@@ -1,7 +1,7 @@
 import Wire
 
 /// A monitor's statement to a service: the identity of an entity, what it may do there, and the secret with which it
-/// proves that identity. A ticket is sent sealed, so only the service can read it, and nobody can change it.
+/// proves that identity. A ticket is sent sealed, so only the service can read it, and it cannot be modified.
 public struct Ticket: Hashable, Sendable {
     public var entity: EntityName
     /// What it may do at the service, according to the monitors.
@@ -11,7 +11,6 @@ public struct Ticket: Hashable, Sendable {
     /// The number that the monitors gave to one of Ceph's clients. Nil for other clients, and below `FormatLevel` 3.
     public var clientNumber: UInt64?
 
-    /// A ticket with these values.
     public init(entity: EntityName, capability: String, secret: Secret) {
         self.entity = entity
         self.capability = capability

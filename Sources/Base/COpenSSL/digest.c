@@ -32,7 +32,7 @@ int nacre_digest_finish(nacre_digest *digest, uint8_t *bytes) {
 }
 
 int nacre_hmac(int kind, const uint8_t *key, size_t key_count, const uint8_t *bytes, size_t count, uint8_t *code) {
-  // Without memory for a key it would go on with the one before.
+  // With a null key, OpenSSL would reuse the previous key.
   static const uint8_t none[1];
   if (key_count > INT_MAX) return 0;
   return HMAC(method(kind), key_count ? key : none, (int)key_count, bytes, count, code, NULL) != NULL;

@@ -18,7 +18,7 @@ struct nacre_tls {
     size_t unused;
     uint8_t *output;
     size_t output_count, output_room;
-    // What an initiator shows.
+    // An initiator's label and key.
     uint8_t *label;
     size_t label_count;
     uint8_t key[64];
@@ -193,7 +193,7 @@ nacre_tls_context *nacre_tls_context_new(int is_acceptor, int is_lenient) {
     SSL_CTX *context = method ? SSL_CTX_new(is_acceptor ? TLS_server_method() : TLS_client_method()) : NULL;
     if (!context) return NULL;
     SSL_CTX_set_min_proto_version(context, is_lenient ? TLS1_2_VERSION : TLS1_3_VERSION);
-    // Every connection proves everything again: no tickets, no resumption, no data before the handshake is done.
+    // Every connection authenticates in full: no tickets, no resumption, no data before the handshake is done.
     SSL_CTX_set_options(
         context, SSL_OP_NO_TICKET | SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION | SSL_OP_CIPHER_SERVER_PREFERENCE);
     SSL_CTX_set_num_tickets(context, 0);
@@ -201,11 +201,11 @@ nacre_tls_context *nacre_tls_context_new(int is_acceptor, int is_lenient) {
     // Idle connections keep no buffers.
     SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
     SSL_CTX_set_dh_auto(context, 1);
-    // An initiator that trusts no authority accepts no certificate. Without this, it would accept any certificate in
-    // place of the key's proof.
+    // An initiator that trusts no authority accepts no certificate. Without this, it would accept any certificate
+    // instead of authentication by key.
     if (!is_acceptor) SSL_CTX_set_verify(context, SSL_VERIFY_PEER, NULL);
     SSL_CTX_set_alpn_select_cb(context, choose_protocol, NULL);
-    // For version 1.2, only ciphers that keep earlier secrets when a key is lost later.
+    // For version 1.2, only ciphers with forward secrecy.
     int is_set = is_lenient ? SSL_CTX_set_cipher_list(
                                   context, "ECDHE+AESGCM:ECDHE+CHACHA20:DHE+AESGCM:kECDHEPSK+CHACHA20:kDHEPSK+AESGCM:"
                                            "kECDHEPSK+AES:!aNULL:!SHA1")
@@ -424,7 +424,7 @@ int nacre_tls_why(const nacre_tls *tls, char *text, size_t room) {
         return -1;
     case SSL_R_BINDER_DOES_NOT_VERIFY:
     case SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE:
-    // An acceptor without a certificate gives this error when it was shown no key.
+    // An acceptor without a certificate gives this error when the peer offered no key.
     case SSL_R_NO_SUITABLE_SIGNATURE_ALGORITHM: return -1;
     // Alerts of the peer.
     default: return reason > SSL_AD_REASON_OFFSET ? reason - SSL_AD_REASON_OFFSET : 0;
@@ -432,7 +432,7 @@ int nacre_tls_why(const nacre_tls *tls, char *text, size_t room) {
 }
 
 void nacre_tls_context_why(char *text, size_t room) {
-    // The first error says most: the later ones only say which functions passed it on.
+    // The first error is the most specific: later ones only name the functions that passed it on.
     describe(ERR_peek_error(), text, room);
     ERR_clear_error();
 }

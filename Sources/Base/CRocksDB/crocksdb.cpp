@@ -1,5 +1,5 @@
-// What is used of RocksDB. The library is loaded when it is first needed: linked to the program it would take 8 ms of every
-// start, and most commands open no store.
+// The functions of RocksDB that are used. The library is loaded when it is first needed: linking it would add 8 ms to
+// every start, and most commands open no store.
 #include "CRocksDB.h"
 
 #include <dlfcn.h>
@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-// Those of Debian 12 and 13. Both have the functions below alike, and read what the other has written.
+// The libraries of Debian 12 and 13. Both have the same functions below, and each reads the other's files.
 static const char *const library_names[] = {"librocksdb.so.7.8", "librocksdb.so.9.10"};
 
 static void *open_library() {
@@ -26,7 +26,7 @@ static void *find(const char *function) {
     exit(ELIBACC);
 }
 
-// A function of the library: the same, found at the first call.
+// Defines a function with the name of the library's function, which it finds at the first call.
 #define CALL(result, name, parameters, arguments) \
     result name parameters { \
         static decltype(&name) const there = reinterpret_cast<decltype(&name)>(find(#name)); \

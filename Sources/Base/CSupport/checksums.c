@@ -3,7 +3,7 @@
 #include <pthread.h>
 #include <string.h>
 
-// Eight bytes at a time: a table for each of them says what it comes to behind the others. Both checksums go by 64 bits, where the
+// Processes eight bytes at a time, with one table for each byte position. Both checksums use a 64-bit state; the
 // shorter one leaves the upper half empty.
 typedef uint64_t tables[8][256];
 static tables short_tables, long_tables;

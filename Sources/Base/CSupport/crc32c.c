@@ -90,7 +90,7 @@ static const struct factors over_2048 = {0xdcb17aa4, 0xb9e02b86};
 static const struct factors over_512 = {0x740eef02, 0x9e4addf8};
 static const struct factors over_128 = {0xf20c0dfe, 0x14cd00bd6};
 
-// Processors have such registers of 512 bits too, but memory is no faster than these.
+// Processors also have 512-bit registers, but these already keep up with memory.
 #define WIDE __attribute__((target("sse4.2,pclmul,avx2,vpclmulqdq")))
 
 WIDE static inline __m256i fold_wide(__m256i value, __m256i factors, __m256i next) {
@@ -115,7 +115,7 @@ WIDE static uint32_t crc_by_folding(uint32_t state, const uint8_t *p, size_t n) 
     parts[0] = _mm256_xor_si256(parts[0], _mm256_zextsi128_si256(_mm_cvtsi32_si128((int)state)));
     __m256i factors = twice(over_2048);
     for (p += 256, n -= 256; n >= 256; p += 256, n -= 256) {
-        // The processor does not look ahead across pages.
+        // The hardware prefetcher does not cross pages.
         for (int k = 0; k < 4; k++) _mm_prefetch((const char *)p + 2048 + 64 * k, _MM_HINT_T0);
         for (int k = 0; k < 8; k++) {
             parts[k] = fold_wide(parts[k], factors, _mm256_loadu_si256((const __m256i *)(p + 32 * k)));

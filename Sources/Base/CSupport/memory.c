@@ -7,7 +7,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-// Programs that are linked with tcmalloc have it; tests are not.
+// Present in programs that are linked with tcmalloc; tests are not.
 extern void MallocExtension_ReleaseFreeMemory(void) __attribute__((weak));
 
 // Unmaps code of the program and its libraries, much of which was only needed for starting. Code that runs again is

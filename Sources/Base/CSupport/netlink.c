@@ -31,7 +31,7 @@ int nacre_netlink_join(int fd, uint32_t group) {
     return setsockopt(fd, SOL_NETLINK, NETLINK_ADD_MEMBERSHIP, &group, sizeof group);
 }
 
-// What the asking process reports: why there is no answer, or 0 and the answer.
+// Reports the helper process's result: an errno, or 0 and the answer.
 static void tell(int result, int failure, void *answer, size_t length) {
     struct iovec parts[] = {{&failure, sizeof failure}, {answer, length}};
     _exit(writev(result, parts, 2) < 0);
@@ -57,7 +57,7 @@ static uint16_t family(const void *answer, ssize_t length) {
     return 0;
 }
 
-// Does the errand, as far as it still makes sense. -1 with errno.
+// Sends the message unless it is obsolete. -1 with errno.
 static ssize_t run(const struct nacre_errand *errand, int result, void *answer, size_t room) {
     if (errand->question) {
         if (write(errand->file, errand->question, errand->question_length) < 0) return -1;

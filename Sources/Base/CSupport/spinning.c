@@ -116,7 +116,7 @@ int nacre_after_reading(void (*body)(void *), void *context) {
 }
 
 // SwiftNIO asserts that it still wants the first event of a batch, but a reader may have paused another connection. So
-// an event of no descriptor comes first. If the last event must make room, epoll reports it again.
+// an event of no descriptor comes first. If the last event has to be dropped for it, epoll reports it again.
 static int begin_with_blank(struct epoll_event *events, int count, int limit) {
     if (count == limit) count--;
     memmove(events + 1, events, (size_t)count * sizeof *events);

@@ -5,10 +5,11 @@ import Synchronization
 /// others have filled the rest.
 ///
 /// RocksDB must never meet a full file system: Debian's build has assertions, and one of them ends the process if a
-/// small file cannot be written. So each writer asks first (`require`), and the file gives up what is missing.
+/// small file cannot be written. So each writer reserves space first (`require`), and the file shrinks by what is
+/// missing.
 ///
-/// Other stores on the file system do the same. What they have asked for is theirs until it is written: this store uses
-/// it neither for its writes nor for its file.
+/// Other stores on the file system do the same. The space that they reserve is theirs until it is written: this store
+/// uses it neither for its writes nor for its file.
 ///
 /// May be used by several threads.
 package final class Ballast: Sendable {
@@ -16,7 +17,7 @@ package final class Ballast: Sendable {
         var size: Int
         /// The size that the file should have.
         var target = 0
-        /// A writer is about to use the space that it asked for, so it must not be taken back.
+        /// A writer is about to use its reserved space, so the ballast must not grow into it.
         var isAwaited = false
     }
 
@@ -25,7 +26,7 @@ package final class Ballast: Sendable {
     private let claims: SpaceClaims
     private let state: Mutex<State>
 
-    /// Space besides what is asked for: for names, the manifest and the options.
+    /// Extra space beyond each reservation: for file names, the manifest and the options.
     static let margin = 256 << 10
     /// The file shrinks by multiples of this, since only whole blocks of the file system become free.
     private static let step = 64 << 10
@@ -40,15 +41,15 @@ package final class Ballast: Sendable {
         state = Mutex(State(size: size, target: size))
     }
 
-    /// Bytes that the file system has left, not counting the ballast and what other stores are about to write; nil when
-    /// it does not say.
+    /// Bytes that the file system has left, not counting the ballast and what other stores are about to write; nil if
+    /// unknown.
     var available: Int? {
         // The claims are read last: a store that frees space for a table has claimed it before.
         free.map { max(0, $0 - claims.others) }
     }
 
     /// Waits briefly until this much is available, as it must be after files were removed. A child process that was
-    /// just forked has them open until it runs another program. After that, their space goes to whoever asks first.
+    /// just forked keeps them open until it executes another program. After that, any store may claim their space.
     func wait(for bytes: Int) {
         for _ in 0..<50 where available.map({ $0 < bytes }) ?? false { usleep(2000) }
     }
@@ -58,23 +59,23 @@ package final class Ballast: Sendable {
         return statvfs(directory, &info) == 0 ? Int(info.f_bavail) * Int(info.f_frsize) : nil
     }
 
-    /// Makes sure that `bytes` and a margin can be written, at the expense of the ballast if there is no other way.
-    /// What the ballast gives up, it does not take back before `written`. One writer at a time.
+    /// Ensures that `bytes` and a margin can be written, and shrinks the ballast if necessary. The ballast does not
+    /// grow back before `written`. One writer at a time.
     package func require(_ bytes: Int) throws(KeyValueError) {
         let needed = bytes + Self.margin
         state.withLock { state in
             state.isAwaited = true
             // Claims before it looks at the space: if two stores ask at once, at least one sees the other.
             claims.claim(needed)
-            var there = available
+            var space = available
             // Repeated in case others were faster.
             for _ in 0..<4 {
-                guard state.size > 0, let found = there, found < needed else { return }
+                guard state.size > 0, let found = space, found < needed else { return }
                 let steps = (needed - found + Self.step - 1) / Self.step
                 resize(&state, to: max(0, state.size - steps * Self.step))
                 // Part of what others claim is written by now, and already missing from the free space. It must not
                 // count twice.
-                there = free
+                space = free
             }
         }
         guard free.map({ $0 >= needed }) ?? true else {
@@ -91,16 +92,16 @@ package final class Ballast: Sendable {
         return missing
     }
 
-    /// Bytes that were given up and not taken back yet.
+    /// Bytes by which the file is below its target size.
     package var missing: Int { state.withLock { max(0, $0.target - $0.size) } }
 
-    /// The requested space is written to, or will not be. Takes back what was given up.
+    /// Ends the reservation, whether it was used or not, and lets the ballast grow back.
     package func written() {
         state.withLock { $0.isAwaited = false }
         regrow()
     }
 
-    /// Takes back what was given up, as far as there is space, unless a writer is about to write.
+    /// Grows the ballast back as far as space allows, unless a writer is about to write.
     private func regrow() {
         state.withLock { state in
             guard !state.isAwaited else { return }
@@ -110,8 +111,8 @@ package final class Ballast: Sendable {
             guard missing > 0 else { return }
             claims.claim(missing)
             guard let available else { return }
-            // The ballast has priority over everything else. The margin is for writes that are too small to be asked
-            // for.
+            // The ballast has priority over everything else. The margin is for writes that are too small to be
+            // reserved.
             let more = min(missing, available - 2 * Self.margin)
             if more > 0 { resize(&state, to: state.size + more) }
         }

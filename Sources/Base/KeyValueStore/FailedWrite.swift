@@ -10,7 +10,7 @@ final class FailedWrite: @unchecked Sendable {
     private let handle: OpaquePointer
     private let reason = Mutex<KeyValueError?>(nil)
 
-    /// For the store `handle`, which remains its owner's.
+    /// Does not take ownership of `handle`.
     init(handle: OpaquePointer) { self.handle = handle }
 
     /// Throws the reason if a write has failed.

@@ -1,6 +1,6 @@
 import Wire
 
-/// Changes to an ordered store that are applied together, in order. They are one flat run of bytes, which can also be
+/// Changes to an ordered store that are applied together, in order. They are one flat byte buffer, which can also be
 /// logged.
 ///
 /// Format, repeated:
@@ -15,7 +15,6 @@ public struct KeyBatch: Sendable {
     /// The encoded changes.
     public let bytes: Bytes
 
-    /// Nothing.
     public static let empty = KeyBatch(trusted: .empty)
 
     /// For bytes made by `KeyBatchWriter`.

@@ -97,6 +97,6 @@ extension KeyValueStore {
     /// There is no cache.
     public func setCacheSize(_ bytes: Int) {}
 
-    /// They cannot run out of space.
+    /// Such stores cannot run out of space.
     public func holdReserve(_ bytes: Int) -> Int { 0 }
 }

@@ -11,7 +11,7 @@ extension RocksDBReader {
         guard lower < upper else { return }
         let short = try scan(from: lower, to: upper, atMost: Self.shortScan, ScanOptions(), body)
         var end = short.end
-        if short.goesOn {
+        if short.hasMore {
             end = try scan(from: end, to: upper, atMost: .max, ScanOptions(fillsCache: false), body).end
         }
         try checkReadable(from: lower, to: end)
@@ -40,7 +40,7 @@ extension RocksDBReader {
     /// `limit` keys.
     private func scan(
         from lower: Bytes, to upper: Bytes, atMost limit: Int, _ options: ScanOptions, _ body: (Bytes, Bytes) -> Bool
-    ) throws(KeyValueError) -> (end: Bytes, goesOn: Bool) {
+    ) throws(KeyValueError) -> (end: Bytes, hasMore: Bool) {
         var passed = 0
         var end: (Bytes, Bool) = (upper, false)
         try walk(from: lower, to: upper, options) { iterator in
@@ -83,7 +83,7 @@ extension RocksDBReader {
             }
             rocksdb_iter_get_error(iterator, &message)
         }
-        // The iterator has read the bound in them.
+        // The iterator uses the bound that is stored in the options.
         withExtendedLifetime(options) {}
         if let message { throw RocksDBStore.error("metadata store: scan failed", message) }
     }

@@ -27,7 +27,7 @@ final class RocksDBReader: KeyReader, @unchecked Sendable {
 
     /// The result of a lookup if RocksDB has it in memory, otherwise nil.
     func findInMemory(_ lookup: KeyLookup) -> KeyLookup.Found? {
-        // A range is not tried: an iterator costs more than the way to another thread.
+        // A range is not tried: an iterator costs more than a handoff to another thread.
         guard case .key(let key) = lookup else { return nil }
         do {
             guard let value = try value(key, inMemory) else { return [] }

@@ -8,7 +8,6 @@ import Wire
 /// It has one column family, so that a flush is atomic by itself: after a crash, the commits without log are there up
 /// to some commit, in order.
 public final class RocksDBStore: KeyValueStore {
-    /// What can be tuned.
     public struct Options: Sendable {
         /// Bytes of unflushed changes held in memory before RocksDB flushes by itself.
         public var writeBuffer = 64 << 20
@@ -17,7 +16,6 @@ public final class RocksDBStore: KeyValueStore {
         /// Leaves out every synchronous write: for tests that must lose data only.
         public var unsafeNoFlush = false
 
-        /// The defaults.
         public init() {}
     }
 
@@ -199,7 +197,7 @@ public final class RocksDBStore: KeyValueStore {
         from lower: Bytes, to upper: Bytes, _ body: (Bytes, Bytes) -> Bool
     ) throws(KeyValueError) { try reader.scanRemovedSingly(from: lower, to: upper, body) }
 
-    /// Lookups that wait for the disk at a time.
+    /// The most lookups that wait for the disk at once.
     private static let lookupThreads = 8
 
     /// Answers from the block cache, or leaves the lookup to another thread.
@@ -209,10 +207,10 @@ public final class RocksDBStore: KeyValueStore {
         return nil
     }
 
-    /// Wakes these threads.
+    /// Wakes the lookup threads.
     public func submitLookups() { lookups.submit() }
 
-    /// Takes their results.
+    /// Collects the results of the lookup threads.
     public func pollLookups(_ body: (UInt64, Result<KeyLookup.Found, KeyValueError>) -> Void) {
         lookups.reap { body($0.tag, $0.1) }
     }
@@ -232,7 +230,7 @@ public final class RocksDBStore: KeyValueStore {
                 flusher.watchSpace()
                 try ballast.require(Flusher.space(for: bytes))
                 if try failed.attempt({ () throws(KeyValueError) in try tables.add(batches[0]) }) {
-                    return flusher.makeRoom()
+                    return flusher.reclaimSpace()
                 }
             }
         } else {
@@ -251,7 +249,7 @@ public final class RocksDBStore: KeyValueStore {
         unflushed = 0
     }
 
-    /// Asks that thread for its state.
+    /// Returns the state of the flush thread.
     public func pollFlush() -> FlushState { flusher.poll() }
 
     /// Bytes of files that are compacted at a time.
@@ -270,7 +268,7 @@ public final class RocksDBStore: KeyValueStore {
         try ballast.require(Flusher.space(for: unflushed))
         try failed.attempt { () throws(KeyValueError) in try Self.flush(handle, flushOptions) }
         unflushed = 0
-        flusher.makeRoom()
+        flusher.reclaimSpace()
     }
 }
 
@@ -392,7 +390,7 @@ private final class Flusher: @unchecked Sendable {
                 try WriteBatch().write(batches, to: handle, writeOptions)
                 try RocksDBStore.flush(handle, flushOptions)
             }
-            makeRoom()
+            reclaimSpace()
             finish(.done)
         } catch {
             finish(.failed(error))
@@ -440,7 +438,7 @@ private final class Flusher: @unchecked Sendable {
 
     /// Restores the ballast, and compacts what RocksDB may not compact by itself: when there are many files, and when
     /// this may free what the ballast is missing. Only on the thread that flushes, or while that does not run.
-    func makeRoom() {
+    func reclaimSpace() {
         let isPlenty = watchSpace()
         ballast.written()
         guard !isPlenty else { return }
@@ -459,7 +457,7 @@ private final class Flusher: @unchecked Sendable {
     func watchSpaceWithoutFlush() {
         guard !compactsAlone, state.withLock({ $0 != .running }) else { return }
         join()
-        makeRoom()
+        reclaimSpace()
     }
 
     private func finish(_ result: FlushState) {

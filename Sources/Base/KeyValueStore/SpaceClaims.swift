@@ -11,7 +11,7 @@ final class SpaceClaims: Sendable {
     /// Where this store's locks begin. Other stores have other ranges.
     private let start: off_t
 
-    private static let room: off_t = 1 << 40
+    private static let rangeSize: off_t = 1 << 40
     /// F_OFD_GETLK and F_OFD_SETLK, which Glibc does not export to Swift. With these, each store of a process has its
     /// own locks.
     private static let getLock: Int32 = 36
@@ -23,7 +23,7 @@ final class SpaceClaims: Sendable {
         var top = open(directory, flags)
         var info = stat(), above = stat()
         fstat(top, &info)
-        start = off_t(UInt64(info.st_ino).quickHash(seed: 0) & 0x7f_ffff) * Self.room
+        start = off_t(UInt64(info.st_ino).quickHash(seed: 0) & 0x7f_ffff) * Self.rangeSize
         while top >= 0 {
             let parent = openat(top, "..", flags)
             guard parent >= 0 else { break }
@@ -42,10 +42,10 @@ final class SpaceClaims: Sendable {
 
     /// Claims this many bytes, in place of the previous claim.
     func claim(_ bytes: Int) {
-        let bytes = min(off_t(bytes), Self.room - 1)
+        let bytes = min(off_t(bytes), Self.rangeSize - 1)
         // In this order, there is no moment without a claim.
         if bytes > 0 { lock(F_RDLCK, from: start, count: bytes, Self.setLock) }
-        lock(F_UNLCK, from: start + bytes, count: Self.room - bytes, Self.setLock)
+        lock(F_UNLCK, from: start + bytes, count: Self.rangeSize - bytes, Self.setLock)
     }
 
     /// Bytes that others claim.

@@ -15,8 +15,7 @@ final class TableWriter {
     /// Smaller batches are not worth a table.
     static let smallest = 128 << 10
 
-    /// For the store `handle`, opened with `options`; both remain their owner's. Removes a file that another run has
-    /// left.
+    /// Does not take ownership of `handle` or of its `options`. Removes a file that an earlier process left behind.
     init(handle: OpaquePointer, options: OpaquePointer, directory: String) {
         self.handle = handle
         self.options = options

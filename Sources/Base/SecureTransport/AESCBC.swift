@@ -1,13 +1,13 @@
 import COpenSSL
 import Wire
 
-/// Bytes that only who has a key can read: AES-128 in the mode CBC. Whoever changes them is not noticed, so they say something only to
-/// who would see that they make no sense. For Ceph's clients, which know nothing better for what is short.
+/// AES-128 in CBC mode. It provides no integrity: a receiver detects changes only if the plaintext makes no sense. Used
+/// for Ceph's clients, which support nothing better for short messages.
 public enum AESCBC {
-    /// Bytes of a key, and of what the first block is mixed with.
+    /// Bytes of a key, and of the IV.
     public static let keySize = 16
 
-    /// What was encrypted, filled up to whole blocks.
+    /// The ciphertext, padded to whole blocks.
     public static func seal(_ plain: Bytes, key: Bytes, start: Bytes) -> Bytes {
         precondition(key.count == keySize && start.count == keySize, "a key of \(key.count) bytes")
         return Bytes(count: plain.count / keySize * keySize + keySize) { sealed in
@@ -19,7 +19,7 @@ public enum AESCBC {
         }
     }
 
-    /// What was sealed; nil when it does not end as it should. With another key it means nothing.
+    /// The plaintext; nil if the padding is invalid. A wrong key gives garbage.
     public static func open(_ sealed: Bytes, key: Bytes, start: Bytes) -> Bytes? {
         precondition(key.count == keySize && start.count == keySize, "a key of \(key.count) bytes")
         guard !sealed.isEmpty, sealed.count % keySize == 0 else { return nil }
@@ -51,7 +51,7 @@ public enum AESCBC {
 }
 
 extension Bytes {
-    /// By which who has the key sees that these are the bytes that another with it had: HMAC-SHA256.
+    /// The HMAC-SHA256 of these bytes.
     public func signature(with key: Bytes) -> Bytes {
         Bytes(count: 32) { signature in
             let done = key.withUnsafeBytes { key in

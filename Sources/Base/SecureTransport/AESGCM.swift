@@ -1,9 +1,9 @@
 import COpenSSL
 import Wire
 
-/// Bytes that only who has a key can read, and nobody can change unnoticed: AES in the mode GCM.
+/// Authenticated encryption with AES in GCM mode.
 public enum AESGCM {
-    /// Bytes of a key of our own. What Ceph's clients read has keys of 16.
+    /// Bytes of our own keys. Keys for Ceph's clients have 16 bytes.
     public static let keySize = 32
     /// Bytes of a nonce, which must never be used twice with one key.
     public static let nonceSize = 12

@@ -22,7 +22,7 @@ public final class Digest: @unchecked Sendable {
     private let kind: Kind
     private let pointer: OpaquePointer
 
-    /// The digest of nothing yet.
+    /// Creates an empty digest.
     public init(_ kind: Kind) {
         guard let pointer = nacre_digest_new(kind.rawValue) else { preconditionFailure("no memory for a digest") }
         (self.kind, self.pointer) = (kind, pointer)

@@ -41,7 +41,7 @@ public struct KerberosCipher: Sendable {
         return Bytes(encrypted.array + tag(of: encrypted).array)
     }
 
-    /// The plain text; nil when the sealed one was changed, or the key or its use is another.
+    /// The plaintext; nil if the sealed text was changed, or the key or usage is wrong.
     public func open(_ sealed: Bytes) -> Bytes? {
         let end = sealed.count - Self.tagSize
         guard end >= Self.confounderSize, tag(of: sealed[0..<end]).isSameSecret(as: sealed[end..<sealed.count]) else {
@@ -50,7 +50,7 @@ public struct KerberosCipher: Sendable {
         return cipher(sealed[0..<end], encrypts: false)[Self.confounderSize..<end]
     }
 
-    /// The tag also covers the block that the chain starts with, which is zeros.
+    /// The tag also covers the IV, which is all zeros.
     private func tag(of encrypted: Bytes) -> Bytes {
         let start = [UInt8](repeating: 0, count: 16)
         return Digest.hmac(Bytes(start + encrypted.array), key: tagKey, .sha384)[0..<Self.tagSize]

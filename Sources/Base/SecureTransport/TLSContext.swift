@@ -31,8 +31,8 @@ public final class TLSContext: @unchecked Sendable {
 
     deinit { nacre_tls_context_free(pointer) }
 
-    /// For a server that other programs connect to. If there is a directory, the server shows its `server-cert.pem`
-    /// with `server-key.pem`. With `wantsCertificate`, clients must show a certificate that an authority in
+    /// For a server that other programs connect to. If there is a directory, the server presents its `server-cert.pem`
+    /// with `server-key.pem`. With `wantsCertificate`, clients must present a certificate that an authority in
     /// `ca-cert.pem` has signed, and that is in no list of `ca-crl.pem`, if that file exists. Fails with a line that
     /// names the file.
     public static func server(certificates directory: String?, wantsCertificate: Bool) throws(TLSError) -> TLSContext {
@@ -43,8 +43,8 @@ public final class TLSContext: @unchecked Sendable {
     }
 
     /// For a client of other programs. It trusts the authorities in `ca-cert.pem` of a directory. With
-    /// `showsCertificate`, it shows `client-cert.pem` with `client-key.pem` on request. Without a directory, it accepts
-    /// only servers that prove to have its key.
+    /// `showsCertificate`, it presents `client-cert.pem` with `client-key.pem` on request. Without a directory, it
+    /// accepts only servers that authenticate with its key.
     public static func client(certificates directory: String?, showsCertificate: Bool) throws(TLSError) -> TLSContext {
         let context = try TLSContext(isAcceptor: false, isLenient: true)
         if let directory { try context.trust(directory) }
@@ -52,8 +52,8 @@ public final class TLSContext: @unchecked Sendable {
         return context
     }
 
-    private func show(_ who: String, in directory: String) throws(TLSError) {
-        let certificate = "\(directory)/\(who)-cert.pem", key = "\(directory)/\(who)-key.pem"
+    private func show(_ role: String, in directory: String) throws(TLSError) {
+        let certificate = "\(directory)/\(role)-cert.pem", key = "\(directory)/\(role)-key.pem"
         guard nacre_tls_show_certificate(pointer, certificate, key) == 1 else {
             throw TLSError(.broken, "cannot use \(certificate) with \(key): \(Self.reason())")
         }
@@ -104,9 +104,9 @@ public enum TLSLimits {
 public struct TLSError: Error, Hashable, CustomStringConvertible {
     /// The kind of failure.
     public enum Reason: Sendable {
-        /// The peer did not accept what this end showed.
+        /// The peer rejected this end's credential.
         case refused
-        /// The peer has not proven what this end required.
+        /// The peer failed to authenticate.
         case unproven
         /// Any other error: the input is not TLS, it was changed on the way, or the ends have nothing in common.
         case broken
@@ -122,9 +122,9 @@ public struct TLSError: Error, Hashable, CustomStringConvertible {
 
     static let noMemory = TLSError(.broken, "no memory for an encrypted connection")
 
-    /// An error of OpenSSL, with the peer's alert, or -1 when the peer's proof was invalid. A peer that refuses a proof
-    /// sends one of these alerts: handshake failure, those about certificates, illegal parameter, unknown authority,
-    /// access denied, decrypt error, unknown key, certificate required.
+    /// An error of OpenSSL, with the peer's alert, or -1 when the peer failed to authenticate. A peer that rejects a
+    /// credential sends one of these alerts: handshake failure, those about certificates, illegal parameter, unknown
+    /// authority, access denied, decrypt error, unknown key, certificate required.
     init(alert: Int, _ line: String) {
         let refusals: Set<Int> = [40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 51, 115, 116]
         if refusals.contains(alert) {

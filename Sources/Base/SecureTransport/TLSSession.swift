@@ -3,10 +3,10 @@ import COpenSSL
 import Glibc
 import Wire
 
-/// One end of a connection that nobody else can read or change, as a state machine without I/O. Bytes from the peer go
-/// into `receive`. Bytes for the peer are in `takeOutput`; check it after every call.
+/// One end of a TLS connection, as a state machine without I/O. Bytes from the peer go into `receive`. Bytes for the
+/// peer are in `takeOutput`; check it after every call.
 ///
-/// Data from the peer is only valid once `isOpen` is true: then the peer has proven to have the required key or
+/// Data from the peer is only valid once `isOpen` is true: then the peer has authenticated with the required key or
 /// certificate. Not thread-safe. After an error, the output may contain a last message for the peer, and the session
 /// does nothing more.
 public final class TLSSession {
@@ -35,7 +35,7 @@ public final class TLSSession {
     /// The peer has ended its stream.
     public var isEnded: Bool { state == .ended }
 
-    /// The side that connects. It shows a credential, or the certificate of its context, and the protocols that it
+    /// The side that connects. It presents a credential, or the certificate of its context, and the protocols that it
     /// offers, best first. With `host`, it accepts only a certificate for that name or address.
     public init(
         initiator context: TLSContext, showing credential: Credential? = nil, protocols: [String] = [],
@@ -52,7 +52,7 @@ public final class TLSSession {
         if let host, nacre_tls_expect_host(session, host) != 1 {
             throw TLSError(.broken, "'\(host)' is no host name that a certificate can have")
         }
-        _ = try shake()
+        _ = try continueHandshake()
     }
 
     /// The side that accepts. Without `admit`, the peer authenticates with a certificate, if the context requires one.
@@ -62,7 +62,7 @@ public final class TLSSession {
         self.admit = admit
         self.choose = choose
         session = nacre_tls_new(
-            context.pointer, admit == nil ? Self.questionsWithoutKeys : Self.questions,
+            context.pointer, admit == nil ? Self.callbacksWithoutKeys : Self.callbacks,
             Unmanaged.passUnretained(self).toOpaque())
         guard session != nil else { throw .noMemory }
     }
@@ -88,7 +88,7 @@ public final class TLSSession {
         nacre_tls_lend(session, bytes.baseAddress?.assumingMemoryBound(to: UInt8.self), bytes.count)
         defer { nacre_tls_lend(session, nil, 0) }
         if state == .handshake {
-            guard try shake() else { return }
+            guard try continueHandshake() else { return }
         }
         let result = withUnsafeTemporaryAllocation(byteCount: TLSLimits.recordBytes, alignment: 16) { memory in
             Result { () throws(TLSError) in
@@ -100,7 +100,7 @@ public final class TLSSession {
         try result.get()
     }
 
-    /// Call this only within `arrived`. Decrypts the next data directly to its final place, and returns its length; 0
+    /// Call this only within `arrived`. Decrypts the next data directly into its destination, and returns its length; 0
     /// when nothing has arrived. `receive` reports an error when it continues.
     public func receive(into memory: UnsafeMutableRawBufferPointer) -> Int {
         var total = 0
@@ -117,10 +117,10 @@ public final class TLSSession {
         precondition(state == .handshake, "the handshake is done")
         nacre_tls_lend(session, bytes.baseAddress?.assumingMemoryBound(to: UInt8.self), bytes.count)
         defer { nacre_tls_lend(session, nil, 0) }
-        return try shake() ? nacre_tls_unused(session) : nil
+        return try continueHandshake() ? nacre_tls_unused(session) : nil
     }
 
-    private func shake() throws(TLSError) -> Bool {
+    private func continueHandshake() throws(TLSError) -> Bool {
         switch Int(nacre_tls_handshake(session)) {
         case 1:
             state = .open
@@ -258,9 +258,9 @@ public final class TLSSession {
 
     // MARK: Callbacks of OpenSSL
 
-    private static func makeQuestions(aboutKeys: Bool) -> UnsafePointer<nacre_tls_questions> {
-        let questions = UnsafeMutablePointer<nacre_tls_questions>.allocate(capacity: 1)
-        questions.initialize(
+    private static func makeCallbacks(withKeys: Bool) -> UnsafePointer<nacre_tls_questions> {
+        let callbacks = UnsafeMutablePointer<nacre_tls_questions>.allocate(capacity: 1)
+        callbacks.initialize(
             to: nacre_tls_questions(
                 find_key: { owner, label, count, key in
                     TLSSession.of(owner).find(UnsafeRawBufferPointer(start: label, count: count), key)
@@ -268,12 +268,12 @@ public final class TLSSession {
                 choose_protocol: { owner, names, count in
                     TLSSession.of(owner).choose(UnsafeRawBufferPointer(start: names, count: count))
                 }))
-        if !aboutKeys { questions.pointee.find_key = nil }
-        return UnsafePointer(questions)
+        if !withKeys { callbacks.pointee.find_key = nil }
+        return UnsafePointer(callbacks)
     }
 
-    nonisolated(unsafe) private static let questions = makeQuestions(aboutKeys: true)
-    nonisolated(unsafe) private static let questionsWithoutKeys = makeQuestions(aboutKeys: false)
+    nonisolated(unsafe) private static let callbacks = makeCallbacks(withKeys: true)
+    nonisolated(unsafe) private static let callbacksWithoutKeys = makeCallbacks(withKeys: false)
 
     private static func of(_ owner: UnsafeMutableRawPointer?) -> TLSSession {
         guard let owner else { preconditionFailure("a session without an owner") }

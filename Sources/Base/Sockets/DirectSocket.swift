@@ -4,7 +4,7 @@ import NIOPosix
 import Wire
 
 /// The socket of a channel: sends bytes directly from where they are in memory, and receives them directly into their
-/// final place. SwiftNIO only accepts and returns its own buffers, which would need one more copy.
+/// destination. SwiftNIO only accepts and returns its own buffers, which would need one more copy.
 ///
 /// The channel still handles the exceptions: an error, the end of the stream, and bytes that the socket does not accept
 /// yet. To keep the order, send everything for a channel through this object. Confined to the channel's event loop.

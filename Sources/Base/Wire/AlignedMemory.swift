@@ -1,4 +1,4 @@
-/// Memory that a device writes into, and that becomes `Bytes` without a copy. It has room for the checksum of these.
+/// Memory that a device writes into, and that becomes `Bytes` without a copy. It reserves space for their checksum.
 public final class AlignedMemory {
     private let storage: ByteStorage
     private let start: Int
@@ -21,8 +21,8 @@ public final class AlignedMemory {
         return Bytes(storage: storage, start: start + range.lowerBound, count: range.count)
     }
 
-    /// The same, with the CRC-32C that these bytes must have. Whoever sends them need not compute it, and the receiver
-    /// notices if they have changed in memory since they were verified.
+    /// The same, with the CRC-32C that these bytes must have. The sender need not compute it, and the receiver notices
+    /// if they have changed in memory since they were verified.
     public func bytes(_ range: Range<Int>, checksum: UInt32) -> Bytes {
         let bytes = bytes(range)
         storage.keep(KnownChecksum(start: bytes.start, count: bytes.count, value: checksum))

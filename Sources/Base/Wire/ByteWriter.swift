@@ -1,5 +1,5 @@
 /// Encodes little-endian values into growing storage; `finish()` hands the storage over without a copy. A writer of a
-/// payload does not copy long runs of bytes, but refers to them.
+/// payload does not copy long byte ranges ("runs"), but refers to them.
 public struct ByteWriter: ~Copyable {
     @usableFromInline var storage: ByteStorage
     @usableFromInline var capacity: Int
@@ -10,14 +10,14 @@ public struct ByteWriter: ~Copyable {
     @usableFromInline var runBytes = 0
     @usableFromInline var shortestRun = Int.max
 
-    /// A writer with room for `capacity` bytes before it grows.
+    /// A writer that holds `capacity` bytes before it grows.
     public init(capacity: Int = 256) {
         storage = capacity > 0 ? ByteStorage.allocate(capacity) : Bytes.empty.storage
         self.capacity = capacity
         count = 0
     }
 
-    /// A writer of a payload, with room for `capacity` bytes that are copied.
+    /// A writer of a payload, with an initial `capacity` for the copied bytes.
     public init(ofPayload capacity: Int) {
         self.init(capacity: capacity)
         shortestRun = Payload.shortestRun
@@ -77,7 +77,7 @@ public struct ByteWriter: ~Copyable {
         advance(bytes.count).copyMemory(from: from, byteCount: bytes.count)
     }
 
-    /// The bytes of a payload, whose long runs stay where they are if this is a writer of one.
+    /// Writes a payload. A payload writer does not copy its long runs.
     public mutating func writeRaw(_ payload: Payload) {
         var position = 0
         for run in payload.runs {
@@ -88,7 +88,7 @@ public struct ByteWriter: ~Copyable {
         writeRaw(payload.copied[position..<payload.copied.count])
     }
 
-    /// Up to `limit` bytes that `body` puts where they stay; it returns how many.
+    /// Lets `body` write up to `limit` bytes in place. It returns how many it wrote.
     @inlinable
     public mutating func writeRaw(atMost limit: Int, _ body: (UnsafeMutableRawBufferPointer) -> Int) {
         let place = advance(limit)

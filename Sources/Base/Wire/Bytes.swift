@@ -18,7 +18,7 @@ final class ByteStorage: ManagedBuffer<Int, UInt8> {
     var base: UnsafeMutablePointer<UInt8> { withUnsafeMutablePointerToElements { $0 } }
 }
 
-/// An immutable run of bytes that shares its storage with its slices.
+/// An immutable byte buffer that shares its storage with its slices.
 ///
 /// Sendable because nothing can write to the storage while it is shared. Slicing and passing on never copies.
 /// `compacted()` does, for a small slice that would keep a large buffer alive.

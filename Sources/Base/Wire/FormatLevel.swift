@@ -2,7 +2,7 @@
 /// of the cluster's level. So an older program can come back until the level rises. The monitors raise it; see
 /// `OSDMap.level`.
 ///
-/// Messages to a single peer may instead use the level that the peer reads, which it says in the handshake.
+/// Messages to a single peer may instead use the level that the peer reads, which it announces in the handshake.
 public struct FormatLevel: RawRepresentable, Hashable, Comparable, Sendable, CustomStringConvertible {
     /// Its number, from 1.
     public let rawValue: UInt8
@@ -10,7 +10,7 @@ public struct FormatLevel: RawRepresentable, Hashable, Comparable, Sendable, Cus
     /// The level with this number.
     public init(rawValue: UInt8) { self.rawValue = max(1, rawValue) }
 
-    /// The formats of release 0.1. Its programs say no level in the handshake.
+    /// The formats of release 0.1. Its programs announce no level in the handshake.
     public static let first = FormatLevel(rawValue: 1)
     /// Former names of images, kept for clients that have them open; listings of objects that exist at any snapshot.
     public static let second = FormatLevel(rawValue: 2)

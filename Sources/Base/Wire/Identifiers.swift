@@ -38,7 +38,7 @@ public struct Epoch: Identifier {
     public static let none = Epoch(0)
     /// The epoch after this one.
     @inlinable public var next: Epoch { Epoch(rawValue + 1) }
-    /// The epoch before this one; that of 0 is 0.
+    /// The epoch before this one; 0 for epoch 0.
     @inlinable public var previous: Epoch { Epoch(rawValue == 0 ? 0 : rawValue - 1) }
 }
 
@@ -75,7 +75,7 @@ public struct ByteCount: Identifier {
 /// A placement group: a shard of a pool.
 public struct PGID: Hashable, Comparable, Sendable, CustomStringConvertible {
     public var pool: PoolID
-    /// Which of the pool's groups, below its pg_num.
+    /// Which of the pool's PGs, below its pg_num.
     public var seed: UInt32
 
     @inlinable
@@ -95,7 +95,7 @@ public struct PGID: Hashable, Comparable, Sendable, CustomStringConvertible {
         left.pool == right.pool ? left.seed < right.seed : left.pool < right.pool
     }
 
-    /// Reads the form that administrators know; nil when `text` does not have this form.
+    /// Parses the usual form, such as `1.2f`; nil for other text.
     public init?(_ text: String) {
         let parts = text.split(separator: ".", omittingEmptySubsequences: false)
         guard parts.count == 2, let pool = Int64(parts[0]), pool >= 0, parts[1].allSatisfy(\.isHexDigit),
@@ -104,7 +104,7 @@ public struct PGID: Hashable, Comparable, Sendable, CustomStringConvertible {
         self.init(pool: PoolID(pool), seed: seed)
     }
 
-    /// The form administrators know: pool number, dot, seed in hexadecimal.
+    /// The usual form: pool number, dot, seed in hexadecimal.
     public var description: String { "\(pool).\(String(seed, radix: 16))" }
 
     public init(from reader: inout ByteReader) throws(WireError) {
@@ -135,7 +135,7 @@ public struct ObjectName: Hashable, Comparable, Sendable, CustomStringConvertibl
         self.bytes = bytes
     }
 
-    /// For names made by this program; stops when the name is empty or too long.
+    /// For names made by this program. Traps if the name is empty or too long.
     public init(_ text: String) {
         bytes = Array(text.utf8)
         precondition(!bytes.isEmpty && bytes.count <= Self.limit, "object name of \(bytes.count) bytes")

@@ -1,4 +1,4 @@
-/// The CRC-32C of a part of a `ByteStorage`, known before anyone has asked for it.
+/// The precomputed CRC-32C of a part of a `ByteStorage`.
 struct KnownChecksum {
     /// Where the part begins and how long it is.
     var start: Int
@@ -9,11 +9,11 @@ struct KnownChecksum {
 extension ByteStorage {
     /// Keeps the checksum in the last bytes of the allocation, which must be free for it.
     func keep(_ checksum: KnownChecksum) {
-        placeOfChecksum.storeBytes(of: checksum, as: KnownChecksum.self)
+        checksumAddress.storeBytes(of: checksum, as: KnownChecksum.self)
         withUnsafeMutablePointerToHeader { $0.pointee |= .min }
     }
 
-    fileprivate var placeOfChecksum: UnsafeMutableRawPointer {
+    fileprivate var checksumAddress: UnsafeMutableRawPointer {
         UnsafeMutableRawPointer(base) + room - MemoryLayout<KnownChecksum>.size
     }
 }
@@ -23,7 +23,7 @@ extension Bytes {
     var knownChecksum: UInt32? {
         guard storage.header < 0 else { return nil }
         defer { withExtendedLifetime(storage) {} }
-        let known = storage.placeOfChecksum.loadUnaligned(as: KnownChecksum.self)
+        let known = storage.checksumAddress.loadUnaligned(as: KnownChecksum.self)
         return known.start == start && known.count == count ? known.value : nil
     }
 }

@@ -14,7 +14,7 @@ public struct NumberTable<Value> {
 
     @usableFromInline var table: [Number: Value] = [:]
 
-    /// Nothing.
+    /// An empty table.
     public init() {}
 
     @inlinable public var count: Int { table.count }

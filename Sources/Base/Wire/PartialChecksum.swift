@@ -1,5 +1,5 @@
-/// The CRC-32C of a run of bytes, which can be combined with that of another, as the bytes can. If the checksums of its
-/// parts are kept, the checksum of something large costs only what has changed in it.
+/// The CRC-32C of a byte range, which can be combined with that of the next range. If the checksums of its parts are
+/// kept, updating the checksum of a large value only reads the changed parts.
 ///
 /// A checksum is a polynomial modulo the generator polynomial. Appending bytes multiplies it by x for each of their
 /// bits.

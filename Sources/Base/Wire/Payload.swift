@@ -1,4 +1,4 @@
-/// A message as bytes. Most of them are copied into one place, but long runs between them stay where they are. So the
+/// A message as bytes. Most of them are copied into one buffer, but long runs between them stay where they are. So the
 /// data of large reads and writes is not copied once more on its way to a socket.
 public struct Payload: Sendable {
     /// Bytes that come before the copied byte at `position`.
@@ -24,7 +24,7 @@ public struct Payload: Sendable {
         self.count = count
     }
 
-    /// `bytes`, which are in one place already.
+    /// A payload of contiguous bytes.
     public init(_ bytes: Bytes) { self.init(copied: bytes, runs: [], count: bytes.count) }
 
     /// No bytes.
@@ -55,7 +55,7 @@ public struct Payload: Sendable {
         return Checksum.crc32c(copied[position..<copied.count], after: checksum)
     }
 
-    /// All bytes in one place, copied there unless they are.
+    /// All bytes in one buffer; copies them unless they are contiguous already.
     public var joined: Bytes {
         guard !runs.isEmpty else { return copied }
         return Bytes(count: count) { copy(into: $0) }

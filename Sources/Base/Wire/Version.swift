@@ -1,5 +1,5 @@
 /// The version of an operation in a placement group: the epoch in which its primary ordered it, then a counter of the
-/// group. Compared in that order, so what a later interval ordered is always newer.
+/// PG. Compared in that order, so what a later interval ordered is always newer.
 public struct Version: Hashable, Comparable, Sendable, CustomStringConvertible {
     public var epoch: Epoch
     public var counter: UInt64
@@ -18,7 +18,7 @@ public struct Version: Hashable, Comparable, Sendable, CustomStringConvertible {
         left.epoch == right.epoch ? left.counter < right.counter : left.epoch < right.epoch
     }
 
-    /// The form administrators know: epoch, apostrophe, counter.
+    /// The usual form: epoch, apostrophe, counter.
     public var description: String { "\(epoch)'\(counter)" }
 
     /// Bytes of the encoding.

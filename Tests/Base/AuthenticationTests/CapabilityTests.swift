@@ -3,7 +3,7 @@ import Testing
 import Wire
 
 @Suite struct CapabilityTests {
-    /// What the monitor of Ceph 16 takes.
+    /// Capabilities that the monitor of Ceph 16 accepts.
     @Test(arguments: [
         "allow *", "allow r", "allow w", "allow x", "allow rw", "allow rwx", "allow  rw", "allow rx", "allow all",
         "allow r, allow command \"osd blocklist\"", "allow command osd", "allow command \"osd blocklist\" with a=b",
@@ -14,16 +14,16 @@ import Wire
         "profile \"rbd\"", "profile crash", "profile=rbd", "profile = \"rbd\"", "profile read-only",
         "allow profile read-write",
     ])
-    func forMonitors(text: String) throws { try Capabilities.check(text, for: "mon") }
+    func validMonitorTextIsAccepted(text: String) throws { try Capabilities.check(text, for: "mon") }
 
-    /// What it refuses, and a word that the answer names.
+    /// Capabilities that it rejects, each with a word that the error must contain.
     @Test(arguments: [
         ("allow wr", "'wr'"), ("allow", "the end"), ("allow r allow w", "'allow w'"), ("allow r,", "the end"),
         ("", "the end"),
         ("*", "'*'"), ("profile rbd pool=x", "'pool=x'"), ("allow r pool=x", "'pool=x'"), ("allow -", "'-'"),
         ("Allow r", "'Allow r'"), ("allow R", "'R'"),
     ])
-    func refusedForMonitors(text: String, word: String) { expect(refused: text, for: "mon", naming: word) }
+    func invalidMonitorTextIsRejected(text: String, word: String) { expect(refused: text, for: "mon", naming: word) }
 
     @Test(arguments: [
         "allow *", "allow r", "allow x", "allow rwx", "allow wx", "allow r pool=a", "allow r pool a",
@@ -38,7 +38,7 @@ import Wire
         "allow pool=a rwx, allow r", "allow pool a namespace n rw", "profile=rbd pool=a", "profile read-only pool=a",
         "profile read-write", "allow object_prefix rbd_ rwx", "allow pool=a object_prefix rbd_ r",
     ])
-    func forOSDs(text: String) throws { try Capabilities.check(text, for: "osd") }
+    func validOSDTextIsAccepted(text: String) throws { try Capabilities.check(text, for: "osd") }
 
     @Test(arguments: [
         ("allow wr", "'wr'"), ("allow xrw", "'xrw'"), ("allow", "the end"),
@@ -48,22 +48,22 @@ import Wire
         ("allow rwx auid 5", "'auid 5'"), ("allow r pool=a foo", "'foo'"), ("", "the end"),
         ("profile rbd object_prefix x", "'object_prefix x'"), ("allow pool=a r object_prefix x", "'object_prefix x'"),
         ("allow class-write class-read", "'class-read'"),
-        // These Ceph takes. What would narrow a right and is not known here must not widen it.
+        // Ceph accepts these. Ignoring an unknown restriction would widen the grant.
         ("allow rw tag cephfs data=x", "'tag cephfs"), ("allow rwx pool=a network 1.2.3.4/8", "'network"),
         ("allow class rbd get_id", "'class rbd"), ("profile rdb pool=vms", "'rdb'"),
     ])
-    func refusedForOSDs(text: String, word: String) { expect(refused: text, for: "osd", naming: word) }
+    func invalidOSDTextIsRejected(text: String, word: String) { expect(refused: text, for: "osd", naming: word) }
 
     private func expect(refused text: String, for service: String, naming word: String) {
         let error = #expect(throws: AuthenticationError.self) { try Capabilities.check(text, for: service) }
         #expect(error?.description.contains(word) == true, "\(error?.description ?? "")")
-        // What makes no sense allows nothing.
+        // An invalid capability allows nothing.
         let nothing = Capabilities(words: [service: text])
         #expect(!nothing.allowsMonitor(.read))
         #expect(nothing.rights(in: "a").missing(.read, on: Array("x".utf8)) == .read)
     }
 
-    @Test func otherServices() {
+    @Test func serviceNameAndTextLimitsAreChecked() {
         #expect(throws: Never.self) { try Capabilities.check("allow whatever", for: "mgr") }
         #expect(throws: AuthenticationError.self) { try Capabilities.check("allow *", for: "foo") }
         #expect(throws: AuthenticationError.self) { try Capabilities.check("allow r,\nallow w", for: "mon") }
@@ -83,12 +83,12 @@ import Wire
             ("profile read-write", [.read, .write], true), ("profile read-write", .execute, false),
             ("profile osd", .serve, true), ("allow rwx", .serve, false), ("profile bootstrap-osd", .read, false),
         ] as [(String, MonitorRights, Bool)])
-    func rightsAtMonitors(text: String, rights: MonitorRights, isAllowed: Bool) {
+    func monitorCapabilityGrantsExpectedRights(text: String, rights: MonitorRights, isAllowed: Bool) {
         #expect(Capabilities([.monitor: text]).allowsMonitor(rights) == isAllowed)
         #expect(!Capabilities([.osd: text]).allowsMonitor(.read), "what is said of OSDs says nothing of monitors")
     }
 
-    @Test func singleCommands() {
+    @Test func commandGrantAllowsOnlyThatCommand() {
         let capabilities = Capabilities([.monitor: "profile rbd, allow command \"osd out\" with ids=3"])
         func allows(_ words: String, _ arguments: [String: String] = [:]) -> Bool {
             capabilities.allowsCommand(words, arguments, needing: [.read, .write])
@@ -104,8 +104,8 @@ import Wire
         Capabilities([.monitor: capability]).allowsCommand(words, arguments, needing: .all)
     }
 
-    /// Ceph asks only for a slash and a number, which ranges have, too.
-    @Test func clientsOfImagesMayAddToTheBlocklist() {
+    /// Ceph only requires a slash and a number, which ranges also have.
+    @Test func rbdProfileMayAddToBlocklist() {
         for client in ["client.ab12", "10.0.9.9:0/77", "10.0.9.9:0/0"] {
             #expect(grants("profile rbd", "osd blocklist add", ["client": client]))
         }
@@ -116,7 +116,7 @@ import Wire
         #expect(!grants("profile rbd-read-only", "osd blocklist range add", ["range": "10.0.9.0/24"]))
     }
 
-    @Test func cephsCommandForTheBlocklistCoversOurs() {
+    @Test func cephBlocklistGrantCoversBlocklistCommands() {
         let all = #"allow command "osd blocklist""#, adding = all + " with blocklistop=add"
         for words in ["add", "rm", "range add", "range rm"] {
             #expect(grants(all, "osd blocklist \(words)"))
@@ -125,7 +125,7 @@ import Wire
         #expect(!grants(all, "osd blocklist clear"))
     }
 
-    @Test func aRoleDefinerChangesKeysAndNothingElse() {
+    @Test func roleDefinerOnlyChangesKeys() {
         #expect(grants("profile role-definer", "auth get-or-create") && grants("profile role-definer", "auth rm"))
         #expect(!grants("profile role-definer", "osd out") && !grants("profile role-definer", "config-key get"))
     }
@@ -139,7 +139,7 @@ import Wire
         return Capabilities([.osd: text]).rights(in: pool).missing(rights, on: name)
     }
 
-    @Test func poolsNamespacesAndPrefixes() {
+    @Test func grantsAreLimitedByPoolNamespaceAndPrefix() {
         #expect(missing("allow rw pool=vms", [.read, .write]) == [])
         #expect(missing("allow rw pool=vms", [.read, .write], pool: "other") == [.read, .write])
         #expect(missing("allow rw pool=vms", [.write, .classWrite]) == .classWrite)
@@ -157,8 +157,8 @@ import Wire
         #expect(missing("allow r object_prefix rbd_", .read, "x") == .read)
     }
 
-    /// The pools of S3 have the secrets of all its users.
-    @Test func keysForImagesDoNotOpenS3() {
+    /// S3 pools contain the secrets of all S3 users.
+    @Test func rbdProfilesExcludeS3Pools() {
         func missing(_ text: String) -> OSDRights {
             Capabilities([.osd: text]).rights(in: "s3.index", for: "s3").missing(.read, on: Array("rbd_info".utf8))
         }
@@ -170,7 +170,7 @@ import Wire
         }
     }
 
-    @Test func profiles() {
+    @Test func profilesGrantExpectedOSDRights() {
         let user = "profile rbd pool=vms, profile rbd-read-only pool=images"
         #expect(missing(user, [.read, .write, .classRead, .classWrite]) == [])
         #expect(missing(user, .administer) == .administer)
@@ -184,7 +184,7 @@ import Wire
         #expect(missing(tenant, .write, "rbd_info") == .write)
         #expect(missing(tenant, .read, "rbd_directory") == .read)
         #expect(missing(tenant, .write, namespace: "a", "rbd_info") == [])
-        // Keyrings of Ceph have these for monitors, and by mistake for OSDs, where they mean nothing.
+        // Ceph keyrings use these profiles for monitors, and by mistake for OSDs, where they grant nothing.
         for name in ["osd", "mon"] { #expect(missing("profile \(name)", .read, pool: "any") == .read) }
         #expect(missing("profile read-only pool=vms", [.read, .write]) == .write)
         #expect(missing("profile read-write", [.read, .write, .classRead]) == .classRead)

@@ -12,14 +12,14 @@ import Wire
 
         """
 
-    @Test func whatCephWritesComesOutAsItWas() throws {
+    @Test func cephKeyringRoundTrips() throws {
         let keyring = try Keyring(Self.written)
         let name = try #require(EntityName("client.q"))
         #expect(keyring[name]?.capabilities["mon"] == "allow r, allow command \"osd blocklist\"")
         #expect(keyring.text == Self.written)
     }
 
-    @Test func filesAreReadAsPeopleHaveThem() throws {
+    @Test func handEditedKeyringIsParsed() throws {
         let text = """
             # ours\r
             [global]\r
@@ -43,7 +43,7 @@ import Wire
         #expect(keyring[b]?.capabilities == ["osd": "allow rw pool=\"a # b\""])
     }
 
-    @Test func editorsOfWindowsAndSingleQuotesAreNoObstacle() throws {
+    @Test func byteOrderMarkAndSingleQuotesAreAccepted() throws {
         let text =
             "\u{feff}[client.a]\r\nkey = 'AQDJCilrFCLCLxAAcjZsdgxuAhom5bC7ybW6dg=='\r\ncaps mon = 'allow \"r\" # x'\r\n"
         let entry = try #require(try Keyring(text).entries.first)
@@ -59,7 +59,7 @@ import Wire
         ("[client.a]\ncaps mon = \"allow", "line 2 of the keyring: quotes are not closed"),
         ("[client.a]\ncaps mon = \"allow\" r", "line 2"),
     ])
-    func whatIsWrongIsNamed(text: String, expected: String) {
+    func parseErrorNamesLineAndCause(text: String, expected: String) {
         let error = #expect(throws: AuthenticationError.self) { try Keyring(text) }
         #expect(error?.description.contains(expected) == true, "\(error?.description ?? "")")
         #expect(error?.description.contains("secret") == false)
@@ -68,5 +68,5 @@ import Wire
     @Test(arguments: [
         "admin", "client", "foo.a", "client.a]", "client.\n", "client.ä", "client.a#1", "client.a;", "client.a ", "",
     ])
-    func namesOfEntities(text: String) { #expect(EntityName(text) == nil) }
+    func invalidEntityNameIsRejected(text: String) { #expect(EntityName(text) == nil) }
 }

@@ -3,18 +3,18 @@ import Testing
 import Wire
 
 @Suite struct SecretTests {
-    @Test func nothingIsToldByADescription() throws {
+    @Test func descriptionHidesSecret() throws {
         let secret = try #require(Secret(Bytes("0123456789abcdef")))
         #expect(!"\(secret)".contains("0123"))
         #expect(Secret(Bytes("short")) == nil)
     }
 
-    /// Made by `ceph-authtool --gen-key`, and one of 32 bytes that it takes, too.
+    /// A key from `ceph-authtool --gen-key`, and a 32-byte key that the tool also accepts.
     @Test(arguments: [
         ("AQA+Cilrn5EVGRAAi1j0bFzRSpZl08OMHjh+rA==", 16, 0x6b29_0a3e),
         ("AQAA8VNlBQAAACAAYy/oUAh0xa1ot4wDHvG9vfOcd1nSQ4Nsxkw7e1AmhOI=", 32, 1_700_000_000),
     ])
-    func keysOfCephAreRead(text: String, bytes: Int, seconds: UInt32) throws {
+    func cephKeysAreParsed(text: String, bytes: Int, seconds: UInt32) throws {
         let secret = try #require(Secret(text: text))
         #expect(secret.bytes.count == bytes)
         #expect(secret.made.seconds == seconds)
@@ -26,9 +26,9 @@ import Wire
         "BQA+Cilrn5EVGRAAi1j0bFzRSpZl08OMHjh+rA==", "AQA+Cilrn5EVGRAAi1j0bFzRSpZl08OMHjh+rB==",
         "AQA+Cilrn5EVGRAAi1j0bFzRSpZl08OMHjh=rA==", "AQAA8VNlBQAAAA8AfdthOO5DA3Iljymlbylu", "====",
     ])
-    func whatIsNoKeyIsRefused(text: String) { #expect(Secret(text: text) == nil) }
+    func invalidKeyTextIsRejected(text: String) { #expect(Secret(text: text) == nil) }
 
-    @Test func aKeyKeepsItsType() throws {
+    @Test func keyKeepsItsType() throws {
         let bytes = Bytes(repeating: 1, count: 32)
         let secret = try #require(Secret(bytes, cipher: .aes256k))
         #expect(secret.text.hasPrefix("Ag") && Secret(text: secret.text)?.cipher == .aes256k)
@@ -36,7 +36,7 @@ import Wire
         #expect(Secret(bytes[0..<16], cipher: .aes256k) == nil)
     }
 
-    @Test func equalityGoesByTheBytes() throws {
+    @Test func equalityComparesBytes() throws {
         let (first, second) = (Bytes(repeating: 1, count: 32), Bytes(repeating: 1, count: 31).array + [2])
         #expect(try #require(Secret(first)) == #require(Secret(first, made: .init(seconds: 5))))
         #expect(try #require(Secret(first)) != #require(Secret(Bytes(second))))

@@ -4,8 +4,8 @@ import NIOPosix
 import Sockets
 import Testing
 
-/// Bytes that are read before SwiftNIO's event loop hears of them. This depends on how SwiftNIO packs descriptors into its events: another
-/// release may do it otherwise.
+/// Reading bytes before SwiftNIO's event loop sees the event. This depends on how SwiftNIO packs descriptors into its
+/// events, which another release may change.
 struct DirectReaderTests {
     /// Reads the first bytes itself, and leaves all others to its channel.
     private final class Reads: ChannelInboundHandler {
@@ -26,7 +26,7 @@ struct DirectReaderTests {
                 isDirect = false
                 var bytes = [UInt8](repeating: 0, count: 16)
                 let count = recv(descriptor, &bytes, bytes.count, 0)
-                // It must run although the event loop has not heard of an event.
+                // The task must run although the event loop has seen no event.
                 return DirectTask { [direct] in direct.succeed(count) }.follow()
             }
         }
@@ -38,7 +38,7 @@ struct DirectReaderTests {
         func channelInactive(context: ChannelHandlerContext) { reader?.end() }
     }
 
-    @Test func readsBeforeTheEventLoopAndLeavesItTheRest() async throws {
+    @Test func directReadLeavesLaterBytesToEventLoop() async throws {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let loop = group.next()
         var ends: [CInt] = [0, 0]

@@ -2,11 +2,11 @@ import CSupport
 import NIOPosix
 import Testing
 
-/// How threads wait: they look for events before they sleep, unless others need the processor.
+/// Waiting threads poll for events before they sleep, unless other programs need the processor.
 struct SpinningTests {
     private static let millisecond: UInt64 = 1_000_000
 
-    @Test func looksAgainAtOnceAfterAnythingShort() {
+    @Test func pollingContinuesAfterShortPreemption() {
         var spinning = nacre_spinning()
         for n in 1...100 as ClosedRange<UInt64> {
             #expect(nacre_spinning_is_due(&spinning, n * Self.millisecond) == 1)
@@ -15,8 +15,9 @@ struct SpinningTests {
         }
     }
 
-    /// A program that computes keeps the processor for milliseconds: rests become longer while it does, and short again later.
-    @Test func restsWhileOthersNeedTheProcessor() {
+    /// A CPU-bound program keeps the processor for milliseconds. The backoff grows while it runs, and shrinks
+    /// afterwards.
+    @Test func pollingBacksOffWhileProcessorIsContended() {
         var spinning = nacre_spinning()
         var now: UInt64 = 1000 * Self.millisecond
         var rests: [UInt64] = []
@@ -38,8 +39,8 @@ struct SpinningTests {
         #expect(nacre_spinning_is_due(&spinning, now + 50 * Self.millisecond) == 1, "it has long been quiet")
     }
 
-    /// An absence now and then is no reason to rest, one that takes a large part of the time is.
-    @Test func forgivesWhatIsRare() {
+    /// Occasional preemption causes no backoff. Preemption for a large part of the time does.
+    @Test func rarePreemptionCausesNoBackoff() {
         var spinning = nacre_spinning()
         for n in 1...1000 as ClosedRange<UInt64> {
             #expect(nacre_spinning_was_away(&spinning, 3 * Self.millisecond, n * 30 * Self.millisecond) == 1)
@@ -51,8 +52,9 @@ struct SpinningTests {
         #expect(rested != nil)
     }
 
-    /// Where nothing comes in time, as on a slow disk, looking is only tried now and then; one success brings it back.
-    @Test func seldomLooksWhereNothingComes() {
+    /// If no event arrives in time, as with a slow disk, the thread polls only occasionally. One success restores
+    /// polling.
+    @Test func pollingBecomesRareWithoutEvents() {
         var spinning = nacre_spinning()
         var looked = 0
         for n in 0..<1600 as Range<UInt64> where nacre_spinning_is_due(&spinning, n) == 1 {
@@ -65,13 +67,13 @@ struct SpinningTests {
         for n in 2001..<2010 as Range<UInt64> { #expect(nacre_spinning_is_due(&spinning, n) == 1) }
     }
 
-    /// The event loops of SwiftNIO must come by: were they to wait in another function one day, this would say so.
-    @Test func eventLoopsLookBeforeTheySleep() async throws {
+    /// SwiftNIO's event loops must call the polling wrapper. This test fails if they ever wait in another function.
+    @Test func eventLoopsPollBeforeSleeping() async throws {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let loop = group.next()
         try await loop.submit { nacre_look_before_sleeping(1) }.get()
-        // Whether it finds something depends on what else the machine does; that it looks does not. It has nothing to wait for
-        // when the next task is there already, so there may have to be several.
+        // Only the polling is checked: its success depends on the machine's load. The loop does not wait if the next
+        // task is already queued, so several tasks may be needed.
         var looked: UInt64 = 0
         for _ in 1...10_000 where looked == 0 { looked = try await loop.submit { nacre_waits_that_looked() }.get() }
         #expect(looked > 0)

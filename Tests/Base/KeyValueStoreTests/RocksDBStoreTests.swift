@@ -39,9 +39,9 @@ import Wire
         #expect(seen == ["k148", "k149", "k151", "k152"])
     }
 
-    /// A long scan goes on with another iterator on its way: nothing is given twice or left out where it changes over, and it ends
-    /// where it is told to.
-    @Test func aLongScanGivesEveryKeyOnce() throws {
+    /// A long scan switches to a new iterator on the way. No key is repeated or skipped at the switch, and the scan
+    /// stops when the callback asks it to.
+    @Test func longScanReturnsEveryKeyOnce() throws {
         let path = directory()
         defer { try? FileManager.default.removeItem(atPath: path) }
         let store = try RocksDBStore(directory: path, create: true)
@@ -65,15 +65,15 @@ import Wire
         }
     }
 
-    /// Two files of one level, the second of which begins with a block that does not verify: who goes over to it must
-    /// not take its keys for absent.
-    @Test func aScanTellsThatTheNextFileCannotBeRead() throws {
+    /// Two files of one level; the second begins with a corrupt block. A scan that crosses into it must not treat its
+    /// keys as absent.
+    @Test func scanFailsIfNextFileIsCorrupt() throws {
         let path = directory()
         defer { try? FileManager.default.removeItem(atPath: path) }
         do {
             let store = try RocksDBStore(directory: path, create: true)
             for name in ["a", "b"] {
-                // Large and in order: each becomes a table as it is.
+                // Each batch is large and sorted, so it becomes a table directly.
                 var batch = KeyBatchWriter()
                 for n in 100..<400 { batch.put(Bytes("\(name)\(n)"), Bytes(repeating: 7, count: 1000)) }
                 try store.write([batch.finish()], .atFlush)
@@ -91,7 +91,7 @@ import Wire
                 try store.scan(from: Bytes(first), to: Bytes("c")) { _, _ in true }
             }
         }
-        // What lies before it is there.
+        // The keys before the corrupt block are readable.
         var count = 0
         try store.scan(from: Bytes("a100"), to: Bytes("a399")) { _, _ in
             count += 1
@@ -100,8 +100,9 @@ import Wire
         #expect(count == 299)
     }
 
-    /// The owner closes its descriptor while a flush runs, and another file gets the number: nothing is written to that.
-    @Test func aFlushThatOutlivesItsOwnerWritesToNobodysFile() throws {
+    /// The owner closes its descriptor during a flush, and another file reuses the number. Nothing is written to that
+    /// file.
+    @Test func flushDoesNotWriteToReusedDescriptor() throws {
         let path = directory()
         defer { try? FileManager.default.removeItem(atPath: path) }
         try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
@@ -125,8 +126,8 @@ import Wire
         close(events)
     }
 
-    /// After a flush that fails nothing more is tried: RocksDB could lose the list of its files by that. A restart has all that was
-    /// durable.
+    /// After a failed flush the store attempts no more writes, which could make RocksDB lose its list of files. A
+    /// restart recovers everything that was durable.
     @Test(arguments: [false, true]) func writesNothingAfterAFlushHasFailed(onThread: Bool) throws {
         let path = directory(), away = path + ".away"
         defer { try? FileManager.default.removeItem(atPath: path) }
@@ -138,7 +139,7 @@ import Wire
         do {
             let store = try RocksDBStore(directory: path, create: true)
             try store.write([batch("durable")], .durable)
-            // No file can be made where there is no directory.
+            // Without the directory, no file can be created.
             #expect(rename(path, away) == 0)
             var failure: KeyValueError?
             if onThread {
@@ -163,7 +164,7 @@ import Wire
         try store.flush()
     }
 
-    /// A disk that hangs keeps a thread of each kind.
+    /// A hung disk blocks one thread of each kind.
     @Test func eachStoreHasThreadsOfItsOwn() throws {
         let path = directory()
         defer { try? FileManager.default.removeItem(atPath: path) }
@@ -172,7 +173,7 @@ import Wire
         withExtendedLifetime(stores) { #expect(BackgroundThreads.least >= stores.count) }
     }
 
-    @Test func refusesAMissingStoreAndMakesNothing() {
+    @Test func openingMissingStoreFailsAndCreatesNothing() {
         let path = directory()
         #expect(throws: KeyValueError("cannot open the metadata store \(path): No such file or directory")) {
             try RocksDBStore(directory: path, create: false)

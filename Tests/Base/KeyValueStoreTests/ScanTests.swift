@@ -4,8 +4,8 @@ import Testing
 import Wire
 
 @Suite struct ScanTests {
-    /// Where nothing was removed as a range, both scans give the same; one may begin while another is under way.
-    @Test func scansInScansHaveTheirOwnEnds() throws {
+    /// Without range removals, both kinds of scan return the same keys. Scans may be nested.
+    @Test func nestedScansHaveIndependentBounds() throws {
         let path = NSTemporaryDirectory() + "/nacre-scans-" + UUID().uuidString
         defer { try? FileManager.default.removeItem(atPath: path) }
         let store = try RocksDBStore(directory: path, create: true)

@@ -22,7 +22,7 @@ import Wire
                 + "76fc6ece0f4e1768cddf8853bb2d551b"
         ),
     ])
-    func knownAnswers(plain: String, header: String, key: String, nonce: String, sealed: String) throws {
+    func publishedVectorsMatch(plain: String, header: String, key: String, nonce: String, sealed: String) throws {
         let (plain, header, key, nonce) = (hex(plain), hex(header), hex(key), hex(nonce))
         #expect(AESGCM.seal(plain, header: header, key: key, nonce: nonce) == hex(sealed))
         #expect(AESGCM.open(hex(sealed), header: header, key: key, nonce: nonce) == plain)
@@ -50,7 +50,7 @@ import Wire
         }
         let others = ServiceKeys([try secret(4), try secret(5), try secret(6)], now: 0)
         #expect(Ticket(opening: label, for: .osd, others) == nil)
-        // It is good until the keys have taken turns twice.
+        // The ticket is valid until the keys have rotated twice.
         keys.turn(try secret(4), now: 3600)
         #expect(Ticket(opening: label, for: .osd, keys) == ticket)
         keys.turn(try secret(5), now: 7200)

@@ -36,7 +36,7 @@ import Wire
         Bytes(stride(from: 0, to: hex.count, by: 2).compactMap { UInt8(hex.dropFirst($0).prefix(2), radix: 16) })
     }
 
-    @Test func theVectorsOfTheStandardAreMet() {
+    @Test func rfcVectorsMatch() {
         let sealing = KerberosCipher(key: bytes(Self.key), usage: 2)
         for (count, confounder, sealed) in Self.vectors {
             let plain = Bytes((0..<count).map { UInt8($0) })
@@ -45,14 +45,14 @@ import Wire
         }
     }
 
-    @Test func whatWasChangedOrIsForAnotherUseIsRefused() {
+    @Test func modifiedTextOrWrongUsageIsRejected() {
         let sealing = KerberosCipher(key: bytes(Self.key), usage: 2), sealed = bytes(Self.vectors[3].2)
         #expect(KerberosCipher(key: bytes(Self.key), usage: 3).open(sealed) == nil)
-        for place in 0..<sealed.count {
+        for position in 0..<sealed.count {
             var changed = sealed.array
-            changed[place] ^= 1
+            changed[position] ^= 1
             #expect(sealing.open(Bytes(changed)) == nil)
-            #expect(sealing.open(sealed[0..<place]) == nil)
+            #expect(sealing.open(sealed[0..<position]) == nil)
         }
     }
 }

@@ -4,17 +4,18 @@ import Foundation
 import SecureTransport
 import Wire
 
-/// Two ends in memory. What one has for the other arrives in pieces of sizes by chance, and can be looked at and changed on the way.
+/// Two TLS sessions connected in memory. Bytes arrive in pieces of random size, and can be inspected and modified in
+/// transit.
 final class Pair {
     let initiator: TLSSession
     let acceptor: TLSSession
-    /// What each has heard.
+    /// The plaintext that each end has received.
     private(set) var atAcceptor: [UInt8] = [], atInitiator: [UInt8] = []
-    /// What was sent in all, encrypted.
+    /// All ciphertext sent to each end.
     private(set) var toAcceptor: [UInt8] = [], toInitiator: [UInt8] = []
-    /// The first error of each.
+    /// The first error at each end.
     private(set) var acceptorError: TLSError?, initiatorError: TLSError?
-    /// Changes what goes to the acceptor; the number is where in the stream it begins.
+    /// Modifies bytes on their way to the acceptor. The number is their offset in the stream.
     var tamper: (inout [UInt8], Int) -> Void = { _, _ in }
     private var generator: Seeded
     private let largest: Int
@@ -27,7 +28,7 @@ final class Pair {
         self.largest = largest
     }
 
-    /// Lets all that was said arrive, until both are silent.
+    /// Delivers bytes until neither end has any output.
     func settle() {
         while true {
             var out: [UInt8] = [], back: [UInt8] = []
@@ -54,7 +55,7 @@ final class Pair {
         var start = 0
         while start < bytes.count {
             let count = min(bytes.count - start, Int.random(in: 1...largest, using: &generator))
-            // Memory of its own, so that whoever looks beyond its piece is found.
+            // A separate allocation, so that a read beyond the piece is detected.
             Array(bytes[start..<(start + count)]).withUnsafeBytes(take)
             start += count
         }
@@ -71,6 +72,6 @@ extension TLSSession {
 }
 
 extension Secret {
-    /// A secret made of one byte.
+    /// A secret that repeats one byte.
     static func of(_ byte: UInt8, count: Int = 32) -> Secret { Secret(Bytes(repeating: byte, count: count))! }
 }

@@ -5,7 +5,7 @@ import SecureTransport
 import Testing
 import Wire
 
-/// The sessions against OpenSSL's own programs, and certificates that they made.
+/// Tests sessions against OpenSSL's programs, and with certificates that they created.
 @Suite(.needs(.openssl)) struct StrangerTests {
     private let folder = FileManager.default.temporaryDirectory.appendingPathComponent("nacre-tls-\(UUID())")
 
@@ -27,20 +27,20 @@ import Wire
         try #require(process.terminationStatus == 0, "openssl \(line)")
     }
 
-    /// An authority, a server and a client, by the names that other programs use.
+    /// Creates certificates for a CA, a server and a client, with the file names that other programs use.
     private func makeCertificates() throws {
         try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
         let new = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2"
         try run("req -x509 \(new) -subj /CN=authority -keyout ca-key.pem -out ca-cert.pem")
-        for (who, name) in [("server", "localhost"), ("client", "vms")] {
+        for (role, name) in [("server", "localhost"), ("client", "vms")] {
             try run(
                 "req -x509 \(new) -subj /CN=\(name) -addext subjectAltName=DNS:\(name),IP:127.0.0.1 "
                     + "-addext basicConstraints=critical,CA:FALSE -CA ca-cert.pem -CAkey ca-key.pem "
-                    + "-keyout \(who)-key.pem -out \(who)-cert.pem")
+                    + "-keyout \(role)-key.pem -out \(role)-cert.pem")
         }
     }
 
-    /// The key as `openssl` takes it with its hash: a session in ASN.1.
+    /// Writes the key and its hash in the form that `openssl` accepts: a session in ASN.1.
     private func sessionFile(_ secret: Secret) throws -> String {
         let key = secret.bytes.array
         let fields: [UInt8] = [2, 1, 1, 2, 2, 3, 4, 4, 2, 0x13, 0x02, 4, 0, 4, UInt8(key.count)] + key
@@ -52,25 +52,25 @@ import Wire
         return file.path
     }
 
-    /// Speaks for a session over a socket until `isDone` or the peer has ended; returns what was heard.
-    private func converse(_ session: TLSSession, _ socket: CInt, saying text: String, until count: Int) throws -> String
+    /// Runs a session over a socket until `count` bytes have arrived or the peer closes. Returns the received text.
+    private func exchange(_ session: TLSSession, _ socket: CInt, saying text: String, until count: Int) throws -> String
     {
         defer { close(socket) }
         var limit = timeval(tv_sec: 10, tv_usec: 0)
         setsockopt(socket, SOL_SOCKET, SO_RCVTIMEO, &limit, socklen_t(MemoryLayout<timeval>.size))
-        var heard: [UInt8] = [], hasSpoken = false
+        var received: [UInt8] = [], hasSent = false
         var buffer = [UInt8](repeating: 0, count: 4096)
-        while heard.count < count {
-            if session.isOpen, !hasSpoken {
+        while received.count < count {
+            if session.isOpen, !hasSent {
                 session.send(text)
-                hasSpoken = true
+                hasSent = true
             }
             session.takeOutput { _ = Glibc.send(socket, $0.baseAddress, $0.count, Int32(MSG_NOSIGNAL)) }
             let got = recv(socket, &buffer, buffer.count, 0)
             guard got > 0 else { break }
-            try session.receive(Array(buffer[..<got])) { heard += $0 }
+            try session.receive(Array(buffer[..<got])) { received += $0 }
         }
-        return String(decoding: heard, as: UTF8.self)
+        return String(decoding: received, as: UTF8.self)
     }
 
     private func socketAt(_ path: String, listening: Bool) throws -> CInt {
@@ -85,14 +85,14 @@ import Wire
             }
         }
         try #require(result == 0, "no socket at \(path)")
-        // Also for `accept`, should the client not come.
+        // The timeout also applies to `accept`, in case the client never connects.
         var limit = timeval(tv_sec: 20, tv_usec: 0)
         setsockopt(socket, SOL_SOCKET, SO_RCVTIMEO, &limit, socklen_t(MemoryLayout<timeval>.size))
         if listening { listen(socket, 1) }
         return socket
     }
 
-    /// Lets `openssl s_client` say "ping" to an acceptor, which answers.
+    /// Makes `openssl s_client` send "ping" to an acceptor, which replies.
     private func serve(_ session: TLSSession, _ arguments: [String]) throws -> String {
         try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
         let path = folder.appendingPathComponent("s").path
@@ -104,23 +104,23 @@ import Wire
         try client.run()
         defer { client.terminate() }
         try input.fileHandleForWriting.write(contentsOf: Data("ping".utf8))
-        return try converse(session, accept(listener, nil, nil), saying: "pong", until: 4)
+        return try exchange(session, accept(listener, nil, nil), saying: "pong", until: 4)
     }
 
-    @Test func opensslOpensAnAcceptorByAKey() throws {
+    @Test func opensslClientConnectsWithPresharedKey() throws {
         defer { try? FileManager.default.removeItem(at: folder) }
         let file = try sessionFile(.of(9))
         let acceptor = try TLSSession(acceptor: .acceptor, admit: { $0 == Bytes("client.admin") ? .of(9) : nil })
-        // Asked for another group than it begins with, it forgets the key.
+        // `s_client` forgets the key if the server asks for another group than its first choice.
         let arguments = ["-groups", "X25519", "-psk_identity", "client.admin", "-psk_session", file]
         #expect(try serve(acceptor, arguments) == "ping")
         #expect(acceptor.version == "TLS 1.3")
     }
 
-    @Test func anInitiatorOpensOpenssl() throws {
+    @Test func initiatorConnectsToOpensslServer() throws {
         defer { try? FileManager.default.removeItem(at: folder) }
         let file = try sessionFile(.of(9)), path = folder.appendingPathComponent("s").path
-        // Of paths it takes short ones only.
+        // `s_server` accepts only short paths.
         let server = try openssl([
             "s_server", "-unix", "s", "-naccept", "1", "-nocert", "-tls1_3", "-psk_identity", "client.admin",
             "-psk_session",
@@ -130,18 +130,18 @@ import Wire
         server.standardOutput = output
         try server.run()
         defer { server.terminate() }
-        var said = ""
-        while !said.contains("ACCEPT") {
+        var printed = ""
+        while !printed.contains("ACCEPT") {
             let more = output.fileHandleForReading.availableData
-            try #require(!more.isEmpty, "openssl s_server ended: \(said)")
-            said += String(decoding: more, as: UTF8.self)
+            try #require(!more.isEmpty, "openssl s_server ended: \(printed)")
+            printed += String(decoding: more, as: UTF8.self)
         }
         let session = try TLSSession(
             initiator: .initiator, showing: Credential(label: Bytes("client.admin"), secret: .of(9)))
-        #expect(try converse(session, socketAt(path, listening: false), saying: "nacre\n", until: 6) == "ercan\n")
+        #expect(try exchange(session, socketAt(path, listening: false), saying: "nacre\n", until: 6) == "ercan\n")
     }
 
-    @Test(arguments: ["-tls1_2", "-tls1_3"]) func opensslOpensAServerByANamedKey(version: String) throws {
+    @Test(arguments: ["-tls1_2", "-tls1_3"]) func opensslClientConnectsWithNamedKey(version: String) throws {
         defer { try? FileManager.default.removeItem(at: folder) }
         let context = try TLSContext.server(certificates: nil, wantsCertificate: false)
         let acceptor = try TLSSession(acceptor: context, admit: { $0 == Bytes("alice") ? .of(0xab, count: 16) : nil })
@@ -150,7 +150,7 @@ import Wire
         #expect(acceptor.version == (version == "-tls1_2" ? "TLS 1.2" : "TLS 1.3"))
     }
 
-    @Test(arguments: ["-tls1_2", "-tls1_3"]) func opensslShowsItsCertificate(version: String) throws {
+    @Test(arguments: ["-tls1_2", "-tls1_3"]) func opensslClientConnectsWithCertificate(version: String) throws {
         defer { try? FileManager.default.removeItem(at: folder) }
         try makeCertificates()
         let context = try TLSContext.server(certificates: folder.path, wantsCertificate: true)
@@ -161,7 +161,7 @@ import Wire
         #expect(acceptor.peerName == "vms")
     }
 
-    @Test func certificatesAreLookedAt() throws {
+    @Test func certificatesAreVerified() throws {
         defer { try? FileManager.default.removeItem(at: folder) }
         try makeCertificates()
         func pair(client: Bool, host: String, named: Credential? = nil) throws -> Pair {
@@ -181,12 +181,12 @@ import Wire
         let bare = try pair(client: false, host: "localhost")
         #expect(!bare.acceptor.isOpen && bare.acceptorError?.reason == .unproven)
         #expect(bare.initiatorError?.reason == .refused)
-        // A certificate is no answer to who wants to hear a key proven.
+        // An initiator that expects authentication by key does not accept a certificate.
         let credential = Credential(label: Bytes("alice"), secret: .of(1))
         #expect(try !pair(client: false, host: "localhost", named: credential).initiator.isOpen)
     }
 
-    /// Makes `ca-crl.pem`, with the client's certificate in it when it `names` that.
+    /// Creates `ca-crl.pem`. With `names`, it revokes the client's certificate.
     private func makeList(names: Bool = false, _ more: String = "-crldays 1", by authority: String = "ca") throws {
         let settings = """
             [ca]
@@ -221,8 +221,8 @@ import Wire
         #expect(refused.initiatorError?.reason == .refused)
     }
 
-    /// A list that says nothing, or says it no more, must not let anybody in.
-    @Test func wrongListsAreNamed() throws {
+    /// An invalid or expired revocation list must not admit any client.
+    @Test func invalidRevocationListIsReported() throws {
         defer { try? FileManager.default.removeItem(at: folder) }
         try makeCertificates()
         let file = folder.appendingPathComponent("ca-crl.pem")
@@ -247,7 +247,7 @@ import Wire
         }
     }
 
-    @Test func aMissingFileIsNamed() throws {
+    @Test func missingCertificateFileIsReported() throws {
         let error = #expect(throws: TLSError.self) {
             try TLSContext.server(certificates: "/nowhere", wantsCertificate: false)
         }

@@ -6,7 +6,7 @@ import Testing
 import Wire
 
 @Suite struct TLSSessionTests {
-    /// Two ends of which the acceptor knows one label.
+    /// A pair whose acceptor knows one label.
     private func pair(
         label: Bytes = Bytes("client.admin"), shown: Secret = .of(1), known: Secret? = .of(1),
         _ seed: Seeded = Seeded(seed: 1),
@@ -17,7 +17,7 @@ import Wire
             TLSSession(acceptor: .acceptor, admit: { $0 == label ? known : nil }), seed, largest: largest)
     }
 
-    @Test func bothHearWhatWasSaidHoweverItIsCut() throws {
+    @Test func fragmentedDataArrivesIntactAtBothEnds() throws {
         var seed = Seeded(#function)
         for round in 0..<40 {
             let label = Bytes(
@@ -59,11 +59,11 @@ import Wire
         }
         pair.settle()
         #expect(pair.atAcceptor.count == 100_000)
-        // Seven records, each with a head of 5 bytes, a kind and a tag of 16.
+        // Seven records, each with a 5-byte header, a type byte and a 16-byte tag.
         #expect(pair.toAcceptor.count - before == 100_000 + 7 * 22)
     }
 
-    @Test func aStrangerCannotTellAWrongKeyFromAnUnknownName() throws {
+    @Test func wrongKeyAndUnknownNameLookAlikeToPeer() throws {
         let wrong = try pair(known: .of(2)), unknown = try pair(known: nil)
         wrong.settle()
         unknown.settle()
@@ -76,14 +76,14 @@ import Wire
         #expect(wrong.acceptorError != unknown.acceptorError)
     }
 
-    @Test func whoShowsNothingIsNotAdmitted() throws {
+    @Test func peerWithoutCredentialIsRejected() throws {
         let pair = try Pair(TLSSession(initiator: .initiator), TLSSession(acceptor: .acceptor, admit: { _ in .of(1) }))
         pair.settle()
         #expect(!pair.acceptor.isOpen && pair.acceptorError?.reason == .unproven)
         #expect(!pair.initiator.isOpen && pair.initiatorError?.reason == .refused)
     }
 
-    @Test func aChangedByteIsNeverTaken() throws {
+    @Test func modifiedByteIsNeverDelivered() throws {
         var seed = Seeded(#function)
         let length = try {
             let pair = try pair()
@@ -102,14 +102,15 @@ import Wire
             pair.settle()
             if pair.initiator.isOpen { pair.initiator.send("never mind") }
             pair.settle()
-            // A change in the length of a record may leave the acceptor waiting; in the version that nobody reads, unnoticed.
+            // A changed record length may leave the acceptor waiting. A change in the unused version field goes
+            // unnoticed.
             #expect(
                 pair.atAcceptor.isEmpty || String(decoding: pair.atAcceptor, as: UTF8.self) == "never mind", "\(place)")
             #expect(pair.atAcceptor.isEmpty || [1, 2].contains(place), "byte \(place) of \(length), bit \(bit)")
         }
     }
 
-    @Test func aChangeIsHeardOfWhereBytesGoToTheirPlaceAtOnce() throws {
+    @Test func tamperingIsDetectedInDirectReceive() throws {
         let pair = try pair()
         pair.settle()
         pair.initiator.send([UInt8](repeating: 7, count: 40_000))
@@ -126,7 +127,7 @@ import Wire
         #expect(taken == 2 * TLSLimits.recordBytes && !pair.acceptor.isOpen)
     }
 
-    @Test func aRecordedConnectionOpensNothing() throws {
+    @Test func replayedConnectionIsRejected() throws {
         let first = try pair()
         first.settle()
         first.initiator.send("remove everything")
@@ -139,7 +140,7 @@ import Wire
         #expect(!again.isOpen)
     }
 
-    @Test func anEndIsToldFromACut() throws {
+    @Test func cleanShutdownIsRecognized() throws {
         let pair = try pair()
         pair.settle()
         pair.initiator.send("all")
@@ -168,7 +169,7 @@ import Wire
         #expect(pair.toAcceptor.count + label == usual.toAcceptor.count + 4 * 27)
     }
 
-    @Test func whatFollowsTheHandshakeCanStayPlain() throws {
+    @Test func dataAfterHandshakeCanStayUnencrypted() throws {
         let initiator = try TLSSession(
             initiator: .initiator, showing: Credential(label: Bytes("a"), secret: .of(1)),
             protocols: ["open", "closed"])
@@ -187,7 +188,7 @@ import Wire
         #expect(output(acceptor).isEmpty)
     }
 
-    @Test func whoeverSpeaksNoCommonProtocolIsSentAway() throws {
+    @Test func peerWithoutCommonProtocolIsRejected() throws {
         let pair = try Pair(
             TLSSession(
                 initiator: .initiator, showing: Credential(label: Bytes("a"), secret: .of(1)), protocols: ["x"]),

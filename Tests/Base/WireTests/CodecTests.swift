@@ -65,8 +65,8 @@ import Wire
         }
     }
 
-    /// A payload has the bytes that a writer which copies all of them gives, and long runs of it stay where they are.
-    @Test func aPayloadIsWhatWasWritten() {
+    /// A payload has the same bytes as the output of a copying writer, and does not copy long byte runs.
+    @Test func payloadMatchesWrittenBytes() {
         let lengths = [0, 5, Payload.shortestRun - 1, Payload.shortestRun, 100_000]
         var cases = lengths.flatMap { a in lengths.flatMap { b in lengths.map { [a, b, $0] } } }
         cases.append([Int](repeating: 20_000, count: Payload.mostRuns + 3))
@@ -91,7 +91,7 @@ import Wire
         }
     }
 
-    @Test func aLyingCountReservesNothing() {
+    @Test func falseCountAllocatesNothing() {
         let bytes = Bytes.encoding { $0.writeU32(1_000_000) }
         var reader = ByteReader(bytes)
         #expect(throws: WireError.self) {
@@ -133,9 +133,8 @@ import Wire
         }
     }
 
-    /// Data that comes with its checksum keeps it on its way into a frame, whatever happens to its memory. Parts of it
-    /// have checksums of their own.
-    @Test func knownChecksumIsThatOfThePayload() {
+    /// Data with a known checksum keeps it in a frame, even if its memory changes. Slices get their own checksums.
+    @Test func payloadUsesKnownChecksum() {
         let memory = AlignedMemory(count: 40_000, alignment: 512)
         let content = Bytes((0..<40_000).map { UInt8(truncatingIfNeeded: $0 &* $0 >> 3) })
         content.withUnsafeBytes { memory.base.copyMemory(from: $0.baseAddress!, byteCount: $0.count) }
@@ -156,8 +155,8 @@ import Wire
         #expect(Checksum.crc32c(payload(data).joined) != expected)
     }
 
-    /// Long runs are summed in wide registers or in lanes side by side, short ones are not: both must agree.
-    @Test func checksumOfLongRunsIsThatOfTheirParts() {
+    /// Long inputs use wide registers or parallel lanes, short ones do not. Both paths must agree.
+    @Test func checksumOfLongInputMatchesPiecewiseChecksum() {
         let whole = Bytes((0..<20_000).map { UInt8(truncatingIfNeeded: $0 &* $0 >> 3) })
         for count in [511, 512, 513, 767, 768, 1023, 1024, 4079, 4080, 4081, 4096, 8160, 8192, 12_345, 20_000] {
             for start in [0, 1, 7] where start + count <= whole.count {
@@ -181,7 +180,7 @@ import Wire
         #expect(slice == Bytes(repeating: 7, count: 10))
     }
 
-    @Test func identifiersPrintAsAdministratorsKnowThem() {
+    @Test func identifiersPrintInUsualFormat() {
         #expect("\(OSDID(3))" == "osd.3")
         #expect("\(PGID(pool: PoolID(2), seed: 0x1f))" == "2.1f")
         let id = UniqueID(high: 0x0123_4567_89ab_4def, low: 0x8011_2233_4455_6677)

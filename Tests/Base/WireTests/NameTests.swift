@@ -2,12 +2,12 @@ import Foundation
 import Testing
 import Wire
 
-/// `é` as one character and as two: equal strings, and two names.
+/// `é` as one code point and as two: the strings are equal, but the names differ.
 @Suite struct NameTests {
     let one: Name = "caf\u{e9}"
     let two: Name = "cafe\u{301}"
 
-    @Test func namesAreTheirBytes() {
+    @Test func equalityComparesBytes() {
         #expect(one.text == two.text)
         #expect(one != two && one == Name("caf\u{e9}") && Set([one, two, one]).count == 2)
         let long = String(repeating: "x", count: 40)
@@ -16,14 +16,14 @@ import Wire
         #expect([one: 1, two: 2][two] == 2)
     }
 
-    /// Bytes in the order of the ordered stores, which for ASCII is that of strings.
-    @Test func namesAreInTheOrderOfTheirBytes() {
+    /// Names sort like the keys of the ordered stores. For ASCII, that is the order of strings.
+    @Test func namesSortByBytes() {
         #expect(two < one && !(one < two) && !(one < one))
         let words = ["b", "", "B", "ab", "a", "_", "a1", "~"]
         #expect(words.map { Name($0) }.sorted().map(\.text) == words.sorted())
     }
 
-    @Test func aCombiningMarkDoesNotHideWhatIsBeforeIt() {
+    @Test func combiningMarkDoesNotHidePrefixOrSeparator() {
         #expect("lock.\u{301}x".hasPrefix("lock.") == false)
         #expect(Name("lock.\u{301}x").dropping("lock.") == "\u{301}x")
         #expect(Name("lock").dropping("lock.") == nil)
@@ -32,7 +32,7 @@ import Wire
         #expect("a@b@c".split(atByte: "@", maxSplits: 1) == ["a", "b@c"])
     }
 
-    @Test func namesTravelAsTheyAre() throws {
+    @Test func namesRoundTripUnchanged() throws {
         for name in [one, two, ""] {
             var reader = ByteReader(.encoding { $0.writeName(name) })
             #expect(try reader.readName(atMost: 10) == name)

@@ -10,20 +10,20 @@ typedef struct nacre_tls_context nacre_tls_context;
 /// One end of a connection.
 typedef struct nacre_tls nacre_tls;
 
-/// Questions that a session asks its owner during a handshake.
+/// Callbacks from a session to its owner during a handshake.
 typedef struct {
     /// Writes the key that the peer with this label must prove to have, at most 64 bytes, and returns its length; 0
     /// when there is none.
     size_t (*find_key)(void *owner, const uint8_t *label, size_t count, uint8_t *key);
-    /// Chooses one of the offered protocols: their names, each after a byte with its length. Returns its place among
-    /// these bytes; -1 for none.
+    /// Chooses one of the offered protocols, whose names each follow a length byte. Returns its index in that list, or
+    /// -1 for none.
     int (*choose_protocol)(void *owner, const uint8_t *offered, size_t count);
 } nacre_tls_questions;
 
 /// A context that speaks version 1.3, and 1.2 when `is_lenient`. NULL when there is no memory.
 nacre_tls_context *nacre_tls_context_new(int is_acceptor, int is_lenient);
 void nacre_tls_context_free(nacre_tls_context *);
-/// Shows a certificate. In the same file, it is followed by those between it and an authority's.
+/// Sets the certificate to present. Intermediate certificates follow it in the same file.
 int nacre_tls_show_certificate(nacre_tls_context *, const char *certificate_file, const char *key_file);
 /// Requires a certificate of the peer that one of these authorities has signed.
 int nacre_tls_require_certificate(nacre_tls_context *, const char *authorities_file);
@@ -35,9 +35,9 @@ int nacre_tls_refuse_revoked(nacre_tls_context *, const char *lists_file, char *
 /// no memory.
 nacre_tls *nacre_tls_new(nacre_tls_context *, const nacre_tls_questions *questions, void *owner);
 void nacre_tls_free(nacre_tls *);
-/// What an initiator shows: a label, and a key. The key never leaves the program, only a proof of it does. With
-/// `is_named`, the label is a name of at most 128 bytes, which all programs understand. Otherwise it may be any bytes,
-/// with the larger hash, and only in version 1.3.
+/// Sets an initiator's label and key. The key never leaves the program, only a proof of it does. With `is_named`, the
+/// label is a name of at most 128 bytes, which all programs understand. Otherwise it may be any bytes, with the larger
+/// hash, and only in version 1.3.
 int nacre_tls_offer_key(
     nacre_tls *, const uint8_t *label, size_t label_count, const uint8_t *key, size_t key_count, int is_named);
 /// The protocols that an initiator offers, in the form of `choose_protocol`.
@@ -78,7 +78,7 @@ int nacre_tls_version(const nacre_tls *);
 /// The name in the peer's certificate, truncated to `room`. Returns its length, or 0 without a certificate.
 size_t nacre_tls_peer_name(const nacre_tls *, char *name, size_t room);
 /// Writes to `text` why the last failed function has failed, in one line. Returns the number of the alert that the peer
-/// sent, -1 when its proof was not valid, or 0.
+/// sent, -1 when the peer failed to authenticate, or 0.
 int nacre_tls_why(const nacre_tls *, char *text, size_t room);
 /// The same for functions on contexts.
 void nacre_tls_context_why(char *text, size_t room);

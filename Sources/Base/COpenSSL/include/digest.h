@@ -2,12 +2,12 @@
 #include <stddef.h>
 #include <stdint.h>
 
-// Digests, as much as comes at a time. Functions return 1 when they did what they say.
+// Incremental digests. Functions return 1 on success.
 
 enum nacre_digest_kind { nacre_md5 = 0, nacre_sha1 = 1, nacre_sha256 = 2, nacre_sha384 = 3 };
 typedef struct nacre_digest nacre_digest;
 
-/// A digest of nothing yet. NULL when there is no memory.
+/// Creates an empty digest. NULL when there is no memory.
 nacre_digest *nacre_digest_new(int kind);
 void nacre_digest_free(nacre_digest *);
 int nacre_digest_add(nacre_digest *, const uint8_t *bytes, size_t count);

@@ -1,4 +1,4 @@
-// RocksDB's own interface, of which `crocksdb.cpp` has what is used.
+// RocksDB's own interface. `crocksdb.cpp` defines the functions that are used.
 #pragma once
 
 #if !__has_include(<rocksdb/c.h>)

@@ -7,7 +7,7 @@
 extern "C" {
 #endif
 
-// Checksums that S3's clients send. `crc` is that of what came before, 0 at the start.
+// Checksums that S3 clients send. `crc` is the checksum of the preceding data, 0 at the start.
 
 /// CRC-32 as in zip and Ethernet: reflected, polynomial 0x04C11DB7.
 uint32_t nacre_crc32(uint32_t crc, const void *data, size_t length);

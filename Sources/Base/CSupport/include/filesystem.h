@@ -19,7 +19,7 @@ int nacre_write_in_place(int fd);
 /// Whether it writes changes in place: 1, 0, or -1 with errno if files have no such flag.
 int nacre_writes_in_place(int fd);
 
-/// Bytes of the file whose space is shared with other files or snapshots; 0 if the file system does not tell.
+/// Bytes of the file whose space is shared with other files or snapshots; 0 if the file system does not report it.
 uint64_t nacre_shared_bytes(int fd);
 
 #ifdef __cplusplus

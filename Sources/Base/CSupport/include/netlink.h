@@ -30,8 +30,8 @@ struct nacre_errand {
     int before;
 };
 
-/// Does an errand, and returns the length of the answer, or -1 with errno: ETIMEDOUT when the kernel has not answered
-/// in time. If `room` is 0, no answer is read.
+/// Sends the message, and returns the length of the answer, or -1 with errno: ETIMEDOUT when the kernel has not
+/// answered in time. If `room` is 0, no answer is read.
 ///
 /// The kernel acts while it receives the message, and may hang there, so that not even a signal ends the caller. So
 /// another process does this, and is left behind if it hangs. It has none of our files except these, so the message

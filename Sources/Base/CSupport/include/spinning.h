@@ -7,14 +7,13 @@
 extern "C" {
 #endif
 
-/// What a thread has learned about polling. All times are nanoseconds of a monotonic clock. Zeroed, it knows nothing
-/// yet.
+/// A thread's polling state. All times are nanoseconds of a monotonic clock. The initial state is all zeros.
 typedef struct {
     /// Others needed the processor, so until this time the thread sleeps at once. `rest` is the length of that pause.
     uint64_t asleep_until;
     uint64_t rest;
-    /// How long the processor was away recently, counting only long absences, as of `lost_as_of`. An eighth of the time
-    /// since then is forgiven.
+    /// How long the thread was preempted recently, as of `lost_as_of`. Only long preemptions count. The value decays by
+    /// an eighth of the time since then.
     uint64_t lost;
     uint64_t lost_as_of;
     /// How many times in a row polling found nothing, and how many times the thread has slept at once since then.
@@ -26,7 +25,7 @@ typedef struct {
 int nacre_spinning_is_due(nacre_spinning *self, uint64_t now);
 /// The thread has yielded the processor, and got it back after `nanoseconds`. Returns whether to continue polling.
 int nacre_spinning_was_away(nacre_spinning *self, uint64_t nanoseconds, uint64_t now);
-/// Polling has ended: with an event, or in vain.
+/// Polling has ended, with or without an event.
 void nacre_spinning_ended(nacre_spinning *self, int found);
 
 struct epoll_event;
