@@ -4,12 +4,11 @@ import Wire
 public struct Device: Hashable, Sendable {
     /// Its number, that of the OSD.
     public var id: OSDID
-    /// Its name, `osd.N` by custom.
+    /// Its name, `osd.N` by convention.
     public var name: String
     /// Its class, such as "ssd" or "hdd", by which rules can choose; nil for none.
     public var deviceClass: String?
 
-    /// A device with this number and name.
     public init(id: OSDID, name: String, deviceClass: String? = nil) {
         self.id = id
         self.name = name
@@ -21,10 +20,8 @@ public struct Device: Hashable, Sendable {
 public struct DeviceClass: Hashable, Sendable {
     /// Its number, from 0.
     public var id: Int32
-    /// Its name.
     public var name: String
 
-    /// A class with this number and name.
     public init(id: Int32, name: String) {
         self.id = id
         self.name = name
@@ -57,7 +54,6 @@ public struct Bucket: Hashable, Sendable {
         /// Its weight in this bucket. For a bucket, this is usually the sum of its own items.
         public var weight: CRUSHWeight
 
-        /// An item with this weight.
         public init(id: ItemID, weight: CRUSHWeight) {
             self.id = id
             self.weight = weight
@@ -83,7 +79,6 @@ public struct Bucket: Hashable, Sendable {
     /// may come from another version of the computation.
     public var table: [UInt32]?
 
-    /// A bucket with these values.
     public init(
         id: ItemID, name: String, type: TypeID, kind: Kind = .straw2, items: [Item] = [],
         shadows: [String: ItemID] = [:], table: [UInt32]? = nil

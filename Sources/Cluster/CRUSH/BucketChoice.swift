@@ -63,14 +63,14 @@ struct BucketChoice {
     /// The item whose logarithm, divided by its weight, is nearest to zero; the first if several are equal. An item of
     /// weight 0 wins only when it is the first and all weights are 0.
     ///
-    /// The quotient and the place of an item are combined into one number, so that the smallest is found without a
+    /// The quotient and the index of an item are combined into one number, so that the smallest is found without a
     /// branch. The quotients are whole numbers of at most 49 bits, computed by floating-point division. This is exact
     /// after truncation, since the dividends are below 2^53.
     @inline(__always)
     private func straw2(_ node: Layout.Node, hashed: Int, weights first: Int, _ attempt: UInt32) -> ItemID {
         var best = UInt64.max
         var left = UInt32(bitPattern: node.count)
-        var place: UInt64 = 0
+        var slot: UInt64 = 0
         var block = 0
         while left > 0 {
             let weights = self.weights[first + block]
@@ -80,18 +80,18 @@ struct BucketChoice {
                 let weight = weights[lane]
                 let deficit = Int64(bitPattern: logarithm.deficit(hashes[lane]))
                 let quotient = UInt64(bitPattern: Int64(Double(deficit) / Double(Int64(max(weight, 1)))))
-                let key = (weight == 0 ? UInt64.max : quotient) &<< Self.placeBits | place
+                let key = (weight == 0 ? UInt64.max : quotient) &<< Self.slotBits | slot
                 best = min(best, key)
-                place &+= 1
+                slot &+= 1
             }
             left &-= lanes
             block += 1
         }
-        return item(node, Int(best & (1 &<< Self.placeBits &- 1)))
+        return item(node, Int(best & (1 &<< Self.slotBits &- 1)))
     }
 
-    /// The bits of a key that contain the place of the item.
-    private static let placeBits: UInt64 = 15
+    /// The bits of a key that contain the index of the item.
+    private static let slotBits: UInt64 = 15
 
     /// As `straw2`, but with the weights and numbers from the choose arguments.
     private func replaced(
@@ -147,32 +147,32 @@ struct BucketChoice {
         let weights = tables + Int(node.table)
         let id = UInt32(bitPattern: bucket.rawValue)
         var half = BucketTables.nodeCount(Int(node.count)) / 2
-        var place = half
+        var slot = half
         while half > 1 {
             half /= 2
-            let hash = UInt64(CRUSHHash.hash(input, UInt32(truncatingIfNeeded: place), attempt, id))
-            let point = (hash * UInt64(weights[place])) >> 32
-            place += point < UInt64(weights[place - half]) ? -half : half
+            let hash = UInt64(CRUSHHash.hash(input, UInt32(truncatingIfNeeded: slot), attempt, id))
+            let point = (hash * UInt64(weights[slot])) >> 32
+            slot += point < UInt64(weights[slot - half]) ? -half : half
         }
-        return item(node, min(place / 2, Int(node.count) - 1))
+        return item(node, min(slot / 2, Int(node.count) - 1))
     }
 
-    /// The item at a place of the bucket's permutation for this input. In uniform buckets this is the choice; in all
+    /// The item at an index of the bucket's permutation for this input. In uniform buckets this is the choice; in all
     /// others it is the last resort of old tunables.
     ///
-    /// The permutation is a shuffle in which step k exchanges place k with itself or a later one. The item at a place
-    /// is found by following the exchanges backwards, without storing the permutation: the requested places are small,
+    /// The permutation is a shuffle in which step k exchanges index k with itself or a later one. The item at an index
+    /// is found by following the exchanges backwards, without storing the permutation: the requested indices are small,
     /// like the numbers of replicas and retries.
     @inline(never)
     func permuted(_ node: Layout.Node, _ bucket: ItemID, _ attempt: UInt32) -> ItemID {
         let size = UInt32(bitPattern: node.count)
         let id = UInt32(bitPattern: bucket.rawValue)
         var step = attempt % size
-        var place = step + CRUSHHash.hash(input, id, step) % (size - step)
+        var slot = step + CRUSHHash.hash(input, id, step) % (size - step)
         while step > 0 {
             step -= 1
-            if step + CRUSHHash.hash(input, id, step) % (size - step) == place { place = step }
+            if step + CRUSHHash.hash(input, id, step) % (size - step) == slot { slot = step }
         }
-        return item(node, Int(place))
+        return item(node, Int(slot))
     }
 }

@@ -3,10 +3,9 @@
 public struct CRUSHError: Error, Hashable, CustomStringConvertible {
     /// What is wrong, for a log line or a user.
     public let description: String
-    /// The part of the map that is wrong, if there is one. Readers of files use it to find the place.
+    /// The part of the map that is wrong, if there is one. Readers of files use it to find its position.
     package let part: CRUSHMap.Part?
 
-    /// An error with this text.
     public init(_ description: String) { self.init(description, at: nil) }
 
     package init(_ description: String, at part: CRUSHMap.Part?) {
@@ -16,7 +15,7 @@ public struct CRUSHError: Error, Hashable, CustomStringConvertible {
 }
 
 extension CRUSHMap {
-    /// A part of a map that has a place in a file.
+    /// A part of a map that has a position in a file.
     package enum Part: Hashable, Sendable {
         case tunable(String)
         case type(TypeID)

@@ -15,7 +15,7 @@ public enum CRUSHHash {
         return hash
     }
 
-    /// The hash of two numbers: whether an OSD of partial weight takes an input, and the seed of a pool's groups.
+    /// The hash of two numbers: whether an OSD of partial weight takes an input, and the seed of a pool's PGs.
     public static func hash(_ a: UInt32, _ b: UInt32) -> UInt32 {
         var hash = seed ^ a ^ b
         var a = a, b = b, x = firstPad, y = secondPad

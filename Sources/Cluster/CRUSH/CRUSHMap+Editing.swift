@@ -36,9 +36,9 @@ extension CRUSHMap {
         self = try draft.finish()
     }
 
-    /// Adds an OSD under a name, at a place given by type and name of the buckets above it. Missing buckets are
+    /// Adds an OSD under a name, at a location given by type and name of the buckets above it. Missing buckets are
     /// created, up to the first that exists. Refuses an OSD or a name that is already in the map, a bucket of another
-    /// type, and a place without any bucket.
+    /// type, and a location without any bucket.
     public mutating func add(
         _ osd: OSDID, named name: String, weight: CRUSHWeight, at location: [TypeID: String]
     ) throws(CRUSHError) {
@@ -113,7 +113,8 @@ extension CRUSHMap {
 
     // MARK: Buckets
 
-    /// Adds an empty bucket, on its own or at a place as for `add(_:named:weight:at:)`. Refuses a name that is taken.
+    /// Adds an empty bucket, on its own or at a location as for `add(_:named:weight:at:)`. Refuses a name that is
+    /// taken.
     public mutating func addBucket(
         named name: String, type: TypeID, at location: [TypeID: String] = [:]
     ) throws(CRUSHError) {
@@ -126,7 +127,7 @@ extension CRUSHMap {
         self = try draft.finish()
     }
 
-    /// Moves an item, with everything below it, from all its places to one place, given as for
+    /// Moves an item, with everything below it, from all its locations to one location, given as for
     /// `add(_:named:weight:at:)`. Its weight and its weight sets move with it. An item that is already there, and
     /// nowhere else, does not change. Neither does an OSD whose disk is there. A disk that becomes empty is removed.
     ///
@@ -135,14 +136,14 @@ extension CRUSHMap {
         guard let item = item(named: name) else { throw CRUSHError("the CRUSH map has no item '\(name)'") }
         let holders = parents(of: item)
         if let lowest = location.min(by: { rank($0.key) < rank($1.key) }), holders.count == 1 {
-            let places = holders[0].type == diskType ? [holders, parents(of: holders[0].id)] : [holders]
-            if places.contains(where: { $0.map(\.name) == [lowest.value] && $0[0].type == lowest.key }) { return }
+            let ancestors = holders[0].type == diskType ? [holders, parents(of: holders[0].id)] : [holders]
+            if ancestors.contains(where: { $0.map(\.name) == [lowest.value] && $0[0].type == lowest.key }) { return }
         }
         var draft = Draft(self)
         let weight = bucket(item)?.weight ?? holders.first?.items.first { $0.id == item }?.weight ?? .zero
         for holder in holders { draft.put(item, in: holder.id, weighing: nil) }
         let holder = try insert(item, weighing: weight, at: location, &draft)
-        // Both sums in one step, so that a bucket above both places keeps its weight.
+        // Both sums in one step, so that a bucket above both locations keeps its weight.
         try draft.sumUp(from: holders.map(\.id) + [holder])
         self = try draft.finish()
         removeEmptyDisks(among: holders)
@@ -187,14 +188,14 @@ extension CRUSHMap {
         self = try CRUSHMap(parts)
     }
 
-    // MARK: What they share
+    // MARK: Helpers
 
     private func existingBucket(_ name: String) throws(CRUSHError) -> Bucket {
         guard let bucket = bucket(named: name) else { throw CRUSHError("the CRUSH map has no bucket '\(name)'") }
         return bucket
     }
 
-    /// Puts an item that no bucket holds yet into the lowest bucket of a place, and returns that bucket. Does not
+    /// Puts an item that no bucket holds yet into the lowest bucket of a location, and returns that bucket. Does not
     /// update the sums above. Missing buckets are created, each in the next, up to the first that exists; buckets that
     /// are named above that one are ignored.
     private func insert(
@@ -203,18 +204,18 @@ extension CRUSHMap {
         func name(_ type: TypeID) -> String { types[type] ?? "\(type)" }
         var (current, level) = (item, draft.buckets[item]?.type ?? .osd)
         var lowest: ItemID?
-        for (type, place) in location.sorted(by: { rank($0.key) < rank($1.key) }) {
-            let known = draft.bucket(named: place)
+        for (type, bucketName) in location.sorted(by: { rank($0.key) < rank($1.key) }) {
+            let known = draft.bucket(named: bucketName)
             if let known, known.type != type {
-                throw CRUSHError("'\(place)' is a \(name(known.type)) in the CRUSH map, not a \(name(type))")
+                throw CRUSHError("'\(bucketName)' is a \(name(known.type)) in the CRUSH map, not a \(name(type))")
             }
             guard rank(level) < rank(type) else {
                 let held = draft.buckets[current]?.name ?? self.name(of: current) ?? "\(current)"
-                throw CRUSHError("'\(place)' is a \(name(type)), which cannot hold '\(held)', a \(name(level))")
+                throw CRUSHError("'\(bucketName)' is a \(name(type)), which cannot hold '\(held)', a \(name(level))")
             }
-            let holder = known?.id ?? draft.makeBucket(named: place, type: type)
+            let holder = known?.id ?? draft.makeBucket(named: bucketName, type: type)
             guard !draft.stands(holder, below: current) else {
-                throw CRUSHError("'\(place)' is or stands below '\(draft.buckets[current]?.name ?? "")'")
+                throw CRUSHError("'\(bucketName)' is or stands below '\(draft.buckets[current]?.name ?? "")'")
             }
             draft.put(current, in: holder, weighing: lowest == nil ? weight : .zero)
             lowest = lowest ?? holder

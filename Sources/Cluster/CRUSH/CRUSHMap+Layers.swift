@@ -11,7 +11,6 @@ extension CRUSHMap {
         /// number.
         public var size: Int
 
-        /// A layer with these values.
         public init(name: String, kind: Bucket.Kind, size: Int) {
             self.name = name
             self.kind = kind

@@ -45,13 +45,13 @@ private struct TreeTable {
 
     /// Adds an item and everything below it. `CRUSHLimits.depth` bounds the recursion.
     func add(
-        _ item: ItemID, at place: (parent: ItemID, index: Int)?, weight: CRUSHWeight, depth: Int,
+        _ item: ItemID, at position: (parent: ItemID, index: Int)?, weight: CRUSHWeight, depth: Int,
         to rows: inout [[String]]
     ) {
         var row = ["\(item)", classes[item] ?? "", Self.text(weight)]
         for set in sets {
-            let own = place.flatMap { place in
-                set.replacements[place.parent]?.weightSets.first.map { $0[place.index] }
+            let own = position.flatMap { position in
+                set.replacements[position.parent]?.weightSets.first.map { $0[position.index] }
             }
             row.append(own.map(Self.text) ?? "")
         }
@@ -59,7 +59,7 @@ private struct TreeTable {
         let name = bucket.map { "\(map.types[$0.type] ?? "") \($0.name)" } ?? "osd.\(item)"
         row.append(String(repeating: "    ", count: depth) + name)
         rows.append(row)
-        // Buckets that are in several places multiply. Beyond a size that people can read, nothing more is shown.
+        // Buckets with several parents multiply the rows, so the output stops at a limit.
         guard let bucket, rows.count < CRUSHLimits.items else { return }
         // Buckets by name, devices by class and number.
         let children = bucket.items.enumerated().map { (key: key(of: $1.id), index: $0, item: $1) }

@@ -65,7 +65,7 @@ public struct CRUSHMap: Sendable {
         types = parts.types
         devices = parts.devices.sorted { $0.id < $1.id }
         rules = parts.rules.sorted { $0.id < $1.id }
-        // An empty replacement has no place in the compiled form.
+        // The compiled form cannot represent an empty replacement.
         chooseArguments = parts.chooseArguments.mapValues { arguments in
             ChooseArguments(
                 replacements: arguments.replacements.filter { !$0.value.weightSets.isEmpty || !$0.value.ids.isEmpty })

@@ -11,7 +11,6 @@ public struct ChooseArguments: Hashable, Sendable {
         /// The numbers that are hashed for the items; if empty, the items' own numbers.
         public var ids: [ItemID]
 
-        /// A replacement by these weights and numbers.
         public init(weightSets: [[CRUSHWeight]] = [], ids: [ItemID] = []) {
             self.weightSets = weightSets
             self.ids = ids
@@ -24,7 +23,6 @@ public struct ChooseArguments: Hashable, Sendable {
     /// The replacements by number of the bucket, shadows included.
     public var replacements: [ItemID: Replacement]
 
-    /// Arguments with these replacements.
     public init(replacements: [ItemID: Replacement] = [:]) {
         self.replacements = replacements
     }

@@ -14,7 +14,7 @@ extension CRUSHMap {
         } catch let error as WireError {
             throw CRUSHError("at byte \(reader.offset): \(error)")
         } catch let error as CRUSHError {
-            guard let offset = error.part.flatMap({ reader.places[$0] }) else { throw error }
+            guard let offset = error.part.flatMap({ reader.offsets[$0] }) else { throw error }
             throw CRUSHError("at byte \(offset): \(error)")
         } catch {
             preconditionFailure("reading a compiled map throws \(error)")
@@ -32,7 +32,7 @@ extension CRUSHMap {
 private struct CompiledReader {
     private var r: ByteReader
     private let size: Int
-    private(set) var places: [CRUSHMap.Part: Int] = [:]
+    private(set) var offsets: [CRUSHMap.Part: Int] = [:]
 
     private var bucketSlots = 0
     private var buckets: [Bucket] = []
@@ -73,9 +73,9 @@ private struct CompiledReader {
         return parts
     }
 
-    private mutating func slots(_ thing: String, atMost limit: Int) throws(WireError) -> Int {
+    private mutating func slots(_ subject: String, atMost limit: Int) throws(WireError) -> Int {
         let count = try r.readU32()
-        guard count <= limit else { throw WireError("\(count) \(thing) slots: at most \(limit)") }
+        guard count <= limit else { throw WireError("\(count) \(subject) slots: at most \(limit)") }
         return Int(count)
     }
 
@@ -90,7 +90,7 @@ private struct CompiledReader {
         }
         let id = ItemID(try r.readI32())
         guard Int(id.rawValue) == -1 - slot else { throw WireError("bucket \(id) stands in slot \(slot)") }
-        places[.bucket(id)] = begin
+        offsets[.bucket(id)] = begin
         let type = TypeID(try r.readU16())
         guard try r.readU8() == kind.rawValue else {
             throw WireError("bucket \(id): its kind stands twice, differently")
@@ -100,7 +100,7 @@ private struct CompiledReader {
         let weight = try r.readU32()
         let first = offset + 4
         let ids = try r.readArray(atMost: CRUSHLimits.items) { r throws(WireError) in ItemID(try r.readI32()) }
-        for index in ids.indices { places[.item(id, index)] = first + 4 * index }
+        for index in ids.indices { offsets[.item(id, index)] = first + 4 * index }
         var bucket = Bucket(id: id, name: "", type: type, kind: kind)
         try weights(of: &bucket, ids)
         guard bucket.items.lazy.map({ UInt64($0.weight.rawValue) }).reduce(0, +) == weight else {
@@ -152,7 +152,7 @@ private struct CompiledReader {
         let begin = offset
         guard try r.readU32() != 0 else { return nil }
         let id = RuleID(Int32(slot))
-        places[.rule(id)] = begin
+        offsets[.rule(id)] = begin
         let count = Int(try r.readU32())
         guard count <= CRUSHLimits.steps else { throw WireError("rule \(id): more than \(CRUSHLimits.steps) steps") }
         let set = try r.readU8()
@@ -167,7 +167,7 @@ private struct CompiledReader {
         }
         var rule = Rule(id: id, name: "", kind: kind, minSize: try r.readU8(), maxSize: try r.readU8(), steps: [])
         for index in 0..<count {
-            places[.step(id, index)] = offset
+            offsets[.step(id, index)] = offset
             rule.steps.append(try step(of: id))
         }
         return rule
@@ -210,28 +210,28 @@ private struct CompiledReader {
 
     /// A list of numbers with their names, without repetition.
     private mutating func table(
-        of thing: String, atMost limit: Int
-    ) throws(WireError) -> [(id: Int32, name: String, place: Int)] {
+        of subject: String, atMost limit: Int
+    ) throws(WireError) -> [(id: Int32, name: String, start: Int)] {
         let count = Int(try r.readU32())
-        guard count <= limit else { throw WireError("\(count) names of \(thing): at most \(limit)") }
+        guard count <= limit else { throw WireError("\(count) names of \(subject): at most \(limit)") }
         var result: [(Int32, String, Int)] = []
         var seen: Set<Int32> = []
         for _ in 0..<count {
-            let place = offset
+            let start = offset
             let id = try r.readI32()
             let name = try r.readString(atMost: 2 * CRUSHLimits.name + 1)
-            guard seen.insert(id).inserted else { throw WireError("\(thing) \(id) has two names") }
-            result.append((id, name, place))
+            guard seen.insert(id).inserted else { throw WireError("\(subject) \(id) has two names") }
+            result.append((id, name, start))
         }
         return result
     }
 
     private mutating func types() throws(WireError) -> [TypeID: String] {
         var types: [TypeID: String] = [:]
-        for (id, name, place) in try table(of: "type", atMost: CRUSHLimits.types) {
+        for (id, name, start) in try table(of: "type", atMost: CRUSHLimits.types) {
             guard let number = UInt16(exactly: id) else { throw WireError("type \(id): the number is out of range") }
             types[TypeID(number)] = name
-            places[.type(TypeID(number))] = place
+            offsets[.type(TypeID(number))] = start
         }
         // Tools rely on this type.
         if types[.osd] == nil { types[.osd] = "osd" }
@@ -242,10 +242,10 @@ private struct CompiledReader {
     private mutating func names() throws(WireError) -> [Device] {
         var devices: [Device] = []
         let indices = Dictionary(uniqueKeysWithValues: buckets.enumerated().map { ($1.id, $0) })
-        for (id, name, place) in try table(of: "item", atMost: CRUSHLimits.devices + CRUSHLimits.buckets) {
+        for (id, name, start) in try table(of: "item", atMost: CRUSHLimits.devices + CRUSHLimits.buckets) {
             if id >= 0 {
                 devices.append(Device(id: OSDID(id), name: name))
-                places[.device(id)] = place
+                offsets[.device(id)] = start
             } else if let index = indices[ItemID(id)] {
                 buckets[index].name = name
             } else {
@@ -256,7 +256,7 @@ private struct CompiledReader {
             throw WireError("bucket \(bucket.id) has no name")
         }
         for (id, name, _) in try table(of: "rule", atMost: CRUSHLimits.rules) {
-            if let kind = unknownKinds[id] { throw WireError(Rule.objection(toKind: "\(kind)", of: name)) }
+            if let kind = unknownKinds[id] { throw WireError(Rule.rejectionReason(toKind: "\(kind)", of: name)) }
             guard let index = rules.firstIndex(where: { $0.id.rawValue == id }) else {
                 throw WireError("'\(name)' is the name of rule \(id), which does not exist")
             }
@@ -348,16 +348,16 @@ private struct CompiledReader {
         for _ in 0..<count {
             let begin = offset
             let set = try r.readI64()
-            places[.argumentSet(set)] = begin
+            offsets[.argumentSet(set)] = begin
             var arguments = ChooseArguments()
             let replaced = Int(try r.readU32())
             guard replaced <= bucketSlots else { throw WireError("choose_args \(set): \(replaced) buckets") }
             for _ in 0..<replaced {
-                let place = offset
+                let start = offset
                 let slot = try r.readU32()
                 guard slot < bucketSlots else { throw WireError("choose_args \(set): bucket slot \(slot)") }
                 let id = ItemID(-1 - Int32(slot))
-                places[.replacement(set, id)] = place
+                offsets[.replacement(set, id)] = start
                 let sets = try r.readArray(atMost: CRUSHLimits.replicas) { r throws(WireError) in
                     try r.readArray(atMost: CRUSHLimits.items) { r throws(WireError) in CRUSHWeight(try r.readU32()) }
                 }

@@ -71,7 +71,7 @@ struct Draft {
         for bucket in buckets.values {
             for child in bucket.items where child.id.isBucket { parents[child.id, default: []].append(bucket.id) }
         }
-        // A bucket comes before those that hold it, so one that is in several places is counted once.
+        // A bucket comes before those that hold it, so one with several parents is counted once.
         var order: [ItemID] = []
         var seen: Set<ItemID> = []
         for bucket in changed { Self.sortUpwards(from: bucket, parents, &seen, &order) }

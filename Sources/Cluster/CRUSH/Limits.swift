@@ -7,7 +7,7 @@ public enum CRUSHLimits {
     public static let buckets = 1 << 16
     /// Items of all buckets together, shadows included.
     public static let items = 1 << 18
-    /// Items of one bucket. The mapping stores the place of an item in 15 bits.
+    /// Items of one bucket. The mapping stores the index of an item in 15 bits.
     public static let bucketItems = 1 << 15
     /// Items of one bucket of the kind tree: the format counts its nodes in a byte.
     public static let treeItems = 64
@@ -32,7 +32,7 @@ public enum CRUSHLimits {
     public static let triesTogether = 1 << 16
     /// Sets of choose arguments: one for each pool that has its own, and the default one.
     public static let argumentSets = 1 << 10
-    /// Sets of choose arguments times the highest bucket number: each set has a place for every bucket in memory.
+    /// Sets of choose arguments times the highest bucket number: each set has an entry for every bucket in memory.
     public static let argumentPlaces = 1 << 22
     /// Weights and numbers in all choose arguments together.
     public static let argumentValues = 1 << 20

@@ -157,11 +157,11 @@ private struct Mapping {
         guard goal.count > 0 else { return 0 }
         var found = 0
         for index in 0..<size where list[index].isBucket {
-            let room = count - found
+            let space = count - found
             found +=
                 goal.positional
-                ? choosePositional(goal, below: list[index], room: room, into: chosen + found, leaves: leaves + found)
-                : choose(goal, below: list[index], room: room, into: chosen + found, leaves: leaves + found)
+                ? choosePositional(goal, below: list[index], space: space, into: chosen + found, leaves: leaves + found)
+                : choose(goal, below: list[index], space: space, into: chosen + found, leaves: leaves + found)
         }
         return found
     }
@@ -171,12 +171,12 @@ private struct Mapping {
     /// Chooses up to `goal.count` different items below `bucket`; returns how many were found. With `goal.leaf`, `leaves`
     /// gets a device for each of them.
     private func choose(
-        _ goal: Goal, below bucket: ItemID, room: Int, into chosen: UnsafeMutablePointer<ItemID>,
+        _ goal: Goal, below bucket: ItemID, space: Int, into chosen: UnsafeMutablePointer<ItemID>,
         leaves: UnsafeMutablePointer<ItemID>
     ) -> Int {
         var found = 0
         var replica = 0
-        while replica < goal.count, found < room {
+        while replica < goal.count, found < space {
             let taken = UnsafeBufferPointer(start: chosen, count: found)
             let item = descend(
                 from: bucket, to: goal.type, replica: UInt32(replica), tries: tries, avoiding: taken
@@ -267,10 +267,10 @@ private struct Mapping {
     /// Chooses an item for each of up to `goal.count` positions. Every round tries all positions that are still open.
     /// Returns how many positions there are. With `goal.leaf`, `leaves` gets the devices.
     private func choosePositional(
-        _ goal: Goal, below bucket: ItemID, room: Int, into chosen: UnsafeMutablePointer<ItemID>,
+        _ goal: Goal, below bucket: ItemID, space: Int, into chosen: UnsafeMutablePointer<ItemID>,
         leaves: UnsafeMutablePointer<ItemID>
     ) -> Int {
-        let size = min(goal.count, room)
+        let size = min(goal.count, space)
         chosen.initialize(repeating: Self.undecided, count: size)
         if goal.leaf { leaves.initialize(repeating: Self.undecided, count: size) }
         var left = size

@@ -52,7 +52,6 @@ public struct Rule: Hashable, Sendable {
     /// Its steps, in order.
     public var steps: [Step]
 
-    /// A rule with these values.
     public init(
         id: RuleID, name: String, kind: Kind = .replicated, minSize: UInt8 = 1, maxSize: UInt8 = 10, steps: [Step]
     ) {
@@ -77,7 +76,7 @@ public struct Rule: Hashable, Sendable {
     }
 
     /// The reason for refusing a rule of an unknown kind, such as those of Ceph 19 for several OSDs on each host.
-    static func objection(toKind kind: String, of name: String) -> String {
+    static func rejectionReason(toKind kind: String, of name: String) -> String {
         "rule '\(name)' is of the kind \(kind), which is not known: there are "
             + Kind.allCases.map(\.description).joined(separator: " and ")
     }

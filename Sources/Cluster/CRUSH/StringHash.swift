@@ -15,7 +15,7 @@ public enum StringHash {
             CRUSHHash.mix(&a, &b, &c)
             position += 12
         }
-        // The lowest byte of c contains the length, so the bytes from the ninth on are one place higher.
+        // The lowest byte of c contains the length, so the bytes from the ninth on are one byte higher.
         a &+= tail(name, position..<position + 4)
         b &+= tail(name, position + 4..<position + 8)
         c &+= tail(name, position + 8..<position + 11) << 8

@@ -4,8 +4,8 @@ import Wire
 /// and `-_.+`, or one of the brackets `{ } [ ]`. Line endings of all systems are accepted, and so are non-breaking
 /// spaces, as from web pages.
 struct TextLexer {
-    /// A place in the text, both from 1; columns count bytes.
-    struct Place: Hashable {
+    /// A position in the text. Both numbers start at 1; columns count bytes.
+    struct Location: Hashable {
         var line: Int
         var column: Int
     }
@@ -13,7 +13,7 @@ struct TextLexer {
     /// A word and where it begins; the end of the text is an empty word.
     struct Word {
         var text: String
-        var place: Place
+        var location: Location
     }
 
     private let bytes: UnsafeRawBufferPointer
@@ -21,7 +21,7 @@ struct TextLexer {
     private var line = 1
     private var lineStart = 0
     /// The word that is taken next.
-    private(set) var next = Word(text: "", place: Place(line: 1, column: 1))
+    private(set) var next = Word(text: "", location: Location(line: 1, column: 1))
 
     /// The bytes must outlive the lexer.
     init(_ bytes: UnsafeRawBufferPointer) throws(CRUSHError) {
@@ -38,19 +38,19 @@ struct TextLexer {
 
     private mutating func advance() throws(CRUSHError) {
         skipSpace()
-        let place = Place(line: line, column: position - lineStart + 1)
+        let location = Location(line: line, column: position - lineStart + 1)
         let begin = position
         while position < bytes.count, Self.isWordByte(bytes[position]) { position += 1 }
         if begin == position, position < bytes.count {
             guard "{}[]".utf8.contains(bytes[position]) else {
-                throw CRUSHError(at: place, "unexpected \(nextCharacter)")
+                throw CRUSHError(at: location, "unexpected \(nextCharacter)")
             }
             position += 1
         }
         guard position - begin <= CRUSHLimits.name else {
-            throw CRUSHError(at: place, "a word of \(position - begin) bytes: at most \(CRUSHLimits.name)")
+            throw CRUSHError(at: location, "a word of \(position - begin) bytes: at most \(CRUSHLimits.name)")
         }
-        next = Word(text: String(decoding: bytes[begin..<position], as: UTF8.self), place: place)
+        next = Word(text: String(decoding: bytes[begin..<position], as: UTF8.self), location: location)
     }
 
     private mutating func skipSpace() {
@@ -91,7 +91,7 @@ struct TextLexer {
 }
 
 extension CRUSHError {
-    init(at place: TextLexer.Place, _ text: String) {
-        self.init("line \(place.line), column \(place.column): \(text)")
+    init(at location: TextLexer.Location, _ text: String) {
+        self.init("line \(location.line), column \(location.column): \(text)")
     }
 }

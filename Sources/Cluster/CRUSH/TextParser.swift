@@ -3,12 +3,12 @@ import Wire
 /// Reads a text map: first all statements as they are, then the names in them are resolved.
 struct TextParser {
     private typealias Word = TextLexer.Word
-    private typealias Place = TextLexer.Place
+    private typealias Location = TextLexer.Location
 
     private struct RawItem {
         var name: Word
         var weight: UInt32?
-        var position: (value: Int, place: Place)?
+        var position: (value: Int, location: Location)?
     }
 
     private struct RawBucket {
@@ -26,7 +26,7 @@ struct TextParser {
         var item: Word?
         var deviceClass: Word?
         var type: Word?
-        var place: Place
+        var location: Location
     }
 
     private struct RawRule {
@@ -38,7 +38,7 @@ struct TextParser {
     private var parts = CRUSHMap.Parts(tunables: .legacy, types: [:], devices: [], buckets: [], rules: [])
     private var rawBuckets: [RawBucket] = []
     private var rawRules: [RawRule] = []
-    private var places: [CRUSHMap.Part: Place] = [:]
+    private var locations: [CRUSHMap.Part: Location] = [:]
     private var typeNumbers: [String: TypeID] = [:]
     private var classNames: Set<String> = []
     private var itemNumbers: [String: ItemID] = [:]
@@ -55,8 +55,8 @@ struct TextParser {
             try resolveRules(shadowed)
             return try CRUSHMap(parts)
         } catch {
-            guard let place = error.part.flatMap({ places[$0] }) else { throw error }
-            throw CRUSHError(at: place, error.description)
+            guard let location = error.part.flatMap({ locations[$0] }) else { throw error }
+            throw CRUSHError(at: location, error.description)
         }
     }
 
@@ -86,7 +86,7 @@ struct TextParser {
     }
 
     private func expected(_ what: String, _ word: Word) -> CRUSHError {
-        CRUSHError(at: word.place, "\(what) expected, not \(word.text.isEmpty ? "the end" : "'\(word.text)'")")
+        CRUSHError(at: word.location, "\(what) expected, not \(word.text.isEmpty ? "the end" : "'\(word.text)'")")
     }
 
     private mutating func name(_ what: String) throws(CRUSHError) -> Word {
@@ -95,10 +95,10 @@ struct TextParser {
         return word
     }
 
-    /// A whole number within a range, and its place.
+    /// A whole number within a range, and its position.
     private mutating func number(
         _ what: String, in range: ClosedRange<Int>
-    ) throws(CRUSHError) -> (value: Int, place: Place) {
+    ) throws(CRUSHError) -> (value: Int, location: Location) {
         let word = try lexer.consume()
         let digits = word.text.utf8.drop { $0 == UInt8(ascii: "-") }
         guard word.text.utf8.count - digits.count <= 1, !digits.isEmpty,
@@ -106,9 +106,9 @@ struct TextParser {
         else { throw expected(what, word) }
         guard let value = Int(word.text), range.contains(value) else {
             throw CRUSHError(
-                at: word.place, "\(what) \(word.text): out of range, \(range.lowerBound) to \(range.upperBound)")
+                at: word.location, "\(what) \(word.text): out of range, \(range.lowerBound) to \(range.upperBound)")
         }
-        return (value, word.place)
+        return (value, word.location)
     }
 
     /// A weight as Ceph's tools read it: into a 32-bit float, truncated to 16 binary places.
@@ -119,7 +119,7 @@ struct TextParser {
         }
         guard let weight = CRUSHWeight(text: word.text), weight <= CRUSHLimits.weight else {
             throw CRUSHError(
-                at: word.place, "weight \(word.text): out of range, 0 to \(CRUSHLimits.weight)")
+                at: word.location, "weight \(word.text): out of range, 0 to \(CRUSHLimits.weight)")
         }
         return weight.rawValue
     }
@@ -129,21 +129,21 @@ struct TextParser {
     private mutating func tunable() throws(CRUSHError) {
         try expect("tunable")
         let name = try name("the name of a tunable")
-        let (value, place) = try number("tunable \(name.text)", in: 0...Int(Int32.max))
-        places[.tunable(name.text)] = place
+        let (value, location) = try number("tunable \(name.text)", in: 0...Int(Int32.max))
+        locations[.tunable(name.text)] = location
         do throws(CRUSHError) { try parts.tunables.set(name.text, to: UInt32(value)) } catch {
-            throw CRUSHError(at: error.part == nil ? name.place : place, error.description)
+            throw CRUSHError(at: error.part == nil ? name.location : location, error.description)
         }
     }
 
     private mutating func device() throws(CRUSHError) {
         try expect("device")
-        let (value, place) = try number("a device number", in: 0...CRUSHLimits.devices - 1)
+        let (value, location) = try number("a device number", in: 0...CRUSHLimits.devices - 1)
         let name = try name("the name of device \(value)")
         var device = Device(id: OSDID(Int32(value)), name: name.text)
         if try skip("class") { device.deviceClass = try use(self.name("the class of device \(value)")) }
-        guard places.updateValue(place, forKey: .device(Int32(value))) == nil else {
-            throw CRUSHError(at: place, "device \(value) stands twice")
+        guard locations.updateValue(location, forKey: .device(Int32(value))) == nil else {
+            throw CRUSHError(at: location, "device \(value) stands twice")
         }
         try define(name, ItemID(device.id))
         parts.devices.append(device)
@@ -153,7 +153,7 @@ struct TextParser {
     private mutating func use(_ word: Word) throws(CRUSHError) -> String {
         guard classNames.insert(word.text).inserted else { return word.text }
         guard parts.classes.count < CRUSHLimits.classes else {
-            throw CRUSHError(at: word.place, "more than \(CRUSHLimits.classes) device classes")
+            throw CRUSHError(at: word.location, "more than \(CRUSHLimits.classes) device classes")
         }
         parts.classes.append(DeviceClass(id: Int32(parts.classes.count), name: word.text))
         return word.text
@@ -161,22 +161,22 @@ struct TextParser {
 
     private mutating func define(_ name: Word, _ id: ItemID) throws(CRUSHError) {
         guard itemNumbers.updateValue(id, forKey: name.text) == nil else {
-            throw CRUSHError(at: name.place, "the name '\(name.text)' stands twice")
+            throw CRUSHError(at: name.location, "the name '\(name.text)' stands twice")
         }
     }
 
     private mutating func type() throws(CRUSHError) {
         try expect("type")
-        let (value, place) = try number("a type number", in: 0...CRUSHLimits.types - 1)
+        let (value, location) = try number("a type number", in: 0...CRUSHLimits.types - 1)
         let name = try name("the name of type \(value)")
         let id = TypeID(UInt16(value))
         guard parts.types.updateValue(name.text, forKey: id) == nil else {
-            throw CRUSHError(at: place, "type \(value) stands twice")
+            throw CRUSHError(at: location, "type \(value) stands twice")
         }
         guard typeNumbers.updateValue(id, forKey: name.text) == nil else {
-            throw CRUSHError(at: name.place, "type '\(name.text)' stands twice")
+            throw CRUSHError(at: name.location, "type '\(name.text)' stands twice")
         }
-        places[.type(id)] = place
+        locations[.type(id)] = location
     }
 
     private mutating func bucket() throws(CRUSHError) {
@@ -190,29 +190,29 @@ struct TextParser {
             case "alg":
                 let kind = try name("a kind of bucket")
                 bucket.kind = Bucket.Kind.allCases.first { $0.description == kind.text }
-                guard bucket.kind != nil else { throw CRUSHError(at: kind.place, "unknown kind '\(kind.text)'") }
+                guard bucket.kind != nil else { throw CRUSHError(at: kind.location, "unknown kind '\(kind.text)'") }
             case "hash":
                 let hash = try name("a hash")
                 guard ["0", "rjenkins1"].contains(hash.text) else {
-                    throw CRUSHError(at: hash.place, "hash \(hash.text): only 0 (rjenkins1) is known")
+                    throw CRUSHError(at: hash.location, "hash \(hash.text): only 0 (rjenkins1) is known")
                 }
             case "item": try item(of: &bucket)
             default: throw expected("id, alg, hash, item or '}'", word)
             }
         }
-        guard bucket.kind != nil else { throw CRUSHError(at: type.place, "bucket '\(bucket.name.text)' has no alg") }
+        guard bucket.kind != nil else { throw CRUSHError(at: type.location, "bucket '\(bucket.name.text)' has no alg") }
         rawBuckets.append(bucket)
     }
 
     private mutating func id(of bucket: inout RawBucket) throws(CRUSHError) {
-        let (value, place) = try number("a bucket number", in: -CRUSHLimits.buckets...(-1))
+        let (value, location) = try number("a bucket number", in: -CRUSHLimits.buckets...(-1))
         if try skip("class") {
             let name = try use(self.name("a device class"))
             guard bucket.shadows.updateValue(ItemID(Int32(value)), forKey: name) == nil else {
-                throw CRUSHError(at: place, "class '\(name)' stands twice")
+                throw CRUSHError(at: location, "class '\(name)' stands twice")
             }
         } else {
-            guard bucket.id == nil else { throw CRUSHError(at: place, "the number stands twice") }
+            guard bucket.id == nil else { throw CRUSHError(at: location, "the number stands twice") }
             bucket.id = ItemID(Int32(value))
         }
     }
@@ -221,7 +221,7 @@ struct TextParser {
         var item = RawItem(name: try name("the name of an item"))
         itemCount += 1
         guard itemCount <= CRUSHLimits.items else {
-            throw CRUSHError(at: item.name.place, "more than \(CRUSHLimits.items) items")
+            throw CRUSHError(at: item.name.location, "more than \(CRUSHLimits.items) items")
         }
         if try skip("weight") { item.weight = try weight() }
         if try skip("pos") { item.position = try number("a position", in: 0...CRUSHLimits.items) }
@@ -233,15 +233,15 @@ struct TextParser {
         let name = try name("the name of a rule")
         try expect("{")
         if try !skip("ruleset") { try expect("id") }
-        let (value, place) = try number("a rule number", in: 0...CRUSHLimits.rules - 1)
+        let (value, location) = try number("a rule number", in: 0...CRUSHLimits.rules - 1)
         let id = RuleID(Int32(value))
-        guard places.updateValue(place, forKey: .rule(id)) == nil else {
-            throw CRUSHError(at: place, "rule \(value) stands twice")
+        guard locations.updateValue(location, forKey: .rule(id)) == nil else {
+            throw CRUSHError(at: location, "rule \(value) stands twice")
         }
         try expect("type")
         let word = try self.name("the kind of the rule")
         guard let kind = Rule.Kind.allCases.first(where: { $0.description == word.text }) else {
-            throw CRUSHError(at: word.place, Rule.objection(toKind: "'\(word.text)'", of: name.text))
+            throw CRUSHError(at: word.location, Rule.rejectionReason(toKind: "'\(word.text)'", of: name.text))
         }
         // Ceph 17 and later omit these, and compile them to the same values.
         let minSize = try skip("min_size") ? UInt8(try number("min_size", in: 0...255).value) : 1
@@ -250,7 +250,7 @@ struct TextParser {
             rule: Rule(id: id, name: name.text, kind: kind, minSize: minSize, maxSize: maxSize, steps: []))
         repeat {
             guard rule.steps.count < CRUSHLimits.steps else {
-                throw CRUSHError(at: lexer.next.place, "more than \(CRUSHLimits.steps) steps")
+                throw CRUSHError(at: lexer.next.location, "more than \(CRUSHLimits.steps) steps")
             }
             rule.steps.append(try step())
         } while try !skip("}")
@@ -260,7 +260,7 @@ struct TextParser {
     private mutating func step() throws(CRUSHError) -> RawStep {
         try expect("step")
         let word = try lexer.consume()
-        var raw = RawStep(place: word.place)
+        var raw = RawStep(location: word.location)
         func value() throws(CRUSHError) -> UInt32 {
             UInt32(try number(word.text, in: 0...Int(Int32.max)).value)
         }
@@ -303,32 +303,32 @@ struct TextParser {
         }
         let set = Int64(bitPattern: unsigned)
         guard parts.chooseArguments[set] == nil else {
-            throw CRUSHError(at: word.place, "choose_args \(word.text) stands twice")
+            throw CRUSHError(at: word.location, "choose_args \(word.text) stands twice")
         }
-        places[.argumentSet(set)] = word.place
+        locations[.argumentSet(set)] = word.location
         var arguments = ChooseArguments()
         try expect("{")
         while try !skip("}") {
             try expect("{")
             try expect("bucket_id")
-            let (value, place) = try number("a bucket number", in: -CRUSHLimits.buckets...(-1))
+            let (value, location) = try number("a bucket number", in: -CRUSHLimits.buckets...(-1))
             let id = ItemID(Int32(value))
-            places[.replacement(set, id)] = place
+            locations[.replacement(set, id)] = location
             var replacement = ChooseArguments.Replacement()
             if try skip("weight_set") { replacement.weightSets = try weightSets() }
             if try skip("ids") {
                 try expect("[")
                 while try !skip("]") {
-                    let (value, place) = try number("an id", in: Int(Int32.min)...Int(Int32.max))
+                    let (value, location) = try number("an id", in: Int(Int32.min)...Int(Int32.max))
                     replacement.ids.append(ItemID(Int32(value)))
                     guard replacement.ids.count <= CRUSHLimits.items else {
-                        throw CRUSHError(at: place, "too many ids")
+                        throw CRUSHError(at: location, "too many ids")
                     }
                 }
             }
             try expect("}")
             guard arguments.replacements.updateValue(replacement, forKey: id) == nil else {
-                throw CRUSHError(at: place, "bucket \(value) stands twice")
+                throw CRUSHError(at: location, "bucket \(value) stands twice")
             }
         }
         parts.chooseArguments[set] = arguments
@@ -339,14 +339,14 @@ struct TextParser {
         try expect("[")
         while try !skip("]") {
             guard sets.count < CRUSHLimits.replicas else {
-                throw CRUSHError(at: lexer.next.place, "more than \(CRUSHLimits.replicas) weight sets")
+                throw CRUSHError(at: lexer.next.location, "more than \(CRUSHLimits.replicas) weight sets")
             }
             try expect("[")
             var weights: [CRUSHWeight] = []
             while try !skip("]") {
-                let place = lexer.next.place
+                let location = lexer.next.location
                 weights.append(CRUSHWeight(try weight()))
-                guard weights.count <= CRUSHLimits.items else { throw CRUSHError(at: place, "too many weights") }
+                guard weights.count <= CRUSHLimits.items else { throw CRUSHError(at: location, "too many weights") }
             }
             sets.append(weights)
         }
@@ -370,8 +370,8 @@ struct TextParser {
             guard let id else { preconditionFailure("bucket \(index) without a number") }
             let name = rawBuckets[index].name
             try define(name, id)
-            guard places.updateValue(name.place, forKey: .bucket(id)) == nil else {
-                throw CRUSHError(at: name.place, "bucket \(id) '\(name.text)': the number stands twice")
+            guard locations.updateValue(name.location, forKey: .bucket(id)) == nil else {
+                throw CRUSHError(at: name.location, "bucket \(id) '\(name.text)': the number stands twice")
             }
         }
         // Children come before parents, for items that have no weight in the text.
@@ -388,22 +388,22 @@ struct TextParser {
         guard let id = raw.id, let kind = raw.kind, weights[id] == nil else { return }
         guard depth <= CRUSHLimits.depth else {
             throw CRUSHError(
-                at: raw.name.place,
+                at: raw.name.location,
                 "bucket '\(raw.name.text)' is in a cycle, or nested more than \(CRUSHLimits.depth) deep")
         }
         guard let type = typeNumbers[raw.type.text] else {
-            throw CRUSHError(at: raw.type.place, "there is no type '\(raw.type.text)'")
+            throw CRUSHError(at: raw.type.location, "there is no type '\(raw.type.text)'")
         }
         let order = try self.order(of: raw)
         var items: [Bucket.Item] = []
         for (position, item) in order.enumerated() {
             guard let number = itemNumbers[item.name.text] else {
-                throw CRUSHError(at: item.name.place, "there is no item '\(item.name.text)'")
+                throw CRUSHError(at: item.name.location, "there is no item '\(item.name.text)'")
             }
             if let child = indices[number] { try resolve(child, indices, &weights, depth: depth + 1) }
             let weight = item.weight ?? weights[number] ?? CRUSHWeight.one.rawValue
             items.append(Bucket.Item(id: number, weight: CRUSHWeight(weight)))
-            places[.item(id, position)] = item.name.place
+            locations[.item(id, position)] = item.name.location
         }
         let bucket = Bucket(
             id: id, name: raw.name.text, type: type, kind: kind, items: items, shadows: raw.shadows)
@@ -415,11 +415,11 @@ struct TextParser {
     private func order(of raw: RawBucket) throws(CRUSHError) -> [RawItem] {
         var order = [RawItem?](repeating: nil, count: raw.items.count)
         for item in raw.items {
-            guard let (position, place) = item.position else { continue }
+            guard let (position, location) = item.position else { continue }
             guard position < order.count else {
-                throw CRUSHError(at: place, "position \(position) in a bucket of \(order.count) items")
+                throw CRUSHError(at: location, "position \(position) in a bucket of \(order.count) items")
             }
-            guard order[position] == nil else { throw CRUSHError(at: place, "position \(position) is taken") }
+            guard order[position] == nil else { throw CRUSHError(at: location, "position \(position) is taken") }
             order[position] = item
         }
         var free = 0
@@ -451,7 +451,7 @@ struct TextParser {
         for raw in rawRules {
             var rule = raw.rule
             for (index, step) in raw.steps.enumerated() {
-                places[.step(rule.id, index)] = step.place
+                locations[.step(rule.id, index)] = step.location
                 rule.steps.append(try resolve(step, shadows))
             }
             parts.rules.append(rule)
@@ -461,18 +461,18 @@ struct TextParser {
     private func resolve(_ raw: RawStep, _ shadows: [String: [String: ItemID]]) throws(CRUSHError) -> Rule.Step {
         if let item = raw.item {
             guard let id = itemNumbers[item.text] else {
-                throw CRUSHError(at: item.place, "there is no item '\(item.text)'")
+                throw CRUSHError(at: item.location, "there is no item '\(item.text)'")
             }
             guard let deviceClass = raw.deviceClass else { return .take(id) }
             guard let shadow = shadows[item.text]?[deviceClass.text] else {
-                throw CRUSHError(at: deviceClass.place, "'\(item.text)' has no device class '\(deviceClass.text)'")
+                throw CRUSHError(at: deviceClass.location, "'\(item.text)' has no device class '\(deviceClass.text)'")
             }
             return .take(shadow)
         }
-        guard let step = raw.step else { preconditionFailure("a step without content at \(raw.place)") }
+        guard let step = raw.step else { preconditionFailure("a step without content at \(raw.location)") }
         guard let word = raw.type else { return step }
         guard let type = typeNumbers[word.text] ?? (word.text == parts.types[.osd] ? .osd : nil) else {
-            throw CRUSHError(at: word.place, "there is no type '\(word.text)'")
+            throw CRUSHError(at: word.location, "there is no type '\(word.text)'")
         }
         switch step {
         case .chooseFirstN(let count, _): return .chooseFirstN(count: count, type: type)

@@ -59,7 +59,6 @@ public struct Tunables: Hashable, Sendable {
         return tunables
     }
 
-    /// Tunables with these values.
     public init(
         chooseLocalTries: UInt32, chooseLocalFallbackTries: UInt32, chooseTotalTries: UInt32,
         chooseleafDescendOnce: Bool, chooseleafVaryR: UInt8, chooseleafStable: Bool, strawCalculationVersion: UInt8,

@@ -24,13 +24,13 @@ struct Validation {
     }
 
     /// Names must be possible in the language of `crushtool`: letters, digits, `-`, `_` and `.`.
-    static func check(name: String, of thing: String, at part: CRUSHMap.Part? = nil) throws(CRUSHError) {
+    static func check(name: String, of subject: String, at part: CRUSHMap.Part? = nil) throws(CRUSHError) {
         let utf8 = name.utf8
         guard (1...CRUSHLimits.name).contains(utf8.count) else {
-            throw CRUSHError("\(thing): a name has 1 to \(CRUSHLimits.name) bytes, this one \(utf8.count)", at: part)
+            throw CRUSHError("\(subject): a name has 1 to \(CRUSHLimits.name) bytes, this one \(utf8.count)", at: part)
         }
         guard utf8.allSatisfy(isNameByte) else {
-            throw CRUSHError("\(thing): '\(name)' may hold only letters, digits, '-', '_' and '.'", at: part)
+            throw CRUSHError("\(subject): '\(name)' may hold only letters, digits, '-', '_' and '.'", at: part)
         }
     }
 
@@ -155,19 +155,19 @@ struct Validation {
         var members: Set<ItemID> = []
         var sum: UInt64 = 0
         for (index, item) in bucket.items.enumerated() {
-            func objection(_ text: String) -> CRUSHError {
+            func rejection(_ text: String) -> CRUSHError {
                 CRUSHError("bucket '\(bucket.name)': \(text)", at: .item(bucket.id, index))
             }
-            guard known.contains(item.id) else { throw objection("item \(item.id) does not exist") }
-            guard members.insert(item.id).inserted else { throw objection("item \(item.id) stands twice") }
+            guard known.contains(item.id) else { throw rejection("item \(item.id) does not exist") }
+            guard members.insert(item.id).inserted else { throw rejection("item \(item.id) stands twice") }
             guard bucket.kind != .uniform || item.weight == bucket.items[0].weight else {
-                throw objection(
+                throw rejection(
                     "item \(item.id) of weight \(item.weight) beside one of \(bucket.items[0].weight): "
                         + "all items of a uniform bucket have the same weight")
             }
             sum += UInt64(item.weight.rawValue)
             guard sum <= CRUSHLimits.weight.rawValue else {
-                throw objection("the weights add up to more than \(CRUSHLimits.weight)")
+                throw rejection("the weights add up to more than \(CRUSHLimits.weight)")
             }
         }
         guard bucket.items.count <= CRUSHLimits.bucketItems else {
@@ -275,8 +275,8 @@ struct Validation {
                 throw CRUSHError("rule '\(rule.name)': more than \(CRUSHLimits.steps) steps", at: .rule(rule.id))
             }
             for (index, step) in rule.steps.enumerated() {
-                if let objection = objection(to: step, known) {
-                    throw CRUSHError("rule '\(rule.name)' \(objection)", at: .step(rule.id, index))
+                if let rejection = rejection(to: step, known) {
+                    throw CRUSHError("rule '\(rule.name)' \(rejection)", at: .step(rule.id, index))
                 }
             }
             try checkTries(of: rule)
@@ -311,7 +311,7 @@ struct Validation {
     }
 
     /// What is wrong with a step of a rule, or nil.
-    private func objection(to step: Rule.Step, _ known: Set<ItemID>) -> String? {
+    private func rejection(to step: Rule.Step, _ known: Set<ItemID>) -> String? {
         switch step {
         case .take(let item):
             return known.contains(item) ? nil : "takes item \(item), which does not exist"
@@ -351,23 +351,23 @@ struct Validation {
                 throw CRUSHError("choose_args \(set): no such pool", at: .argumentSet(set))
             }
             for (id, replacement) in each.replacements.sorted(by: { $0.key > $1.key }) {
-                func objection(_ text: String) -> CRUSHError {
+                func rejection(_ text: String) -> CRUSHError {
                     CRUSHError("choose_args \(set): bucket \(id) \(text)", at: .replacement(set, id))
                 }
-                guard let size = sizes[id] else { throw objection("does not exist") }
+                guard let size = sizes[id] else { throw rejection("does not exist") }
                 let sets = replacement.weightSets
                 guard sets.count <= CRUSHLimits.replicas else {
-                    throw objection("has \(sets.count) weight sets, at most \(CRUSHLimits.replicas)")
+                    throw rejection("has \(sets.count) weight sets, at most \(CRUSHLimits.replicas)")
                 }
                 for weights in sets where weights.count != size {
-                    throw objection("needs \(size) weights, not \(weights.count)")
+                    throw rejection("needs \(size) weights, not \(weights.count)")
                 }
                 guard replacement.ids.isEmpty || replacement.ids.count == size else {
-                    throw objection("needs \(size) ids, not \(replacement.ids.count)")
+                    throw rejection("needs \(size) ids, not \(replacement.ids.count)")
                 }
                 values += (sets.count + 1) * size
                 guard values <= CRUSHLimits.argumentValues else {
-                    throw objection("is over the limit of \(CRUSHLimits.argumentValues) values in all")
+                    throw rejection("is over the limit of \(CRUSHLimits.argumentValues) values in all")
                 }
             }
         }

@@ -5,14 +5,15 @@ import Testing
 import Wire
 
 @Suite struct AllocationTests {
-    /// The counter counts, or the other test would prove nothing.
+    /// If the counter did not work, the other test would prove nothing.
     @Test func allocationsAreCounted() {
         let before = allocation_count()
         let array = [UInt8](repeating: 1, count: 10_000)
         #expect(allocation_count() > before && array.count == 10_000)
     }
 
-    /// Once the result has room, a mapping allocates nothing: for all kinds of buckets, steps, tunables and choose arguments.
+    /// Once the result has enough capacity, a mapping allocates nothing: for all kinds of buckets, steps, tunables and
+    /// choose arguments.
     @Test(.whenOptimised) func mappingsAllocateNothing() throws {
         var random = Seeded("mappingsAllocateNothing")
         for _ in 0..<60 {
@@ -22,7 +23,7 @@ import Wire
             var result: [ItemID] = []
             result.reserveCapacity(CRUSHLimits.replicas)
             let rules = map.rules.map(\.id)
-            // Once for what is made with the first use.
+            // Warm-up: the first use may allocate.
             map.map(rule: rules[0], input: 0, count: 3, weights: weights, into: &result)
             let before = allocation_count()
             for rule in rules {

@@ -24,7 +24,7 @@ import Wire
         }
     }
 
-    /// Cut ends and other versions are refused.
+    /// Truncated maps and other versions are rejected.
     @Test func damageIsNoticed() throws {
         var maker = MapMaker(Seeded("damageIsNoticed"))
         let bytes = encode(try maker.make())
@@ -48,7 +48,7 @@ import Wire
         }
     }
 
-    @Test func whatIsNoMapIsRefused() throws {
+    @Test func invalidMapIsRejected() throws {
         _ = try Parts().make()
         func refuses(_ word: String, _ change: (inout Parts) -> Void) {
             var parts = Parts()

@@ -6,7 +6,6 @@ import Wire
 
 /// Ceph's `crushtool`, the oracle of these tests, with a directory of its own for its files.
 final class Crushtool {
-    /// What went wrong in running it.
     struct Failure: Error, CustomStringConvertible {
         let description: String
     }
@@ -47,7 +46,7 @@ final class Crushtool {
         try run(["-d", path(input)])
     }
 
-    /// Runs it and returns its standard output. Throws, with what it said, when it does not end with status 0.
+    /// Runs the tool and returns its standard output. Throws with its error output unless it exits with status 0.
     @discardableResult
     func run(_ arguments: [String]) throws -> String {
         let output = path("out"), errors = path("err")
@@ -75,12 +74,13 @@ final class Crushtool {
         return try read("out")
     }
 
-    /// The status that the process ends with. Ends it after a minute: a crushtool that crashes may hang in its own handler.
+    /// Returns the exit status. Kills the process after a minute, because a crashing crushtool may hang in its signal
+    /// handler.
     private func wait(_ pid: pid_t) throws -> Int32 {
         var status: Int32 = 0
         let ended = DispatchSemaphore(value: 0)
         DispatchQueue(label: "crushtool").async {
-            // The process stays to be waited for.
+            // Does not reap the process.
             var info = siginfo_t()
             while waitid(P_PID, id_t(pid), &info, WEXITED | WNOWAIT) != 0, errno == EINTR {}
             ended.signal()

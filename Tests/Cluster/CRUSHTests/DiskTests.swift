@@ -43,8 +43,8 @@ import Wire
             for _ in 0..<500 {
                 let input = random.next() as UInt32, count = Int.random(in: 2...3, using: &random)
                 let osds = copies(map, input, count, reweights)
-                let places = Set(osds.map { map.disk(of: $0) })
-                guard places.count == osds.count, osds.allSatisfy({ reweights[Int($0.rawValue)] > .zero }) else {
+                let usedDisks = Set(osds.map { map.disk(of: $0) })
+                guard usedDisks.count == osds.count, osds.allSatisfy({ reweights[Int($0.rawValue)] > .zero }) else {
                     Issue.record("round \(round): input \(input) is on \(osds) of disks with \(disks) OSDs")
                     return
                 }
@@ -52,12 +52,12 @@ import Wire
                 if osds.count == count { complete += 1 }
             }
         }
-        // CRUSH gives up after some tries, but rarely where there are enough disks.
+        // CRUSH gives up after a number of tries, but rarely if there are enough disks.
         #expect(complete * 100 > all * 97, "\(complete) of \(all) have all copies")
     }
 
-    /// Without disks in the rule, copies do share them. Otherwise, the test above would prove nothing.
-    @Test func aRuleOverOSDsKnowsNoDisks() throws {
+    /// If the rule ignores disks, copies do share them. Otherwise the test above would prove nothing.
+    @Test func ruleOverOSDsIgnoresDisks() throws {
         let map = try host([2, 2, 2])
         let reweights = map.devices.map { _ in CRUSHWeight.one }
         #expect(
@@ -67,7 +67,7 @@ import Wire
             })
     }
 
-    @Test func aMapHasDisksOnlyIfOneIsShared() throws {
+    @Test func mapHasDisksOnlyIfOneIsShared() throws {
         var map = try host([1, 1])
         #expect(map.diskType == nil && map.types.count == CRUSHMap.defaultTypes.count)
         #expect(map.text == (try CRUSHMap(compiled: map.compiled)).text)
@@ -82,7 +82,7 @@ import Wire
         #expect(try CRUSHMap(compiled: map.compiled) == map && CRUSHMap(text: map.text) == map)
     }
 
-    @Test func disksWeighWhatTheirOSDsDo() throws {
+    @Test func diskWeightIsSumOfItsOSDs() throws {
         var map = try host([1, 2, 3])
         let before = try #require(map.bucket(named: "pearl")?.weight)
         try map.completeDisks()
@@ -95,7 +95,7 @@ import Wire
         #expect(map == complete)
     }
 
-    @Test func aDiskGoesWithItsLastOSD() throws {
+    @Test func diskIsRemovedWithItsLastOSD() throws {
         var map = try host([2, 2])
         try map.remove(OSDID(0))
         #expect(map.bucket(named: "pearl-disk.0")?.items.count == 1)
@@ -115,12 +115,12 @@ import Wire
         #expect(throws: CRUSHError.self) { try map.add(OSDID(9), weight: .one, host: "pearl", disk: "a b") }
     }
 
-    @Test func anOSDStaysOnItsDisk() throws {
+    @Test func osdStaysOnItsDiskWithinHost() throws {
         var map = try host([2, 1, 2])
         let before = map
         for osd in map.devices.map(\.name) { try map.move(osd, to: [.host: "pearl", .root: "default"]) }
         #expect(map == before)
-        // On another host, it is not on this disk any more.
+        // An OSD that moves to another host leaves its disk.
         for osd in ["osd.0", "osd.1"] { try map.move(osd, to: [.host: "opal", .root: "default"]) }
         #expect(map.parents(of: ItemID(OSDID(0))).map(\.name) == ["opal"])
         #expect(map.bucket(named: "pearl-disk.0") == nil, "it is empty")
@@ -131,7 +131,7 @@ import Wire
         #expect(!map.lacksDisks && map.bucket(named: "opal")?.items.count == 2)
     }
 
-    @Test func aNewOSDIsInItsOwnHost() throws {
+    @Test func newOSDJoinsDiskOfItsOwnHost() throws {
         var map = try host([2, 2])
         try map.move("pearl-disk.1", to: [.host: "opal", .root: "default"])
         try map.addBucket(named: "pearl-disk.1.2", type: .host)
@@ -149,7 +149,7 @@ import Wire
         #expect(map.bucket(named: "garnet-disk.0")?.id == before && map.bucket(named: "pearl-disk.0") == nil)
     }
 
-    /// Programs for Ceph compute the same places from the map.
+    /// Ceph's programs compute the same placement from the map.
     @Test(.needs(.crushtool)) func crushtoolMapsOverDisksAsWell() throws {
         let tool = try Crushtool()
         var map = try host([2, 3, 1, 4])

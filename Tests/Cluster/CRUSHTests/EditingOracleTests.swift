@@ -3,8 +3,8 @@ import Conditions
 import Testing
 import Wire
 
-/// Changes by crushtool and by us, with device classes and choose arguments; the maps have to stay the same, and the same
-/// data has to move.
+/// Applies the same changes with crushtool and with our code, with device classes and choose arguments. The maps must
+/// stay equal, and the same data must move.
 @Suite(.whenOptimised, .needs(.crushtool)) struct EditingOracleTests {
     private struct Cluster {
         var map: CRUSHMap
@@ -12,7 +12,7 @@ import Wire
         var racks: [String]
     }
 
-    /// Hosts in racks below one root, with classes, and a rule for all and one for each class.
+    /// Hosts in racks below one root, with device classes. There is one rule for all devices and one for each class.
     private func cluster(_ random: inout Seeded, arguments: Bool) throws -> Cluster {
         var map = CRUSHMap.newCluster()
         var cluster = Cluster(map: map, hosts: [], racks: [])
@@ -36,7 +36,7 @@ import Wire
         return cluster
     }
 
-    /// With weight sets as a balancer makes them: other weights for OSDs, and sums of these above.
+    /// Adds weight sets like a balancer's: different weights for OSDs, and their sums in the buckets above.
     private func withArguments(_ map: CRUSHMap, _ random: inout Seeded) throws -> CRUSHMap {
         var arguments = ChooseArguments()
         for bucket in map.buckets {
@@ -45,7 +45,7 @@ import Wire
         let changed = try CRUSHMap(
             tunables: map.tunables, types: map.types, devices: map.devices, buckets: map.buckets, rules: map.rules,
             chooseArguments: [ChooseArguments.defaultSet: arguments])
-        // This gives the shadows theirs, too.
+        // This also sets the weight sets of the shadow buckets.
         var settled = changed
         try settled.reweightBuckets()
         return settled
@@ -75,7 +75,7 @@ import Wire
         }
     }
 
-    /// Makes a random change; returns how crushtool is told to make it.
+    /// Makes a random change, and returns the crushtool arguments for the same change.
     private func change(
         _ map: inout CRUSHMap, _ cluster: Cluster, _ step: Int, _ random: inout Seeded
     ) throws -> [String] {
@@ -128,7 +128,7 @@ import Wire
             try map.reweightBuckets()
             return ["--reweight"]
         default:
-            // crushtool lets the same weight reset the weight sets of an OSD.
+            // crushtool resets an OSD's weight sets even if the weight is unchanged.
             guard map.parents(of: ItemID(osd)).first?.items.first(where: { $0.id == ItemID(osd) })?.weight != weight
             else { return ["--reweight"] }
             try map.reweight(osd, to: weight)
@@ -173,14 +173,14 @@ import Wire
                     let id = OSDID(Int32(96 + osd))
                     let weight = weight(&random)
                     added += UInt64(weight.rawValue)
-                    let place = hosts == 1 ? "host3" : "host-new"
+                    let hostName = hosts == 1 ? "host3" : "host-new"
                     let type = { (name: String) in map.type(named: name) ?? .osd }
                     try map.add(
                         id, named: id.description, weight: weight,
-                        at: [type("host"): place, type("rack"): "rack1", type("root"): "root"])
+                        at: [type("host"): hostName, type("rack"): "rack1", type("root"): "root"])
                     try tool.run([
                         "-i", tool.path("map"), "-o", tool.path("map"), "--add-item", "\(id.rawValue)", "\(weight)",
-                        "\(id)", "--loc", "host", place, "--loc", "rack", "rack1", "--loc", "root", "root",
+                        "\(id)", "--loc", "host", hostName, "--loc", "rack", "rack1", "--loc", "root", "root",
                     ])
                 }
                 let theirsAfter = replicas(try tool.run(["-i", tool.path("map")] + options))
@@ -193,7 +193,7 @@ import Wire
                 let share = Double(added) / Double(total)
                 let ratio = Double(moved.count) / Double(oursAfter.count) / share
                 print("\(kind), \(hosts) OSDs: weight \(share) of the whole, moved \(ratio) × its share")
-                // A weight that changes on three levels moves up to so many times its share, and no more.
+                // A weight change on three levels moves at most that many times its share of the data.
                 if kind == .straw2 { #expect(ratio > 0.8 && ratio < 4) }
             }
         }

@@ -3,7 +3,7 @@ import Conditions
 import Testing
 import Wire
 
-/// Maps as people have them: of later releases of Ceph, and as editors and web pages leave them.
+/// Maps as found in practice: from later Ceph releases, or altered by editors and web pages.
 @Suite struct FileTests {
     /// A text with a rule that holds these lines.
     private func text(rule: String, weight: String = "1.000") -> String {
@@ -53,8 +53,8 @@ import Wire
 
     private static let sizes = "type replicated\nmin_size 1\nmax_size 100"
 
-    /// Ceph 17 and later leave out the sizes of rules, and say 1 to 100 in the compiled form.
-    @Test(.needs(.crushtool)) func rulesWithoutSizesAreForAll() throws {
+    /// Ceph 17 and later omit the sizes of rules from the text, and write 1 to 100 in the compiled form.
+    @Test(.needs(.crushtool)) func ruleWithoutSizesAcceptsAllSizes() throws {
         let tool = try Crushtool()
         try tool.compile(text(rule: Self.sizes), to: "map")
         let map = try CRUSHMap(text: text(rule: "type replicated"))
@@ -100,7 +100,7 @@ import Wire
             #expect(try CRUSHMap(file: Bytes(bytes)) == map, "\(name)")
         }
         #expect(try CRUSHMap(text: "\u{feff}" + text) == map)
-        // Places are those that an editor shows.
+        // Lines and columns match those that an editor shows.
         for text in [windows, text.replacing("\n", with: "\r")] {
             let wrong = utf16("\u{feff}" + text.replacing("item osd.1", with: "item ösd.1"), isLittle: true)
             let message = refusal { try CRUSHMap(file: Bytes(wrong)) }
@@ -108,7 +108,7 @@ import Wire
         }
     }
 
-    /// What Ceph 19 has and we do not know is named, in both forms.
+    /// Errors name unsupported features of Ceph 19, in both the text and the compiled form.
     @Test func unknownKindsAreNamed() throws {
         let rule = refusal { try CRUSHMap(text: text(rule: "type msr_indep")) }
         #expect(rule.hasPrefix("line 26, column 6: rule 'r' is of the kind 'msr_indep', which is not known"), "\(rule)")
@@ -129,11 +129,11 @@ import Wire
         let later = refusal { try CRUSHMap(compiled: tunables(100, 7)) }
         #expect(later.contains("tunable 'msr_collision_tries' is not known"), "\(later)")
 
-        // The kind stands behind the number of steps and that of the rule, before the sizes.
+        // The kind follows the step count and the rule number, and precedes the sizes.
         var bytes = map.compiled.array
         let mask: [UInt8] = [3, 0, 0, 0, 0, 1, 1, 100]
-        let place = try #require(bytes.indices.dropLast(8).first { Array(bytes[$0..<$0 + 8]) == mask })
-        bytes[place + 5] = 5
+        let position = try #require(bytes.indices.dropLast(8).first { Array(bytes[$0..<$0 + 8]) == mask })
+        bytes[position + 5] = 5
         let compiled = refusal { try CRUSHMap(compiled: Bytes(bytes)) }
         #expect(compiled.contains("rule 'r' is of the kind 5, which is not known"), "\(compiled)")
     }

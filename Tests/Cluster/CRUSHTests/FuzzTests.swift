@@ -3,7 +3,8 @@ import Conditions
 import Testing
 import Wire
 
-/// Damaged maps: refused with an error, or another valid map that can be written, read and mapped. The budget is fixed.
+/// A damaged map is either rejected with an error, or is another valid map that can be written, read and used for
+/// mapping. The number of trials is fixed.
 @Suite struct FuzzTests {
     private func use(_ map: CRUSHMap, _ input: UInt32) throws {
         let weights = [CRUSHWeight](repeating: .one, count: 200)
@@ -24,7 +25,7 @@ import Wire
             let bytes = try maker.make().compiled
             for _ in 0..<20 {
                 let cut = Int.random(in: 0..<bytes.count, using: &random)
-                // Old maps end early, so some cuts are maps.
+                // Old maps are shorter, so some truncated maps are valid.
                 if let map = try? CRUSHMap(compiled: bytes[0..<cut]) { try use(map, 1) }
             }
             for _ in 0..<500 {
@@ -45,12 +46,12 @@ import Wire
 
     private func damage(_ bytes: inout [UInt8], _ random: inout Seeded) {
         guard !bytes.isEmpty else { return }
-        let place = Int.random(in: 0..<bytes.count, using: &random)
+        let position = Int.random(in: 0..<bytes.count, using: &random)
         switch Int.random(in: 0..<5, using: &random) {
-        case 0, 1: bytes[place] ^= 1 << UInt8.random(in: 0..<8, using: &random)
-        case 2: bytes[place] = [0, 1, 0x7f, 0x80, 0xff].randomElement(using: &random) ?? 0
-        case 3: bytes.remove(at: place)
-        default: bytes.insert(contentsOf: bytes[place..<min(place + 4, bytes.count)], at: place)
+        case 0, 1: bytes[position] ^= 1 << UInt8.random(in: 0..<8, using: &random)
+        case 2: bytes[position] = [0, 1, 0x7f, 0x80, 0xff].randomElement(using: &random) ?? 0
+        case 3: bytes.remove(at: position)
+        default: bytes.insert(contentsOf: bytes[position..<min(position + 4, bytes.count)], at: position)
         }
     }
 
@@ -68,8 +69,8 @@ import Wire
                 do {
                     let map = try CRUSHMap(file: Bytes(Array(changed.joined(separator: [UInt8(ascii: "\n")]))))
                     try use(map, UInt32(accepted))
-                    // What is read is written so that it is read as the same hierarchy and rules; the numbers of classes
-                    // follow from the order in which a text names them.
+                    // Writing and parsing again gives the same hierarchy and rules. Class numbers depend on the order
+                    // in which a text names the classes.
                     let again = try CRUSHMap(text: map.text)
                     #expect(again.buckets == map.buckets && again.shadowBuckets == map.shadowBuckets)
                     #expect(again.rules == map.rules && again.devices == map.devices)
@@ -96,10 +97,10 @@ import Wire
             // Another word of the text, or a number that is out of range.
             var words = lines[line].split(separator: UInt8(ascii: " ")).map(Array.init)
             let donors = lines[other].split(separator: UInt8(ascii: " ")).map(Array.init)
-            guard let place = words.indices.randomElement(using: &random) else { return }
+            guard let position = words.indices.randomElement(using: &random) else { return }
             let numbers = ["-1", "0", "-2147483649", "4294967296", "1e9", "0.00001", "999999999999999999999", "{", "}"]
             let number = Array((numbers.randomElement(using: &random) ?? "").utf8)
-            words[place] = random.oneIn(2) ? donors.randomElement(using: &random) ?? number : number
+            words[position] = random.oneIn(2) ? donors.randomElement(using: &random) ?? number : number
             lines[line] = Array(words.joined(separator: [UInt8(ascii: " ")]))
         default: damage(&lines[line], &random)
         }

@@ -3,7 +3,7 @@ import Testing
 
 /// The expected numbers are what `ceph_str_hash_rjenkins` and `crush_hash32` of Debian's libceph-common 16.2.15 return.
 @Suite struct HashTests {
-    /// The hashes of the prefixes of `name`, from none of its bytes to all.
+    /// The hashes of all prefixes of `name`, from empty to complete.
     static let prefixes: [UInt32] = [
         0xbd49_d10d, 0xaff0_d81b, 0x12cf_4716, 0x7a31_dfd8, 0xe962_11ab, 0xa483_9a4c, 0x80f0_929e, 0x384a_25b5,
         0x68b7_2761, 0x8b74_3238, 0x8bc8_228e, 0x69b6_1377, 0x3fad_8c16, 0xef78_5db2, 0xb303_9168, 0xe733_a6f5,
@@ -13,7 +13,7 @@ import Testing
     ]
     static let name = "rbd_data.10226b8b4567.00000000000000ff~"
 
-    @Test func namesHashAsInTheField() {
+    @Test func nameHashesMatchCeph() {
         let bytes = Array(Self.name.utf8)
         for (length, expected) in Self.prefixes.enumerated() {
             #expect(StringHash.rjenkins(Array(bytes.prefix(length))) == expected, "\(length) bytes")
@@ -22,12 +22,12 @@ import Testing
         #expect(StringHash.rjenkins(Array("rbd_directory".utf8)) == 0x30a9_8c1c)
     }
 
-    @Test func bytesAboveTheLettersHashAsUnsigned() {
+    @Test func highBytesHashAsUnsigned() {
         #expect(StringHash.rjenkins([UInt8](repeating: 0xff, count: 23)) == 0xb92c_27d7)
         #expect(StringHash.rjenkins((0..<255).map { UInt8($0) }) == 0x9ea3_5677)
     }
 
-    @Test func numbersHashAsInTheField() {
+    @Test func numberHashesMatchCeph() {
         let big: [UInt32] = [0xffff_ffff, 0x8000_0000, 0x7fff_ffff, 12345, 0xdead_beef]
         #expect(CRUSHHash.hash(0) == 0x17c4_a80b)
         #expect(CRUSHHash.hash(1) == 0xd508_2851)

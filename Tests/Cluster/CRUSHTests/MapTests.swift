@@ -3,8 +3,8 @@ import Testing
 import Wire
 
 @Suite struct MapTests {
-    /// The profiles as Ceph has them; those of a release leave the version of straws as it is.
-    @Test func profilesAreThoseOfTheField() throws {
+    /// The profiles match Ceph's. Those named after a release do not change the straw calculation version.
+    @Test func tunableProfilesMatchCeph() throws {
         let expected: [(name: String, values: [UInt32])] = [
             ("argonaut", [2, 5, 19, 0, 0, 0, 22]), ("legacy", [2, 5, 19, 0, 0, 0, 22]),
             ("bobtail", [0, 0, 50, 1, 0, 0, 22]), ("firefly", [0, 0, 50, 1, 1, 0, 22]),
@@ -56,7 +56,7 @@ import Wire
     }
 
     /// With every OSD in, the hosts that `choose` emits are those whose devices `chooseleaf` finds.
-    @Test func bucketsCanBeChosenThemselves() throws {
+    @Test func ruleCanEmitBuckets() throws {
         let map = try cluster(hosts: 5, osdsPerHost: 2)
         let rule = Rule(
             id: RuleID(1), name: "hosts", steps: [.take(ItemID(-1)), .chooseFirstN(count: 0, type: .host), .emit])
@@ -73,7 +73,7 @@ import Wire
         }
     }
 
-    @Test func thereIsNothingWithoutRuleOrWeights() throws {
+    @Test func mappingIsEmptyWithoutRuleOrWeights() throws {
         let map = try cluster(hosts: 3, osdsPerHost: 1)
         var result = [ItemID(7)]
         for rule in [-1, 1, 1000, Int32.max, Int32.min] {
@@ -88,7 +88,7 @@ import Wire
         #expect(result.isEmpty)
     }
 
-    @Test func weightsFollowUpwards() throws {
+    @Test func weightChangesPropagateToAncestors() throws {
         var map = try cluster(hosts: 2, osdsPerHost: 2)
         #expect(map.bucket(named: "default")?.weight == CRUSHWeight(4 << 16))
         try map.reweight(OSDID(3), to: CRUSHWeight(0x8000))
@@ -100,8 +100,8 @@ import Wire
         #expect(map.parents(of: ItemID(OSDID(1))).map(\.name) == ["host0"])
     }
 
-    /// A weight set of the root alone stays as well, and a class has its share of it.
-    @Test func aWeightSetStaysWithoutOthersBelow() throws {
+    /// A weight set that only the root has is kept too, and each class gets its share of it.
+    @Test func rootOnlyWeightSetIsKept() throws {
         var map = try cluster(hosts: 2, osdsPerHost: 2)
         for osd in 1..<4 as Range<Int32> { try map.setDeviceClass(OSDID(osd), to: "ssd") }
         let set = "choose_args 3 { { bucket_id -1 weight_set [ [ 1.5 2.25 ] ] } }"
@@ -138,7 +138,7 @@ import Wire
         #expect(map == before)
     }
 
-    @Test func aBucketThatARuleTakesStays() throws {
+    @Test func bucketUsedByRuleCannotBeRemoved() throws {
         var map = CRUSHMap.newCluster()
         #expect(throws: CRUSHError.self) { try map.removeBucket(named: "default") }
         try map.removeRule(RuleID(0))
@@ -146,7 +146,7 @@ import Wire
         #expect(map.buckets.isEmpty && map.rules.isEmpty)
     }
 
-    @Test func aDeviceWeighsItsTebibytes() {
+    @Test func deviceWeightIsCapacityInTebibytes() {
         #expect(CRUSHWeight(capacity: ByteCount(1 << 40)) == .one)
         #expect(CRUSHWeight(capacity: ByteCount(3 << 39)) == CRUSHWeight(0x18000))
         #expect(CRUSHWeight(capacity: .zero) == CRUSHWeight(1))

@@ -4,13 +4,13 @@ import Glibc
 import Testing
 import Wire
 
-/// Made-up maps, given as text to Ceph's `crushtool`, must map, decompile and change there as they do here.
+/// Random maps must map, decompile and change in the same way here and in Ceph's `crushtool`.
 @Suite(.whenOptimised, .needs(.crushtool)) struct OracleTests {
-    /// How many hierarchies are made up: from NACRE_CRUSH_ROUNDS, else these.
+    /// The number of random hierarchies. NACRE_CRUSH_ROUNDS overrides it.
     private static let rounds = getenv("NACRE_CRUSH_ROUNDS").flatMap { Int(String(cString: $0)) } ?? 100
 
-    /// Mappings of random maps, rules, replica counts and reweights: everything that `--test` says, character by character.
-    /// crushtool reads our compiled form, so that shadow trees are there also where it cannot make them itself.
+    /// Compares the whole output of `--test` for random maps, rules, replica counts and reweights. crushtool reads our
+    /// compiled form, so it has shadow trees even where it cannot build them itself.
     @Test func randomMapsMapAsCrushtoolDoes() throws {
         var random = Seeded("randomMapsMapAsCrushtoolDoes")
         let tool = try Crushtool()
@@ -44,12 +44,12 @@ import Wire
         print(
             "randomMapsMapAsCrushtoolDoes: \(Self.rounds) maps, \(mappings) mappings, \(bad) of them short of the count"
         )
-        // The rare paths have to be among them: mappings that gave up, and ones that did not.
+        // Both paths must be covered: mappings that gave up, and mappings that did not.
         #expect(bad > mappings / 1000 && mappings - bad > mappings / 50)
     }
 
-    /// Regressions: what random maps found once.
-    @Test func aTypeThatTwoStepsChooseCountsTwice() throws {
+    /// A regression that random maps found.
+    @Test func typeChosenByTwoStepsCountsTwice() throws {
         let tool = try Crushtool()
         var map = try CRUSHMap.layered(
             devices: 3,
@@ -67,7 +67,7 @@ import Wire
         #expect(try ours == tool.run(["-i", tool.path("map"), "--test", "--show-utilization-all"]))
     }
 
-    @Test func aTrialThatShowsNothingSaysSo() throws {
+    @Test func trialWithoutOutputWarns() throws {
         var remarks = ""
         try MappingTrial().run(on: .newCluster(), write: { #expect($0.isEmpty) }, remark: { remarks += $0 })
         #expect(remarks.hasPrefix("WARNING: no output selected") && remarks.hasSuffix("\n"))
@@ -75,11 +75,11 @@ import Wire
 
     private func lines(_ text: String) -> [Substring] { text.split(separator: "\n") }
 
-    /// What to try with a map.
+    /// Random test options for a map.
     private func trial(of map: CRUSHMap, _ random: inout Seeded) -> MappingTrial {
         var trial = MappingTrial()
         let count = [1, 2, 2, 3, 3, 3, 4, 6, 9].randomElement(using: &random) ?? 3
-        // Now and then for all the sizes that a rule names.
+        // Sometimes tests all sizes that a rule allows.
         trial.replicas = random.oneIn(10) ? nil : count...count
         let first = random.oneIn(4) ? Int32.random(in: 0...0x7fff_0000, using: &random) : 0
         trial.inputs = first...first + (trial.replicas == nil ? 399 : 4999)
@@ -141,8 +141,8 @@ import Wire
             try tool.compile(map.text, to: "map")
             let theirs = try tool.bytes("map")
             guard theirs == map.compiled else {
-                let place = zip(theirs.array, map.compiled.array).enumerated().first { $1.0 != $1.1 }?.offset ?? -1
-                Issue.record("round \(round): the bytes differ at \(place)\n\(map.text)")
+                let position = zip(theirs.array, map.compiled.array).enumerated().first { $1.0 != $1.1 }?.offset ?? -1
+                Issue.record("round \(round): the bytes differ at \(position)\n\(map.text)")
                 return
             }
             #expect(try CRUSHMap(compiled: theirs) == map, "round \(round)\n\(map.text)")
@@ -175,7 +175,7 @@ import Wire
         }
     }
 
-    @Test func theMapOfANewClusterIsOneToCrushtool() throws {
+    @Test func newClusterMapRoundTripsThroughCrushtool() throws {
         let tool = try Crushtool()
         for domain in [TypeID.osd, .host] {
             let map = CRUSHMap.newCluster(failureDomain: domain)
@@ -184,15 +184,15 @@ import Wire
         }
     }
 
-    /// Numbers and weights as large as they may be. crushtool takes devices heavier than 100 in the compiled form.
-    @Test func theLimitsAreThoseOfCrushtool() throws {
+    /// The largest allowed ids and weights. crushtool accepts device weights above 100 in the compiled form.
+    @Test func limitsMatchCrushtool() throws {
         let tool = try Crushtool()
         var map = CRUSHMap.newCluster()
         let last = OSDID(Int32(CRUSHLimits.devices - 1))
         try map.add(last, weight: CRUSHWeight(100 << 16), host: "a")
         try tool.compile(map.text, to: "map")
         #expect(try tool.decompile("map") == map.text)
-        // From 32768 on it takes weights for negative ones.
+        // crushtool treats weights of 32768 and more as negative.
         try map.reweight(last, to: CRUSHWeight(32767 << 16))
         try tool.write(map.compiled, to: "map")
         #expect(try tool.decompile("map") == map.text)
@@ -209,7 +209,7 @@ import Wire
         try tool.compile(map.text, to: "map")
         for step in 0..<60 {
             let osd = OSDID(Int32.random(in: 0..<16, using: &random))
-            // Eighths, which three decimals can say.
+            // Multiples of 1/8 are exact with three decimals.
             let eighths = UInt32.random(in: 0...80, using: &random)
             let weight = CRUSHWeight(eighths << 13)
             let host = "node-\(Int.random(in: 0..<5, using: &random))"

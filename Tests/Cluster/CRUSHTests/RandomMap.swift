@@ -2,8 +2,8 @@ import CRUSH
 import Conditions
 import Wire
 
-/// Makes up a hierarchy of one to five levels of buckets of all kinds, with classes of devices, choose arguments, and rules
-/// of many shapes.
+/// Generates a hierarchy of one to five levels of buckets of all kinds, with classes of devices, choose arguments, and
+/// rules of many shapes.
 struct MapMaker {
     var random: Seeded
     private var devices: [Device] = []
@@ -24,7 +24,7 @@ struct MapMaker {
         freeBuckets.shuffle(using: &random)
         let heavy = random.oneIn(3)
         grain = heavy ? 256 : 1
-        // Heavier devices crushtool takes in the compiled form only.
+        // crushtool accepts heavier devices only in the compiled form.
         heaviest = heavy ? (isCompilable ? 100 : 120) << 16 : 0x1_8000
         types = CRUSHMap.newCluster().types
         var kinds: [Bucket.Kind] = random.oneIn(3) ? [.straw2] : Bucket.Kind.allCases
@@ -39,7 +39,7 @@ struct MapMaker {
         var levels = (1...10).map { TypeID(UInt16($0)) }.shuffled(using: &random)
         levels = levels.prefix(Int.random(in: 1...4, using: &random)).sorted() + [TypeID(11)]
         var roots = (0..<(random.oneIn(4) ? 2 : 1)).map { _ in bucket(levels[...]) }
-        // Without any device crushtool maps nothing and says nothing.
+        // Without devices, crushtool maps and prints nothing.
         while devices.isEmpty { roots.append(bucket(levels[...])) }
         let map = try CRUSHMap(
             tunables: tunables(), types: types, devices: devices.shuffled(using: &random),
@@ -59,12 +59,12 @@ struct MapMaker {
         var fanOut =
             random.oneIn(12)
             ? 0 : Int.random(in: below.isEmpty ? 1...12 : 2...(below.count > 2 ? 3 : 5), using: &random)
-        // In a tree without any weight crushtool reads behind the items, unless they are a power of two.
+        // In a tree bucket of weight zero, crushtool reads past the items unless their count is a power of two.
         if kind == .tree { fanOut = [1, 2, 4, 8].last { $0 <= fanOut } ?? 0 }
         // crushtool refuses to make a uniform bucket whose items have no weight.
         let uniform = max(deviceWeight(), CRUSHWeight(grain))
         for _ in 0..<fanOut {
-            // Now and then a level is left out, or a device stands beside buckets.
+            // Sometimes a level is skipped, or a device is a sibling of buckets.
             if below.isEmpty || random.oneIn(15) {
                 items.append(device())
             } else {
@@ -119,7 +119,7 @@ struct MapMaker {
         var sets: [Int64: ChooseArguments] = [:]
         for set in [ChooseArguments.defaultSet, 0, 5] where random.oneIn(2) {
             var arguments = ChooseArguments()
-            // Of other kinds crushtool drops them when it reads the compiled form.
+            // For other bucket kinds, crushtool drops the arguments when it reads the compiled form.
             for bucket in map.buckets + map.shadowBuckets
             where bucket.kind == .straw2 && !bucket.items.isEmpty && random.oneIn(2) {
                 var replacement = ChooseArguments.Replacement()
@@ -162,7 +162,7 @@ struct MapMaker {
             case 0: steps.append(choose(count, .osd))
             case 1: steps.append(chooseLeaf(count, .osd))
             case 2:
-                // Only devices may be emitted: the statistics of crushtool write outside their memory for a bucket.
+                // Only devices may be emitted: for a bucket, crushtool's statistics write out of bounds.
                 steps.append(choose(count, type))
                 steps.append(choose(2, .osd))
             case 3:
@@ -181,8 +181,8 @@ struct MapMaker {
             maxSize: UInt8.random(in: least...7, using: &random), steps: steps)
     }
 
-    /// Whether crushtool reads behind the items of a bucket and chooses what the memory there holds: in a tree without any
-    /// weight whose size is no power of two. A shadow may be one although its original is not.
+    /// Whether crushtool reads past a bucket's items and chooses garbage. That happens in a tree bucket of weight zero
+    /// whose size is not a power of two. A shadow bucket may be affected although its original is not.
     private static func isReadBehind(_ bucket: Bucket) -> Bool {
         bucket.kind == .tree && bucket.weight == .zero && bucket.items.count.nonzeroBitCount > 1
     }

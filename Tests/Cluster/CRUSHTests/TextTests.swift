@@ -3,7 +3,7 @@ import Conditions
 import Testing
 import Wire
 
-/// Text maps that people write, and get wrong.
+/// Hand-written text maps and their typical mistakes.
 @Suite struct TextTests {
     /// A valid text, by lines, for breaking one at a time.
     private static let lines = [
@@ -108,10 +108,10 @@ import Wire
         for each in cases {
             let message = try #require(refusal(each.line, each.text), "'\(each.text)' was not noticed")
             #expect(message.contains(each.word), "'\(each.text)': \(message)")
-            // Where a change makes another line wrong, that one is named.
+            // If a change makes another line invalid, the error names that line.
             let elsewhere = [8, 9, 12, 17, 30].contains(each.line) || each.column == 1
-            let place = elsewhere ? "line " : "line \(each.line), column \(each.column): "
-            #expect(message.hasPrefix(place), "'\(each.text)': \(message)")
+            let location = elsewhere ? "line " : "line \(each.line), column \(each.column): "
+            #expect(message.hasPrefix(location), "'\(each.text)': \(message)")
         }
     }
 
@@ -133,8 +133,8 @@ import Wire
         #expect(deep.contains("deep") && deep.hasPrefix("line "), "\(deep)")
     }
 
-    /// What is within the language, but would take hours or all memory.
-    @Test func whatIsTooMuchIsRefused() {
+    /// Maps that are syntactically valid, but would take hours or exhaust memory.
+    @Test func excessiveMapIsRejected() {
         func refusal(_ text: String) -> String {
             do {
                 _ = try CRUSHMap(text: "type 0 osd\ntype 1 host\n" + text)
@@ -180,8 +180,8 @@ import Wire
         #expect(refusal(far + sets.replacing("choose_args 64 { }", with: "")) == "accepted")
     }
 
-    /// Buckets that stand in two others on every level: 2^40 ways down, which nobody can wait for.
-    @Test(.whenOptimised) func waysThatMultiplyAreCutOff() throws {
+    /// Every bucket has two parents on every level. That gives 2^40 paths, too many to walk.
+    @Test(.whenOptimised) func treeWithExponentialPathsIsTruncated() throws {
         var text = "type 0 osd\ntype 1 host\ndevice 0 osd.0\nhost a0 { alg straw2 item osd.0 weight 0 }\n"
         text += "host b0 { alg straw2 item osd.0 weight 0 }\n"
         for level in 1...40 {
@@ -208,8 +208,8 @@ import Wire
         #expect(throws: CRUSHError.self) { try CRUSHMap(compiled: zeros) }
     }
 
-    /// What a text may leave out means what crushtool takes it for.
-    @Test(.needs(.crushtool)) func whatIsLeftOutIsAsInTheField() throws {
+    /// Omitted fields get the same defaults as in crushtool.
+    @Test(.needs(.crushtool)) func omittedFieldsDefaultAsInCrushtool() throws {
         let text = """
             device 0 osd.0
             device 1 osd.1 class ssd
