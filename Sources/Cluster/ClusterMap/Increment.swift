@@ -2,7 +2,7 @@ import CRUSH
 import Wire
 
 extension Pool {
-    /// Whether nothing has changed in it that has a say in where and how its groups are.
+    /// Whether both pools agree in everything that affects the placement of their PGs.
     package func placesGroups(as other: Pool?) -> Bool {
         guard var other else { return false }
         (other.name, other.application, other.snapshots, other.quota) = (name, application, snapshots, quota)
@@ -11,7 +11,7 @@ extension Pool {
 }
 
 extension OSDMap {
-    /// Whether every group is placed where and how it is under `other`, by everything that affects this.
+    /// Whether both maps agree in everything that affects the placement of PGs.
     public func placesGroups(as other: OSDMap) -> Bool {
         osds == other.osds && crush == other.crush && exceptions == other.exceptions
             && pools.count == other.pools.count && pools.values.allSatisfy { $0.placesGroups(as: other.pools[$0.id]) }
@@ -28,7 +28,7 @@ extension OSDMap {
         public var osds: [OSDID: OSDRecord] = [:]
         public var removedOSDs: [OSDID] = []
         public var crush: CRUSHMap?
-        /// Groups whose exceptions change: an empty list, or `OSDID.none` for a primary, removes the entry.
+        /// PGs whose exceptions change: an empty list, or `OSDID.none` for a primary, removes the entry.
         public var exceptions = PGExceptions()
         /// Client instances that are blocklisted, with the second in which that ends; 0 removes the entry.
         public var blocklist: [UInt64: UInt64] = [:]
@@ -36,7 +36,7 @@ extension OSDMap {
         public var blockedAddresses: [BlockedAddress: UInt64] = [:]
         /// The flags from this epoch on; nil when they stay.
         public var flags: MapFlags?
-        /// The monitors that decide from the next epoch on; nil for the same as before. Only with `flags`.
+        /// The monitors that vote from the next epoch on; nil if unchanged. Requires `flags`.
         public var monitors: [MonitorRecord]?
         /// The `checksum` of the map it makes; a map that differs is dropped and fetched whole.
         public var resultChecksum: UInt32 = 0
@@ -55,16 +55,16 @@ extension OSDMap {
         /// The OSDs whose records it changes, by number.
         public var changedOSDs: [OSDID] { (osds.keys + removedOSDs).sorted() }
 
-        /// False when every group is where and how it was under `before`, the map that this follows, and its primary is
-        /// known to be alive up to the same epoch as before. Snapshots come and go all the time; they do not affect
-        /// this, and neither do names or blocklisted clients.
+        /// False if, compared with the previous map `before`, every PG has the same placement and its primary is
+        /// known to be alive up to the same epoch. Snapshots change all the time but do not affect this, and neither do
+        /// names or blocklisted clients.
         public func mayMoveGroups(after before: OSDMap) -> Bool {
             let movesPool = pools.contains { !$0.placesGroups(as: before.pools[$0.id]) }
             return movesPool || !removedPools.isEmpty || !osds.isEmpty || !removedOSDs.isEmpty || crush != nil
                 || !exceptions.isEmpty
         }
 
-        /// Version 2 puts the exceptions of groups before the checksum, version 3 puts the blocklist after them,
+        /// Version 2 puts the exceptions of PGs before the checksum, version 3 puts the blocklist after them,
         /// version 4 appends the flags, and version 5 appends the monitors, for readers that know them. In version 6,
         /// each of these two is optional, and the blocked addresses follow.
         public init(from reader: inout ByteReader) throws(WireError) {

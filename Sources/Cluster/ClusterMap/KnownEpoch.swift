@@ -8,7 +8,6 @@ public struct KnownEpoch: Hashable, Sendable {
     /// The checksum of its map.
     public var checksum: UInt32
 
-    /// One with these values.
     public init(epoch: Epoch, checksum: UInt32) {
         self.epoch = epoch
         self.checksum = checksum
@@ -21,13 +20,11 @@ public struct KnownEpoch: Hashable, Sendable {
         self.init(epoch: map.epoch, checksum: map.checksum())
     }
 
-    /// Reads it.
     public init(from reader: inout ByteReader) throws(WireError) {
         epoch = Epoch(try reader.readU32())
         checksum = try reader.readU32()
     }
 
-    /// Writes it.
     public func encode(into writer: inout ByteWriter) {
         writer.writeU32(epoch.rawValue)
         writer.writeU32(checksum)

@@ -14,7 +14,7 @@ public struct MapFlags: OptionSet, Hashable, Sendable {
     public static let pauseWrites = MapFlags(rawValue: 1 << 3)
     /// OSDs that start stay down.
     public static let noUp = MapFlags(rawValue: 1 << 5)
-    /// No OSD is marked down, unless it says that it is stopping.
+    /// No OSD is marked down, unless it reports that it is stopping.
     public static let noDown = MapFlags(rawValue: 1 << 6)
     /// OSDs that are down for a long time stay in.
     public static let noOut = MapFlags(rawValue: 1 << 7)
@@ -24,11 +24,11 @@ public struct MapFlags: OptionSet, Hashable, Sendable {
     public static let noBackfill = MapFlags(rawValue: 1 << 9)
     /// Objects that copies lack are not recovered, except those that clients request.
     public static let noRecover = MapFlags(rawValue: 1 << 10)
-    /// No group is scrubbed on schedule.
+    /// No PG is scrubbed on schedule.
     public static let noScrub = MapFlags(rawValue: 1 << 11)
-    /// No group is scrubbed deeply on schedule.
+    /// No PG is scrubbed deeply on schedule.
     public static let noDeepScrub = MapFlags(rawValue: 1 << 12)
-    /// No copy is backfilled of a group that has all its copies elsewhere.
+    /// No backfill for a PG that has all its copies elsewhere.
     public static let noRebalance = MapFlags(rawValue: 1 << 14)
 
     /// The formats that may be stored and sent: bits 24 to 30 contain its number minus one. So programs that do not

@@ -10,7 +10,7 @@ public enum MapLimits {
     public static let pools = 4096
     /// OSDs of a cluster.
     public static let osds = 16384
-    /// Groups of a cluster that one kind of exception (`PGExceptions`) may name.
+    /// PGs of a cluster that one kind of exception (`PGExceptions`) may name.
     public static let exceptions = 1 << 20
     /// Runs of removed snapshots of a pool.
     public static let snapRuns = 32768
@@ -21,7 +21,7 @@ public enum MapLimits {
     public static let blocklist = 65536
     /// Addresses and ranges that are blocklisted.
     public static let blockedAddresses = 16384
-    /// Monitors that decide together.
+    /// Voting monitors.
     public static let monitors = 7
     /// Bytes of a monitor's name.
     public static let monitorName = 64

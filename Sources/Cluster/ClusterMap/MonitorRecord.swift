@@ -1,6 +1,6 @@
 import Wire
 
-/// A monitor that decides together with others, as the map announces it.
+/// A voting monitor, as the map announces it.
 public struct MonitorRecord: Hashable, Sendable {
     /// Its number, which belongs to its disk: a monitor that has lost its disk returns under another number. 0 is no
     /// monitor.
@@ -10,21 +10,18 @@ public struct MonitorRecord: Hashable, Sendable {
     /// Where it listens.
     public var endpoint: Endpoint
 
-    /// A monitor with these values.
     public init(number: UInt32, name: String, endpoint: Endpoint) {
         self.number = number
         self.name = name
         self.endpoint = endpoint
     }
 
-    /// Reads a monitor.
     public init(from reader: inout ByteReader) throws(WireError) {
         number = try reader.readU32()
         name = try reader.readString(atMost: MapLimits.monitorName)
         endpoint = try Endpoint(from: &reader)
     }
 
-    /// Writes it.
     public func encode(into writer: inout ByteWriter) {
         writer.writeU32(number)
         writer.writeString(name)

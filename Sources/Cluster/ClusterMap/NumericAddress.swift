@@ -1,21 +1,21 @@
 import Glibc
 
-/// An IP address. One of IPv4 is kept as IPv6 represents it, so it is the same on both kinds of sockets.
+/// An IP address. IPv4 addresses are stored in IPv4-mapped form, so they are equal on both kinds of socket.
 public struct NumericAddress: Hashable, Sendable, CustomStringConvertible {
     /// Its first and its last 64 bits.
     public let high: UInt64
     public let low: UInt64
 
-    /// What precedes an address of IPv4 in `low`.
+    /// The bits that precede an IPv4 address in `low`.
     private static let v4Mark: UInt64 = 0xffff
 
-    /// An address of IPv6.
+    /// An IPv6 address.
     public init(high: UInt64, low: UInt64) { (self.high, self.low) = (high, low) }
 
-    /// An address of IPv4.
+    /// An IPv4 address.
     public init(v4: UInt32) { self.init(high: 0, low: Self.v4Mark << 32 | UInt64(v4)) }
 
-    /// Nil for anything but an address alone, without brackets or a port.
+    /// Nil unless the text is a bare address, without brackets or a port.
     public init?(_ text: String) {
         var (v4, v6) = (in_addr(), in6_addr())
         if inet_pton(AF_INET, text, &v4) == 1 {
@@ -31,13 +31,13 @@ public struct NumericAddress: Hashable, Sendable, CustomStringConvertible {
     /// The addresses by which a host reaches itself.
     public static let loopback = [NumericAddress(v4: 0x7f00_0001), NumericAddress(high: 0, low: 1)]
 
-    /// Nil for an address of IPv6.
+    /// Nil for an IPv6 address.
     public var v4: UInt32? { high == 0 && low >> 32 == Self.v4Mark ? UInt32(truncatingIfNeeded: low) : nil }
 
     /// 32 or 128.
     public var bitCount: Int { v4 == nil ? 128 : 32 }
 
-    /// As people write it.
+    /// The usual text form.
     public var description: String {
         var text = [CChar](repeating: 0, count: Int(INET6_ADDRSTRLEN))
         if let v4 {

@@ -14,7 +14,7 @@ public struct OSDMap: Sendable {
     public var osds: OSDTable
     public var crush: CRUSHMap { didSet { crushSum = KnownSum() } }
     private var crushSum = KnownSum()
-    /// Groups that are not, or not only, where CRUSH places them.
+    /// PGs that are not, or not only, where CRUSH places them.
     public var exceptions: PGExceptions
     /// Client instances whose requests are refused, with the second of the monitors' clock in which that ends.
     public var blocklist: [UInt64: UInt64] = [:]
@@ -22,7 +22,7 @@ public struct OSDMap: Sendable {
     public var blockedAddresses: [BlockedAddress: UInt64] = [:]
     /// What is paused for a while.
     public var flags: MapFlags = []
-    /// The monitors that decide the next epoch, by number; none if one monitor has always been alone.
+    /// The monitors that vote on the next epoch, by number. Empty if there has only ever been one monitor.
     public var monitors: [MonitorRecord] = []
 
     /// The map before the first epoch: no OSDs, no pools.
@@ -54,7 +54,7 @@ public struct OSDMap: Sendable {
 
     // MARK: Encoding
 
-    /// Version 2 appends the exceptions of groups, version 3 the blocklist, version 4 the flags, and version 5 the
+    /// Version 2 appends the exceptions of PGs, version 3 the blocklist, version 4 the flags, and version 5 the
     /// monitors, which older readers can ignore. Version 6 appends the blocked addresses, which they must not.
     public init(from reader: inout ByteReader) throws(WireError) {
         self = try reader.versioned("OSD map", supported: 6) { r, version throws(WireError) in
@@ -155,7 +155,7 @@ public struct OSDMap: Sendable {
         if !blockedAddresses.isEmpty {
             body.append(PartialChecksum(Bytes.encoding { BlockedAddress.encode(blockedAddresses, into: &$0) }))
         }
-        // As `ByteWriter.versioned` begins.
+        // The header that `ByteWriter.versioned` writes.
         var sum = PartialChecksum(
             Bytes.encoding { writer in
                 writer.writeU8(Self.version)

@@ -4,7 +4,7 @@ import Wire
 public struct OSDRecord: Hashable, Sendable {
     /// Distinguishes this OSD's disk from another that once had the same number.
     public var uuid: UniqueID
-    /// Distinguishes this run of the daemon from the one before; set at boot.
+    /// Distinguishes this start of the daemon from the previous one; set at boot.
     public var incarnation: UInt64
     /// Where it serves clients and peers; nil before its first boot.
     public var endpoint: Endpoint?
@@ -13,8 +13,8 @@ public struct OSDRecord: Hashable, Sendable {
     public var isUp: Bool
     /// Share of its CRUSH weight that is used, 16.16: 0x10000 is in, 0 is out.
     public var reweight: UInt32
-    /// The share of groups that it leads, of those that would have it as primary, 16.16: 0x10000 for all, 0 for none if
-    /// others can.
+    /// The share of PGs for which it stays primary when it comes first, 16.16. 0x10000 is all; 0 is none, unless no
+    /// other OSD can be primary.
     public var primaryAffinity: UInt32
     /// The epoch that marked it up last.
     public var upFrom: Epoch
@@ -26,10 +26,11 @@ public struct OSDRecord: Hashable, Sendable {
     public var deadAt: Epoch
     /// The epoch in which an administrator declared data lost that only this OSD has.
     public var lostAt: Epoch
-    /// The epoch in which it came up with an older copy of its disk last: it does not know what it took before.
+    /// The last epoch in which it came up with an older copy of its disk. It does not know which writes it accepted
+    /// before.
     public var setBackAt: Epoch
-    /// The reweight that it had when it was marked out because it was down for long, and not by an administrator: it has that
-    /// again when it comes up. Nil for every other.
+    /// The reweight that it had before it was marked out automatically for being down too long. It is restored when the
+    /// OSD comes up. Nil for all other OSDs.
     public var keptReweight: UInt32?
     /// The full name of the machine that it runs on, as its daemon last reported it. Nil if none has; daemons of
     /// 41c5f7b do not.
@@ -64,14 +65,14 @@ public struct OSDRecord: Hashable, Sendable {
     /// True when it is out only until it comes up.
     public var isAutomaticallyOut: Bool { keptReweight != nil }
 
-    /// True when its last run is known to have ended, so that nothing of that run has to be waited for.
+    /// True if its last incarnation is known to have ended, so that there is no need to wait for it.
     public var isKnownDead: Bool { !isUp && downAt != .none && deadAt == downAt }
 
-    /// True when it is up in a new run, and every earlier run is known to have ended.
+    /// True if it is up in a new incarnation, and all earlier ones are known to have ended.
     public var isRestarted: Bool { isUp && downAt != .none && deadAt == downAt }
 
-    /// Marks it up in a run of its daemon. If this is another run than the last, it proves that the last has ended,
-    /// since only one process at a time can open its disk. If it is the same run, it proves that the run has not ended.
+    /// Marks an incarnation of its daemon up. A new incarnation proves that the last one has ended, since only one
+    /// process at a time can open the disk. The same incarnation proves that it has not ended.
     public mutating func markUp(
         in epoch: Epoch, incarnation: UInt64, endpoint: Endpoint, clusterEndpoint: Endpoint? = nil
     ) {
@@ -90,12 +91,12 @@ public struct OSDRecord: Hashable, Sendable {
         if isDead { deadAt = epoch }
     }
 
-    /// True when it should not lead every group that it could lead.
+    /// True if its primary affinity is below 1.
     var isReluctant: Bool { primaryAffinity < Self.fullAffinity }
 
-    /// Version 2 appends the primary affinity; version 3 proof of death, loss, and who marked it out; version 4 the reweight that
-    /// is kept meanwhile, which was 1 before; version 5 the machine; version 6 where it serves peers; version 7 when its disk was
-    /// set back.
+    /// Version 2 appends the primary affinity; version 3 proof of death, loss, and who marked it out; version 4 the
+    /// reweight that is kept meanwhile, which was 1 before; version 5 the machine; version 6 where it serves peers;
+    /// version 7 when its disk was rolled back.
     public init(from reader: inout ByteReader) throws(WireError) {
         self = try reader.versioned("OSD record", supported: 7) { r, version throws(WireError) in
             var record = OSDRecord(uuid: try UniqueID(from: &r))

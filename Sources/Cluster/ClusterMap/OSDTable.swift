@@ -2,7 +2,7 @@ import CRUSH
 import Wire
 
 /// The OSDs of a map by number. In addition to the records, it keeps the values that placement needs in arrays of their
-/// own. So a mapping needs no hash lookups, and placing a single group needs no preparation.
+/// own. So a mapping needs no hash lookups, and placing a single PG needs no preparation.
 public struct OSDTable: Hashable, Sendable {
     /// The values that placement needs of one OSD.
     struct Traits: Hashable {

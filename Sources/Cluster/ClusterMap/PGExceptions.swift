@@ -1,6 +1,6 @@
 import Wire
 
-/// A replacement in what CRUSH chose for a group.
+/// A replacement in what CRUSH chose for a PG.
 public struct UpmapItem: Hashable, Sendable, CustomStringConvertible {
     /// The OSD that is replaced.
     public var from: OSDID
@@ -17,16 +17,16 @@ public struct UpmapItem: Hashable, Sendable, CustomStringConvertible {
     public var description: String { "\(from.rawValue)->\(to.rawValue)" }
 }
 
-/// Groups whose OSDs are not, or not only, those that CRUSH chooses. Each kind is a table by group; `Placement` says
+/// PGs whose OSDs are not, or not only, those that CRUSH chooses. Each kind is a table by PG; `Placement` says
 /// when an entry is ignored.
 public struct PGExceptions: Hashable, Sendable {
     /// OSDs that replace CRUSH's whole choice.
     public var upmaps: [PGID: [OSDID]] = [:] { didSet { upmapsSum = KnownSum() } }
     /// OSDs of CRUSH's choice that are replaced, in sequence.
     public var upmapItems: [PGID: [UpmapItem]] = [:] { didSet { itemsSum = KnownSum() } }
-    /// OSDs that serve instead of the up set until that has caught up. A group's primary requests this.
+    /// OSDs that serve instead of the up set until that has caught up. A PG's primary requests this.
     public var temporary: [PGID: [OSDID]] = [:] { didSet { temporarySum = KnownSum() } }
-    /// The OSD that leads instead of the first of the acting set.
+    /// The OSD that is primary instead of the first of the acting set.
     public var temporaryPrimaries: [PGID: OSDID] = [:] { didSet { primariesSum = KnownSum() } }
 
     private var upmapsSum = KnownSum()
@@ -37,12 +37,12 @@ public struct PGExceptions: Hashable, Sendable {
     /// No exceptions.
     public init() {}
 
-    /// True when no group has any.
+    /// True when no PG has any.
     public var isEmpty: Bool {
         upmaps.isEmpty && upmapItems.isEmpty && temporary.isEmpty && temporaryPrimaries.isEmpty
     }
 
-    /// Changes the tables: an empty list, or `OSDID.none` for a primary, removes the group's entry.
+    /// Changes the tables: an empty list, or `OSDID.none` for a primary, removes the PG's entry.
     public mutating func apply(_ changes: PGExceptions) {
         for (group, osds) in changes.upmaps { upmaps[group] = osds.isEmpty ? nil : osds }
         for (group, items) in changes.upmapItems { upmapItems[group] = items.isEmpty ? nil : items }
@@ -50,7 +50,7 @@ public struct PGExceptions: Hashable, Sendable {
         for (group, osd) in changes.temporaryPrimaries { temporaryPrimaries[group] = osd == .none ? nil : osd }
     }
 
-    /// Adds more changes, including those that remove entries. For each group, the later change counts.
+    /// Adds more changes, including those that remove entries. For each PG, the later change counts.
     public mutating func gather(_ changes: PGExceptions) {
         upmaps.merge(changes.upmaps) { $1 }
         upmapItems.merge(changes.upmapItems) { $1 }
@@ -58,7 +58,7 @@ public struct PGExceptions: Hashable, Sendable {
         temporaryPrimaries.merge(changes.temporaryPrimaries) { $1 }
     }
 
-    /// Removes the groups of a pool.
+    /// Removes the PGs of a pool.
     public mutating func removeAll(of pool: PoolID) {
         func keep<Value>(_ table: inout [PGID: Value]) {
             if table.contains(where: { $0.key.pool == pool }) { table = table.filter { $0.key.pool != pool } }

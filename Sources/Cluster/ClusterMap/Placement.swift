@@ -5,13 +5,13 @@ extension OSDMap {
     /// Which OSDs hold a placement group under one map.
     public struct Placement: Hashable, Sendable {
         /// The OSDs that are to hold it: what CRUSH chose, with the map's exceptions, without OSDs that are down. In a
-        /// pool that cannot shift (`Pool.canShift`), `OSDID.none` is in the place of an OSD that is down.
+        /// pool that cannot shift (`Pool.canShift`), `OSDID.none` stands in for an OSD that is down.
         public var up: [OSDID]
-        /// The leader of the up set: its first OSD, unless primary affinity or a hole says otherwise.
+        /// The primary of the up set: its first OSD, unless primary affinity or a hole selects another.
         public var upPrimary: OSDID?
-        /// The OSDs that serve; the same as `up` unless the map has a temporary set for the group.
+        /// The OSDs that serve; the same as `up` unless the map has a temporary set for the PG.
         public var acting: [OSDID]
-        /// The OSD that orders the group's operations: the first of the acting set, except with a temporary primary,
+        /// The OSD that orders the PG's operations: the first of the acting set, except with a temporary primary,
         /// and in pools that cannot shift.
         public var primary: OSDID?
 
@@ -21,7 +21,6 @@ extension OSDMap {
                 up: up, upPrimary: up.first { $0 != .none }, acting: acting, primary: acting.first { $0 != .none })
         }
 
-        /// A placement with these values.
         public init(up: [OSDID], upPrimary: OSDID?, acting: [OSDID], primary: OSDID?) {
             self.up = up
             self.upPrimary = upPrimary
@@ -30,7 +29,7 @@ extension OSDMap {
         }
     }
 
-    /// Memory for the placement of one group, reused for the next one. Nothing is allocated once it has grown to the
+    /// Memory for the placement of one PG, reused for the next one. Nothing is allocated once it has grown to the
     /// size of the pools.
     public struct PlacementBuffer: Sendable {
         /// What CRUSH chose, without OSDs that do not exist.
@@ -68,14 +67,14 @@ extension OSDMap {
 }
 
 extension OSDMap {
-    /// The OSDs of a group. Empty when the pool or the group does not exist, or its rule chooses none.
+    /// The OSDs of a PG. Empty when the pool or the PG does not exist, or its rule chooses none.
     public func placement(of group: PGID) -> Placement {
         var buffer = PlacementBuffer()
         if let pool = pools[group.pool] { place(group.seed, in: pool, into: &buffer) }
         return buffer.placement
     }
 
-    /// The OSDs of every group of a pool, by seed. This is cheaper than one group at a time.
+    /// The OSDs of every PG of a pool, by seed. This is cheaper than one PG at a time.
     public func placements(of pool: Pool) -> [Placement] {
         var buffer = PlacementBuffer()
         return (0..<pool.groupCount).map { seed in
@@ -84,7 +83,7 @@ extension OSDMap {
         }
     }
 
-    /// True when these OSDs can be missing without leaving a group with too few OSDs to serve, if it would have enough
+    /// True when these OSDs can be missing without leaving a PG with too few OSDs to serve, if it would have enough
     /// with them. It does not matter whether the map shows them down yet. OSDs that were removed, or are out, are not
     /// needed.
     public func canSpare(_ osds: Set<OSDID>) -> Bool {
@@ -102,19 +101,19 @@ extension OSDMap {
         }
     }
 
-    /// Puts the OSDs of the group with this seed into `buffer`; empty sets when the pool has no such group. The result
+    /// Puts the OSDs of the PG with this seed into `buffer`; empty sets when the pool has no such PG. The result
     /// is the same as that of `osdmaptool --test-map-pgs-dump-all` for the same map.
     ///
     /// The steps are:
     ///
     /// - CRUSH chooses, and OSDs that do not exist are left out (the raw set).
     /// - Upmaps replace OSDs, and those that are down are left out (the up set).
-    /// - Primary affinity chooses the leader.
+    /// - Primary affinity chooses the primary.
     /// - A temporary set or primary replaces these in the acting set.
     ///
     /// If a pool cannot shift, an OSD that is left out leaves a hole.
     ///
-    /// - Parameter allUp: whether to place the group as if every OSD were up.
+    /// - Parameter allUp: whether to place the PG as if every OSD were up.
     public func place(_ seed: UInt32, in pool: Pool, allUp: Bool = false, into buffer: inout PlacementBuffer) {
         buffer.clear()
         guard seed < pool.groupCount else { return }
@@ -155,7 +154,7 @@ extension OSDMap {
         }
     }
 
-    /// An upmap with an OSD that is out is ignored as a whole, and so are the group's items, as in Ceph 16. An item is
+    /// An upmap with an OSD that is out is ignored as a whole, and so are the PG's items, as in Ceph 16. An item is
     /// ignored when its target is out or already in the set, or when its source is not in the set. Items apply in
     /// sequence, so two OSDs cannot be exchanged.
     func applyUpmaps(_ group: PGID, to set: inout [OSDID]) {
@@ -171,8 +170,8 @@ extension OSDMap {
         }
     }
 
-    /// The first OSD leads that does not decline this group. Each OSD declines the share of groups that its affinity
-    /// leaves to others, selected by a hash. If all decline, the first leads.
+    /// The primary is the first OSD that does not decline this PG. Each OSD declines the share of PGs that its
+    /// affinity leaves to others, selected by a hash. If all decline, the first is primary.
     private func applyAffinity(_ input: UInt32, _ pool: Pool, _ buffer: inout PlacementBuffer) {
         var leader = -1
         for (index, osd) in buffer.up.enumerated() where osd != .none {

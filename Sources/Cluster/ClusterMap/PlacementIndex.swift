@@ -1,19 +1,19 @@
 import CRUSH
 import Wire
 
-/// Finds the groups that an epoch may have moved, so that not all groups have to be placed again.
+/// Finds the PGs that an epoch may have moved, so that not all PGs have to be placed again.
 ///
-/// The place of a group depends on the hierarchy, its pool, its exceptions, and the records of a few OSDs: those whose
-/// reweight CRUSH has used, those that it chose, and those that the exceptions name. For each OSD, the index knows the
-/// groups that depend on it.
+/// The placement of a PG depends on the hierarchy, its pool, its exceptions, and the records of a few OSDs: those
+/// whose reweight CRUSH has used, those that it chose, and those that the exceptions name. For each OSD, the index
+/// knows the PGs that depend on it.
 public struct PlacementIndex: Sendable {
-    /// By number of the OSD. May still contain groups that no longer depend on it.
+    /// By number of the OSD. May still contain PGs that no longer depend on it.
     private var dependents: [Set<PGID>] = []
 
-    /// No groups.
+    /// No PGs.
     public init() {}
 
-    /// Places a group as `OSDMap.place` does, and records what that depends on.
+    /// Places a PG as `OSDMap.place` does, and records what that depends on.
     public mutating func place(
         _ group: PGID, in pool: Pool, of map: OSDMap, into buffer: inout OSDMap.PlacementBuffer
     ) {
@@ -36,16 +36,16 @@ public struct PlacementIndex: Sendable {
         dependents[index].insert(group)
     }
 
-    /// Groups that have to be placed again.
+    /// PGs that have to be placed again.
     public struct Moves: Sendable {
-        /// Pools of which every group may have moved.
+        /// Pools of which every PG may have moved.
         public fileprivate(set) var pools: Set<PoolID> = []
-        /// Groups of other pools.
+        /// PGs of other pools.
         public fileprivate(set) var groups: Set<PGID> = []
     }
 
-    /// The groups of `after` that may be elsewhere than under `before`, or whose pools have changed other numbers. All
-    /// groups if it is not known what has changed.
+    /// The PGs of `after` that may be elsewhere than under `before`, or whose pools have changed other numbers. All
+    /// PGs if it is not known what has changed.
     public mutating func moves(from before: OSDMap?, to after: OSDMap, by increment: OSDMap.Increment?) -> Moves {
         var moves = Moves()
         guard let before, let increment, increment.crush == nil else {
@@ -62,7 +62,7 @@ public struct PlacementIndex: Sendable {
         moves.groups.formUnion(increment.exceptions.upmapItems.keys)
         moves.groups.formUnion(increment.exceptions.temporary.keys)
         moves.groups.formUnion(increment.exceptions.temporaryPrimaries.keys)
-        // Leaves out entries of pools and groups that no longer exist.
+        // Leaves out entries of pools and PGs that no longer exist.
         moves.groups = moves.groups.filter { group in
             !moves.pools.contains(group.pool) && after.pools[group.pool].map { group.seed < $0.groupCount } ?? false
         }

@@ -1,18 +1,18 @@
 import Wire
 
-/// How a pool gets fewer groups, that is, a smaller `pg_num`.
+/// How a pool's `pg_num` is lowered.
 ///
-/// The groups that will disappear are first moved to where the groups are that will take them up (`pgp_num`). When all
-/// are clean there, some of them, and the groups that take them up, are paused: they write nothing (`pg_num_pending`).
-/// When the primaries of all these groups have reported the versions that every member has reached, one epoch merges
-/// the groups, and each OSD joins the copies that it has.
+/// The source PGs, which will disappear, first move to the OSDs of their target PGs (`pgp_num`). When all are
+/// clean there, some sources and their targets are paused and write nothing (`pg_num_pending`). When the primaries of
+/// all these PGs have reported the versions that every member has reached, one epoch merges the PGs, and each OSD
+/// joins the copies that it has.
 extension Pool {
     /// A smaller `pg_num` that was requested.
     public struct Lowering: Hashable, Sendable {
         /// The final `pg_num`.
         public var target: UInt32
-        /// The next `pg_num`: the groups from this number on, and those that will take them up, are paused for the
-        /// merge. Nil while all groups serve.
+        /// The next `pg_num`: the PGs from this number on, and their merge targets, are paused for the merge. Nil
+        /// while all PGs serve.
         public var pending: UInt32?
 
         /// A lowering that has not begun.
@@ -23,16 +23,15 @@ extension Pool {
     public struct Merge: Hashable, Sendable {
         /// The epoch that performs it.
         public var epoch: Epoch
-        /// The newest version of each merged group, by group number. Only a copy that ends at this version is complete.
+        /// The newest version of each merged PG, by PG number. Only a copy that ends at this version is complete.
         public var versions: [UInt32: Version]
 
-        /// A merge with these values.
         public init(epoch: Epoch, versions: [UInt32: Version]) {
             self.epoch = epoch
             self.versions = versions
         }
 
-        /// The version of the group that results from merging these: newer than everything that any of them had, and
+        /// The version of the PG that results from merging these: newer than everything that any of them had, and
         /// the same on every OSD.
         public func joined(_ seeds: some Sequence<UInt32>) -> Version {
             Version(epoch: epoch, counter: seeds.reduce(0) { max($0, versions[$1]?.counter ?? 0) })
@@ -52,26 +51,26 @@ extension Pool {
         placementGroupCount = min(placementGroupCount, count)
     }
 
-    /// The `pgp_num` that is wanted once all groups are clean where they are.
+    /// The `pgp_num` that is wanted once all PGs are clean where they are.
     public var wantedPlacementGroupCount: UInt32 { lowering?.target ?? groupCount }
 
     /// The earlier name of `isPausedForMerge`.
     @available(*, deprecated, renamed: "isPausedForMerge(_:)")
     public func isQuiet(_ seed: UInt32) -> Bool { isPausedForMerge(seed) }
 
-    /// True while the group is paused, because it is about to be merged.
+    /// True while the PG is paused, because it is about to be merged.
     public func isPausedForMerge(_ seed: UInt32) -> Bool {
         guard let pending = lowering?.pending else { return false }
         return Self.isMerged(seed, from: groupCount, to: pending)
     }
 
-    /// True when the group disappears, or takes up others, on the way to the wanted `pg_num`: it has no place of its
+    /// True if the PG is a merge source or target on the way to the wanted `pg_num`, and so has no placement of its
     /// own.
     public func isToBeMerged(_ seed: UInt32) -> Bool {
         lowering.map { Self.isMerged(seed, from: groupCount, to: $0.target) } ?? false
     }
 
-    /// True when one of `count` groups disappears, or takes up others, with a smaller count.
+    /// True if one of `count` PGs is a merge source or target when the count is lowered.
     public static func isMerged(_ seed: UInt32, from count: UInt32, to smaller: UInt32) -> Bool {
         guard smaller < count, seed < count else { return false }
         return seed >= smaller || seed + 1 << UInt32(bits(ofGroup: seed, of: smaller)) < count

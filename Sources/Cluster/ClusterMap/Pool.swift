@@ -5,13 +5,13 @@ import Wire
 public struct Pool: Hashable, Sendable {
     /// How a pool keeps its objects. The numbers are those of the kinds of CRUSH rules.
     public enum Kind: UInt8, Sendable {
-        /// Complete copies: any OSD of a group can take the place of any other.
+        /// Complete copies: any OSD of a PG can take the place of any other.
         case replicated = 1
-        /// Shards that differ by their place in the set.
+        /// Shards that differ by their position in the set.
         case erasure = 3
     }
 
-    /// The hash that assigns the objects of a pool to its groups. The numbers are those of Ceph.
+    /// The hash that assigns the objects of a pool to its PGs. The numbers are those of Ceph.
     public enum ObjectHash: UInt8, Sendable {
         /// The hash of file names in old Linux kernels, which only old pools have.
         case linux = 1
@@ -23,30 +23,30 @@ public struct Pool: Hashable, Sendable {
     public var name: Name
     /// Copies of every object.
     public var size: UInt8
-    /// Copies that must exist before a group serves.
+    /// Copies that must exist before a PG serves.
     public var minSize: UInt8
     /// Placement groups; a hash assigns objects to them.
     public var groupCount: UInt32
-    /// The number of groups that placement distinguishes; follows `groupCount` when groups are split.
+    /// The number of PGs that placement distinguishes; follows `groupCount` when PGs are split.
     public var placementGroupCount: UInt32
     /// The CRUSH rule, by its id.
     public var rule: Int32
-    /// The epoch that created the pool: no interval of its groups is older.
+    /// The epoch that created the pool: no interval of its PGs is older.
     public var created: Epoch
     /// The purpose of the pool, as `rbd` sets it with `pool init`; empty for none.
     public var application: String
     /// How the pool keeps its objects.
     public var kind: Kind = .replicated
-    /// How objects are assigned to groups.
+    /// How objects are assigned to PGs.
     public var objectHash: ObjectHash = .rjenkins
-    /// Whether the pool's number is hashed into CRUSH's input, so that groups of different pools are not on the same
+    /// Whether the pool's number is hashed into CRUSH's input, so that PGs of different pools are not on the same
     /// OSDs (the flag `hashpspool`). Only very old pools do without this.
     public var hashesPoolNumber = true
     /// The pool's self-managed snapshots; nil when it never had one.
     public var snapshots: PoolSnapshots?
     /// A smaller `pg_num` that was requested; nil if there is none.
     public var lowering: Lowering?
-    /// The newest merge of groups; nil when there was none.
+    /// The newest merge of PGs; nil when there was none.
     public var merge: Merge?
     /// How much it may hold; nil for any amount.
     public var quota: PoolQuota?
@@ -66,8 +66,8 @@ public struct Pool: Hashable, Sendable {
         self.application = application
     }
 
-    /// True when the OSDs after one that is down move up in a group's sets. False when it leaves a hole, because places
-    /// have a meaning.
+    /// True when the OSDs after one that is down move up in a PG's sets. False when it leaves a hole, because
+    /// positions have a meaning.
     @inlinable public var canShift: Bool { kind == .replicated }
 
     /// The hash of an object's name in this pool.
@@ -79,7 +79,7 @@ public struct Pool: Hashable, Sendable {
         }
     }
 
-    /// CRUSH's input for a group: its seed, folded into the number of groups that placement distinguishes, with the
+    /// CRUSH's input for a PG: its seed, folded into the number of PGs that placement distinguishes, with the
     /// pool's number.
     func placementInput(ofGroup seed: UInt32) -> UInt32 {
         let folded = Self.stableModulo(seed, placementGroupCount)
@@ -94,20 +94,20 @@ public struct Pool: Hashable, Sendable {
         return rule.kind.rawValue == kind.rawValue && rule.minSize <= size && size <= rule.maxSize
     }
 
-    /// The group that holds objects of this hash.
+    /// The PG that holds objects of this hash.
     @inlinable
     public func group(ofHash hash: UInt32) -> PGID {
         PGID(pool: id, seed: Self.stableModulo(hash, groupCount))
     }
 
-    /// All groups of the pool in order.
+    /// All PGs of the pool in order.
     public var groups: some Sequence<PGID> { (0..<groupCount).lazy.map { PGID(pool: id, seed: $0) } }
 
-    /// How many of the lowest bits of the hash all objects of a group share. If the count is not a power of two, groups
+    /// How many of the lowest bits of the hash all objects of a PG share. If the count is not a power of two, PGs
     /// that were not split yet share one bit less.
     public func bits(ofGroup seed: UInt32) -> Int { Self.bits(ofGroup: seed, of: groupCount) }
 
-    /// The same for one of `count` groups.
+    /// The same for one of `count` PGs.
     public static func bits(ofGroup seed: UInt32, of count: UInt32) -> Int {
         let bits = UInt32.bitWidth - (count - 1).leadingZeroBitCount
         guard count > 1 else { return 0 }
@@ -115,7 +115,7 @@ public struct Pool: Hashable, Sendable {
         return seed < half && seed + half >= count ? bits - 1 : bits
     }
 
-    /// `value` modulo `count`, but in a way that raising `count` by one moves only values of a single group: the modulo
+    /// `value` modulo `count`, but in a way that raising `count` by one moves only values of a single PG: the modulo
     /// by the next power of two, or by half of that if the result is too large.
     @inlinable
     public static func stableModulo(_ value: UInt32, _ count: UInt32) -> UInt32 {
@@ -125,7 +125,7 @@ public struct Pool: Hashable, Sendable {
     }
 
     /// Version 2 appends the kind, the object hash and whether the pool's number is hashed; version 3 the snapshots;
-    /// version 4 merges of groups, where version 5 omits the previous number of groups; version 6 how many snapshot
+    /// version 4 merges of PGs, where version 5 omits the previous number of PGs; version 6 how many snapshot
     /// numbers were skipped; version 7 the quota. Without these, a pool is encoded as before, because increments
     /// contain the checksums of whole maps. Readers that do not know quotas ignore them.
     public init(from reader: inout ByteReader) throws(WireError) {

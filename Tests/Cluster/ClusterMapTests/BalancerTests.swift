@@ -5,7 +5,7 @@ import Foundation
 import Testing
 import Wire
 
-/// Plans that level groups, on random maps and on ones where something binds.
+/// Plans that balance PGs, on random maps and on maps with binding constraints.
 @Suite(.whenOptimised) struct BalancerTests {
     static let seed = Seeded.ofThisRun("BalancerTests")
 
@@ -60,9 +60,9 @@ import Wire
         return map
     }
 
-    // MARK: Judging without the balancer
+    // MARK: Independent checks
 
-    /// The bucket of a type above an OSD, found from below by name alone.
+    /// The OSD's ancestor of a type, found by walking up and comparing type names.
     func ancestor(_ osd: OSDID, _ type: String, _ crush: CRUSHMap) -> ItemID? {
         var item = ItemID(osd)
         if type == "osd" { return item }
@@ -73,7 +73,7 @@ import Wire
         return nil
     }
 
-    /// Every group has all its copies, each in its own failure domain.
+    /// Checks that every PG has all its copies, each in its own failure domain.
     func checkValid(_ map: OSDMap, _ domain: String, _ seed: UInt64) {
         var above: [OSDID: ItemID] = [:]
         for osd in map.osds.keys { above[osd] = ancestor(osd, domain, map.crush) }
@@ -89,7 +89,7 @@ import Wire
         }
     }
 
-    /// The copies on every OSD of a pool.
+    /// The number of a pool's copies on each OSD.
     func counts(_ map: OSDMap, _ pool: Pool) -> [OSDID: Int] {
         var counts: [OSDID: Int] = [:]
         for placement in map.placements(of: pool) {
@@ -98,7 +98,7 @@ import Wire
         return counts
     }
 
-    /// The largest distance of an OSD, of a class if one is named, from the share that its weight alone asks for.
+    /// The largest deviation of an OSD from its share by weight, optionally within one device class.
     func distance(_ map: OSDMap, _ pool: Pool, deviceClass: String? = nil) -> Double {
         let counts = counts(map, pool)
         let total = counts.values.reduce(0, +)
@@ -114,7 +114,7 @@ import Wire
         return weights.map { abs(Double(counts[$0.key, default: 0]) - $0.value / sum * Double(total)) }.max() ?? 0
     }
 
-    /// Copies that are elsewhere than before.
+    /// The number of copies that moved.
     func moved(_ before: OSDMap, _ after: OSDMap) -> Int {
         var moved = 0
         for pool in before.poolsInOrder {
@@ -133,7 +133,7 @@ import Wire
 
     // MARK: Properties
 
-    @Test(arguments: 0..<40) func randomMapsBecomeLevel(_ round: Int) throws {
+    @Test(arguments: 0..<40) func randomMapsBecomeBalanced(_ round: Int) throws {
         var generator = Seeded(seed: Self.seed &+ UInt64(round))
         let seed = Self.seed
         var shape = Shape()
@@ -142,7 +142,7 @@ import Wire
         shape.hosts = Int.random(in: 1...5, using: &generator)
         shape.osds = Int.random(in: 1...6, using: &generator)
         shape.size = UInt8.random(in: 2...4, using: &generator)
-        // Enough domains, of weights near enough to each other, that no domain binds.
+        // Enough failure domains of similar weight that none limits the balance.
         while shape.failureDomain != "rack", shape.racks * shape.hosts < 3 * Int(shape.size) { shape.hosts += 1 }
         shape.weights = [[1], [1, 1.5], [1, 1.2, 0.9]].randomElement(using: &generator)!
         if shape.failureDomain == "rack" { (shape.weights, shape.size) = ([1], 3) }
@@ -165,18 +165,18 @@ import Wire
         #expect(plan.bindings.isEmpty && plan.skipped.isEmpty && !plan.isCut, "\(note)")
         #expect(moved(map, next) == plan.moves.count, "\(note)")
         #expect(plan.moves.count >= plan.leastMoves)
-        // One pool moves hardly more than it must.
+        // With one pool, the plan is close to the minimum number of moves.
         if shape.groups.count == 1 {
             #expect(
                 plan.moves.count <= plan.leastMoves + plan.leastMoves / 5 + 2,
                 "\(plan.moves.count) of \(plan.leastMoves) \(note)")
         }
-        // Level is level.
+        // A balanced map needs no further moves.
         #expect(Balancer.plan(for: next).moves.isEmpty, "\(note)")
         #expect(next.staleUpmaps.isEmpty, "\(note)")
     }
 
-    @Test(arguments: 0..<20) func whatChangesIsLevelledWithFewMoves(_ round: Int) throws {
+    @Test(arguments: 0..<20) func changedMapIsRebalancedWithFewMoves(_ round: Int) throws {
         var generator = Seeded(seed: Self.seed &+ 1000 &+ UInt64(round))
         var shape = Shape(racks: 2, hosts: 6, osds: 4, groups: [512])
         shape.kind = round % 2 == 0 ? .replicated : .erasure
@@ -195,8 +195,9 @@ import Wire
             plan.moves.count <= plan.leastMoves + plan.leastMoves / 5 + 2, "\(plan.moves.count) of \(plan.leastMoves)")
     }
 
-    /// Weights of any size, OSDs that are out, half in or down: what cannot be level is named, and the rest is level.
-    @Test(arguments: 0..<60) func whateverTheWeightsWhatIsNotLevelIsNamed(_ round: Int) throws {
+    /// Uses arbitrary weights, and OSDs that are out, half in or down. The plan reports what it cannot balance, and
+    /// balances the rest.
+    @Test(arguments: 0..<60) func remainingImbalanceIsReportedForAnyWeights(_ round: Int) throws {
         var generator = Seeded(seed: Self.seed &+ 5000 &+ UInt64(round))
         var shape = Shape()
         shape.failureDomain = ["osd", "host", "rack"].randomElement(using: &generator)!
@@ -254,7 +255,7 @@ import Wire
         #expect(!plan.moves.isEmpty && plan.bindings.isEmpty && plan.totalAfter.isWithinOne, "seed \(Self.seed)")
     }
 
-    @Test func aDomainThatBindsIsNamed() throws {
+    @Test func limitingFailureDomainIsReported() throws {
         var generator = Seeded(seed: 1)
         var map = try map(Shape(hosts: 3, osds: 2, size: 2, groups: [64]), using: &generator)
         // One host has far more than half of the weight, and can hold only one of the two copies.
@@ -272,7 +273,7 @@ import Wire
         for osd in 2..<6 { #expect(abs(Double(counts[OSDID(Int32(osd))] ?? 0) - 16) <= 1) }
     }
 
-    @Test func downOSDsNeitherGiveNorGet() throws {
+    @Test func downOSDsAreExcludedFromMoves() throws {
         var generator = Seeded(seed: 2)
         var map = try map(Shape(), using: &generator)
         map.osds[OSDID(4)]?.isUp = false
@@ -281,7 +282,7 @@ import Wire
         #expect(!plan.moves.contains { $0.from == OSDID(4) || $0.to == OSDID(4) })
     }
 
-    @Test func theLimitCutsThePlan() throws {
+    @Test func moveLimitTruncatesPlan() throws {
         var generator = Seeded(seed: 3)
         let map = try map(Shape(), using: &generator)
         let whole = Balancer.plan(for: map)
@@ -291,7 +292,7 @@ import Wire
         #expect(Balancer.plan(for: map, pools: []).moves.isEmpty)
     }
 
-    @Test func aRuleThatReachesAnOSDInTwoWaysIsLeftAlone() throws {
+    @Test func ruleWithTwoPathsToAnOSDIsSkipped() throws {
         var generator = Seeded(seed: 4)
         var map = try map(Shape(), using: &generator)
         let text = Rule(
@@ -309,8 +310,8 @@ import Wire
         #expect(plan.moves.isEmpty && plan.changes.isEmpty)
     }
 
-    /// Buckets that stand in two others on every level: found out before the ways down multiply.
-    @Test(arguments: [CRUSHWeight.one, .zero]) func aHierarchyOfManyWaysIsLeftAlone(_ weight: CRUSHWeight) throws {
+    /// Every bucket has two parents on every level. The balancer detects this before the paths multiply.
+    @Test(arguments: [CRUSHWeight.one, .zero]) func hierarchyWithManyPathsIsSkipped(_ weight: CRUSHWeight) throws {
         var generator = Seeded(seed: 6)
         var map = try map(Shape(), using: &generator)
         var buckets: [Bucket] = []
@@ -334,8 +335,8 @@ import Wire
         #expect(plan.moves.isEmpty && Balancer.ideals(of: map).isEmpty)
     }
 
-    /// Two hosts in each of two racks: what a rule of two steps demands is kept.
-    @Test func rulesOfTwoStepsAreKept() throws {
+    /// The balancer obeys a two-step rule: two hosts in each of two racks.
+    @Test func twoStepRulesAreObeyed() throws {
         var generator = Seeded(seed: 5)
         var map = try map(Shape(racks: 3, hosts: 4, osds: 3, size: 4, groups: [256]), using: &generator)
         let rack = try #require(map.crush.type(named: "rack"))
@@ -357,15 +358,15 @@ import Wire
             #expect(racks.count == 2 && racks.values.allSatisfy { $0.count == 2 }, "\(placement.up)")
         }
         #expect(distance(next, pool) < distance(map, pool))
-        // Copies cannot leave their rack alone: either that is level, or it is named.
+        // A single copy cannot leave its rack. Either the result is balanced, or the plan reports the constraint.
         #expect(plan.after[pool.id]?.isWithinOne == true || !plan.bindings.isEmpty)
     }
 
-    /// Pools of a real map levelled by `osdmaptool --upmap`: ours are at least as level.
+    /// On the pools of a real map, our plan is at least as balanced as that of `osdmaptool --upmap`.
     @Test(
         .needs(.osdmaptool),
         arguments: [("spread", nil), ("legacy", nil), ("odd", nil), ("flash", "ssd")] as [(String, String?)])
-    func cephsBalancerIsNoBetter(_ name: String, _ deviceClass: String?) throws {
+    func planIsAtLeastAsGoodAsCephs(_ name: String, _ deviceClass: String?) throws {
         let tool = try Tool(.osdmaptool)
         let file = OracleTests.path("healthy")
         let commands = tool.file("commands")

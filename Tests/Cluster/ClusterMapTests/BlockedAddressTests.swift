@@ -12,7 +12,7 @@ import Wire
         return try #require(BlockedAddress(first, prefix: prefix))
     }
 
-    @Test func aRangeContainsTheAddressesWithItsPrefix() throws {
+    @Test func rangeContainsAddressesWithItsPrefix() throws {
         let cases: [(first: String, prefix: Int, inside: String, outside: String)] = [
             ("10.0.9.7", 24, "10.0.9.255", "10.0.8.255"), ("10.0.9.7", 32, "10.0.9.7", "10.0.9.6"),
             ("128.0.0.0", 1, "255.1.2.3", "127.0.0.1"), ("10.0.9.0", 24, "::ffff:10.0.9.1", "::10.0.9.1"),
@@ -26,7 +26,7 @@ import Wire
         }
     }
 
-    @Test func aPrefixHasFromOneToAllBits() throws {
+    @Test func prefixLengthIsValidated() throws {
         let v4 = try address("10.0.9.0"), v6 = try address("fd00::")
         #expect(BlockedAddress(v4, prefix: 0) == nil && BlockedAddress(v4, prefix: 33) == nil)
         #expect(BlockedAddress(v6, prefix: 129) == nil)
@@ -34,7 +34,7 @@ import Wire
         #expect(BlockedAddress(v4).description == "10.0.9.0")
     }
 
-    @Test func entriesTravelInMapsAndIncrements() throws {
+    @Test func entriesRoundTripInMapsAndIncrements() throws {
         let map = OSDMap(cluster: UniqueID(high: 1, low: 2), crush: .newCluster(failureDomain: .osd))
         let single = BlockedAddress(try address("fd00::9")), network = try range("10.0.9.0", 24)
         var increment = OSDMap.Increment(epoch: map.epoch.next)

@@ -15,12 +15,12 @@ import Wire
     private func dump(_ map: CephOSDMap) throws -> [String: Any] {
         let tool = try Tool(.osdmaptool)
         try write(map.encoded, to: tool.file("map"))
-        // Before the JSON it names the file.
+        // The tool prints the file name before the JSON.
         let text = try tool.run([tool.file("map"), "--dump", "json"]).drop { $0 != "{" }
         return try #require(try JSONSerialization.jsonObject(with: Data(text.utf8)) as? [String: Any])
     }
 
-    @Test(arguments: OracleTests.fixtures) func clientsPlaceEveryGroupAsWeDo(_ name: String) throws {
+    @Test(arguments: OracleTests.fixtures) func cephClientsComputeSamePlacement(_ name: String) throws {
         let tool = try Tool(.osdmaptool)
         let map = try CephMap.read(OracleTests.path(name), with: tool)
         try write(CephOSDMap(map).encoded, to: tool.file("map"))
@@ -29,7 +29,7 @@ import Wire
         #expect(theirs == OracleTests().dump(map))
     }
 
-    @Test func clientsReadWhatElseTheMapSays() throws {
+    @Test func clientsReadPoolsOSDsAndBlocklist() throws {
         var map = try ChangingCluster(seed: 1).map
         map.epoch = Epoch(77)
         map.nextPool = PoolID(3)
@@ -39,27 +39,26 @@ import Wire
         map.osds[OSDID(3)]?.markDown(in: Epoch(76), isDead: true)
         map.osds[OSDID(5)] = nil
         map.blocklist[0x0a00_0005_0000_0be1] = 2_000_000_000
-        let said = try dump(CephOSDMap(map, resending: [PoolID(1)]))
-        #expect(said["fsid"] as? String == "\(map.cluster)")
-        #expect(said["epoch"] as? Int == 77)
-        #expect(said["pool_max"] as? Int == 2)
-        let pools = try #require(said["pools"] as? [[String: Any]])
+        let output = try dump(CephOSDMap(map, resending: [PoolID(1)]))
+        #expect(output["fsid"] as? String == "\(map.cluster)")
+        #expect(output["epoch"] as? Int == 77)
+        #expect(output["pool_max"] as? Int == 2)
+        let pools = try #require(output["pools"] as? [[String: Any]])
         #expect(pools.map { $0["pool_name"] as? String } == ["p1", "p2"])
         #expect(pools[0]["quota_max_bytes"] as? Int == 4096)
         #expect((pools[0]["application_metadata"] as? [String: Any])?.keys.sorted() == ["rbd"])
-        // Clients send the requests to this pool again, and those to the other not.
-        // Linux reads the older fields.
+        // Clients resend their requests to the first pool only. Linux reads the older fields.
         for field in ["last_force_op_resend", "last_force_op_resend_prenautilus", "last_force_op_resend_preluminous"] {
             #expect(pools.map { $0[field] as? String } == ["77", "0"], "\(field)")
         }
         #expect((pools[0]["flags_names"] as? String)?.contains("selfmanaged_snaps") == true)
-        let osds = try #require(said["osds"] as? [[String: Any]])
+        let osds = try #require(output["osds"] as? [[String: Any]])
         #expect(osds.count == 23)
         #expect(osds.first { $0["osd"] as? Int == 3 }?["up"] as? Int == 0)
         let address = osds[0]["public_addrs"] as? [String: Any]
         let first = (address?["addrvec"] as? [[String: Any]])?.first
         #expect(first?["addr"] as? String == "127.0.0.1:6800" && first?["type"] as? String == "v2")
-        let blocked = try #require(said["blocklist"] as? [String: Any])
+        let blocked = try #require(output["blocklist"] as? [String: Any])
         #expect(blocked.keys.sorted() == ["10.0.0.5:0/3041", "[fd00:6e61:6372:6500:a00:5:0:be1]:0/0"])
     }
 
@@ -71,10 +70,10 @@ import Wire
             let range = try #require(BlockedAddress(address, prefix: prefix))
             map.blockedAddresses[range] = 2_000_000_000
         }
-        let said = try dump(CephOSDMap(map))
-        let single = try #require(said["blocklist"] as? [String: Any])
+        let output = try dump(CephOSDMap(map))
+        let single = try #require(output["blocklist"] as? [String: Any])
         #expect(single.keys.sorted() == ["10.0.9.9:0/0", "[fd00::9]:0/0"])
-        let ranges = try #require(said["range_blocklist"] as? [String: Any])
+        let ranges = try #require(output["range_blocklist"] as? [String: Any])
         #expect(ranges.keys.sorted() == ["cidr:10.0.9.9:0/24", "cidr:[fd00::9]:0/64"])
     }
 
@@ -85,8 +84,8 @@ import Wire
             CephAddress(Endpoint(host: host, port: 6789)).map { (name: name, address: $0) }
         }
         try write(CephMonitorMap(cluster: cluster, epoch: 5, monitors: monitors).encoded, to: tool.file("map"))
-        let said = try tool.run(["--print", tool.file("map")])
-        #expect(said.contains("epoch 5") && said.contains("fsid 01020304-0506-0708-090a-0b0c0d0e0f10"))
-        #expect(said.contains("0: v2:10.0.0.1:6789/0 mon.a") && said.contains("1: v2:[fd00::2]:6789/0 mon.b"))
+        let output = try tool.run(["--print", tool.file("map")])
+        #expect(output.contains("epoch 5") && output.contains("fsid 01020304-0506-0708-090a-0b0c0d0e0f10"))
+        #expect(output.contains("0: v2:10.0.0.1:6789/0 mon.a") && output.contains("1: v2:[fd00::2]:6789/0 mon.b"))
     }
 }

@@ -2,9 +2,9 @@ import ClusterMap
 import Testing
 import Wire
 
-/// Maps verify each other by the checksum of all their bytes, and compute it of what has changed.
+/// A map's checksum covers all its bytes, but is computed incrementally from the changes.
 @Suite struct ChecksumTests {
-    @Test(arguments: 1...10 as ClosedRange<UInt64>) func itIsThatOfTheWholeMap(seed: UInt64) throws {
+    @Test(arguments: 1...10 as ClosedRange<UInt64>) func incrementalChecksumMatchesWholeMap(seed: UInt64) throws {
         var cluster = try ChangingCluster(seed: seed)
         var map = cluster.map
         for _ in 0..<100 {
@@ -14,8 +14,9 @@ import Wire
         }
     }
 
-    /// Release 41c5f7b leaves machines and second addresses out of its maps, and its OSDs end when they come to another checksum.
-    @Test func itIsTheSameWhereMachinesAreNotKept() throws {
+    /// Release 41c5f7b omits machines and second addresses from its maps, and its OSDs exit if they compute a different
+    /// checksum.
+    @Test func checksumIgnoresMachinesAndClusterAddresses() throws {
         var older = try ChangingCluster(seed: 1).map
         var map = older
         for osd in map.osds.keys {

@@ -23,15 +23,15 @@ import Wire
         return map
     }
 
-    @Test func theMapRoundTripsAndEqualMapsGiveEqualBytes() throws {
+    @Test func mapRoundTripsToIdenticalBytes() throws {
         let map = try sample()
         let copy = try OSDMap(decoding: map.encoded)
         #expect(copy.encoded == map.encoded)
         #expect(copy.pools == map.pools && copy.osds == map.osds)
     }
 
-    /// The increments that are stored have the checksums of maps as they were encoded then.
-    @Test func whatOlderVersionsCouldSayIsEncodedAsTheyDid() throws {
+    /// Stored increments contain the checksums of maps in the encoding of their time.
+    @Test func recordWithoutNewFieldsKeepsOldEncoding() throws {
         var record = OSDRecord(uuid: UniqueID(high: 3, low: 4))
         for (kept, version) in [(nil, 3), (OSDRecord.fullReweight, 3), (0x8000, 4)] as [(UInt32?, UInt8)] {
             record.reweight = kept == nil ? 0x8000 : 0
@@ -40,7 +40,7 @@ import Wire
             #expect(bytes.array.first == version)
             var reader = ByteReader(bytes)
             #expect(try OSDRecord(from: &reader) == record)
-            // What knows the machine, too, can be read as version 4.
+            // A record with a machine is still readable as version 4.
             var newer = record
             newer.machine = "node1.example"
             let more = Bytes.encoding { newer.encode(into: &$0) }
@@ -66,7 +66,7 @@ import Wire
         }
     }
 
-    @Test func anIncrementIsCheckedByItsResult() throws {
+    @Test func incrementIsVerifiedByResultChecksum() throws {
         let map = try sample()
         var increment = OSDMap.Increment(epoch: Epoch(2))
         var record = try #require(map.osds[OSDID(1)])
@@ -84,7 +84,7 @@ import Wire
         #expect(throws: OSDMap.IncrementError.wrongResult(Epoch(2))) { try map.applying(lying) }
     }
 
-    @Test func groupsAreOnDistinctOSDsAndDownOnesAreLeftOut() throws {
+    @Test func placementUsesDistinctOSDsAndOmitsDownOnes() throws {
         var map = try sample()
         for placement in map.placements(of: try #require(map.pools[PoolID(1)])) {
             #expect(Set(placement.acting).count == 3)
@@ -97,7 +97,7 @@ import Wire
         }
     }
 
-    @Test func aGroupSparesAsManyAsItCanServeWithout() throws {
+    @Test func osdsCanBeSparedWhilePGsCanServe() throws {
         var map = try sample()
         let members = map.placement(of: PGID(pool: PoolID(1), seed: 0)).up
         let two = Set(members.prefix(2))
@@ -112,8 +112,8 @@ import Wire
         #expect(map.canSpare(two), "others have their groups")
     }
 
-    /// Raising the count by one moves only the values of one group, and every group's objects share its lowest bits.
-    @Test(arguments: [1, 2, 3, 7, 8, 12, 100] as [UInt32]) func stableModuloSplitsOneGroupAtATime(count: UInt32) {
+    /// Raising the count by one moves values of only one PG, and a PG's objects share its lowest bits.
+    @Test(arguments: [1, 2, 3, 7, 8, 12, 100] as [UInt32]) func stableModuloSplitsOnePGAtATime(count: UInt32) {
         let pool = Pool(
             id: PoolID(1), name: "p", size: 1, minSize: 1, groupCount: count, rule: 0, created: Epoch(1))
         var moved = Set<UInt32>()
@@ -131,7 +131,7 @@ import Wire
         #expect(moved.count <= 1)
     }
 
-    /// Where a group is costs no memory once the buffer has grown, whatever the map has of exceptions.
+    /// Once the buffer has grown, placing a PG allocates nothing, whatever exceptions the map has.
     @Test(.whenOptimised) func mappingAllocatesNothing() throws {
         var map = try sample()
         for number in 0..<4 { map.osds[OSDID(Int32(number))]?.primaryAffinity = 0x4000 }
@@ -150,12 +150,12 @@ import Wire
         let allocations = allocation_count() - before
         #expect(allocations == 0)
         #expect(sum > 20_000)
-        // The counter counts.
+        // Checks that the counter works.
         let more = [UInt8](repeating: 1, count: 100_000 + sum)
         #expect(allocation_count() - before > 0 && more[sum] == 1)
     }
 
-    @Test func anIncrementChangesExceptionsAndTakesThemOut() throws {
+    @Test func incrementSetsAndRemovesExceptions() throws {
         let map = try sample()
         let (first, second) = (PGID(pool: PoolID(1), seed: 1), PGID(pool: PoolID(1), seed: 2))
         var increment = OSDMap.Increment(epoch: Epoch(2))
@@ -176,13 +176,13 @@ import Wire
         back.resultChecksum = Checksum.crc32c(next.changed(by: back).encoded)
         let last = try next.applying(try OSDMap.Increment(decoding: back.encoded))
         #expect(last.exceptions.isEmpty)
-        // A pool goes with its exceptions.
+        // Removing a pool removes its exceptions.
         var gone = OSDMap.Increment(epoch: Epoch(3))
         gone.removedPools = [PoolID(1)]
         #expect(next.changed(by: gone).exceptions.isEmpty)
     }
 
-    @Test func theTableKeepsWhatPlacementAsks() {
+    @Test func osdTableMatchesDictionaryModel() {
         var table = OSDTable()
         var generator = Seeded(seed: 7)
         var model: [OSDID: OSDRecord] = [:]
@@ -210,7 +210,7 @@ import Wire
         #expect(table[OSDID(-1)] == nil && table[.none] == nil)
     }
 
-    /// What a peer sends is a map, or an error: never a crash.
+    /// Decoding a peer's bytes gives a map or an error, never a crash.
     @Test(.whenOptimised) func noiseIsRefused() throws {
         var map = try sample()
         map.exceptions.upmapItems[PGID(pool: PoolID(1), seed: 1)] = [UpmapItem(from: OSDID(0), to: OSDID(3))]
@@ -264,7 +264,7 @@ import Wire
         #expect(pool.name == "old" && pool.kind == .replicated && pool.objectHash == .rjenkins && pool.hashesPoolNumber)
     }
 
-    @Test func groupsAreNamedAsAdministratorsNameThem() {
+    @Test func pgIDsParseInUsualFormat() {
         #expect(PGID("1.2f") == PGID(pool: PoolID(1), seed: 0x2f))
         #expect(PGID("12.0")?.description == "12.0")
         for bad in ["", "1", "1.", ".1", "1.x", "-1.0", "1.1.1", "1.123456789", "1.-1", "1.+1"] {

@@ -3,7 +3,7 @@ import ClusterMap
 import Testing
 import Wire
 
-/// Flags and quotas in maps, and what earlier releases make of them.
+/// Flags and quotas in maps, and their compatibility with earlier releases.
 @Suite struct FlagTests {
     private func map() throws -> OSDMap {
         var map = OSDMap(cluster: UniqueID(high: 1, low: 2), crush: .newCluster(failureDomain: .osd))
@@ -12,7 +12,7 @@ import Wire
         return map
     }
 
-    @Test func theyAreStoredAndTold() throws {
+    @Test func flagsAndQuotasRoundTrip() throws {
         var map = try map()
         var increment = OSDMap.Increment(epoch: map.epoch.next)
         increment.flags = [.noOut, .noScrub]
@@ -30,15 +30,15 @@ import Wire
         #expect(again.encoded == map.encoded)
     }
 
-    /// They do not know them, and have to come to the same checksum.
-    @Test func whoDoesNotKnowThemGoesOn() throws {
+    /// Earlier releases do not know flags and quotas, but must compute the same checksum.
+    @Test func checksumIgnoresFlagsAndQuotas() throws {
         var plain = try map()
         var map = plain
         map.flags = .pause
         map.pools[PoolID(1)]?.quota = PoolQuota()
         #expect(map.encoded != plain.encoded && map.checksum() == plain.checksum())
         #expect(plain.checksum() == Checksum.crc32c(plain.encoded))
-        // Version and the oldest that can read it.
+        // The version, and the oldest version that can read it.
         #expect(Array(map.encoded.array.prefix(2)) == [4, 3] && Array(plain.encoded.array.prefix(2)) == [3, 3])
     }
 }

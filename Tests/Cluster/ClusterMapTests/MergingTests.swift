@@ -2,14 +2,14 @@ import ClusterMap
 import Testing
 import Wire
 
-/// Which groups are concerned when a pool gets fewer.
+/// Which PGs are affected when a pool's PG count is lowered.
 @Suite struct MergingTests {
     private func pool(_ count: UInt32) -> Pool {
         Pool(id: PoolID(1), name: "p", size: 3, minSize: 2, groupCount: count, rule: 0, created: Epoch(1))
     }
 
-    /// A group is concerned exactly when the hashes that it takes are others afterwards.
-    @Test func concernedAreTheGroupsWhoseObjectsChange() {
+    /// A PG is affected exactly if its range of hashes changes.
+    @Test func mergeAffectsOnlyPGsWhoseObjectsChange() {
         for count in UInt32(2)...40 {
             for smaller in 1..<count {
                 for seed in 0..<count {
@@ -22,7 +22,7 @@ import Wire
         }
     }
 
-    @Test func theWayThereSurvivesTheCodec() throws {
+    @Test func mergeStateRoundTrips() throws {
         var pool = pool(12)
         pool.setGroupCount(5)
         pool.lowering?.pending = 6
@@ -30,7 +30,7 @@ import Wire
         let encoded = Bytes.encoding { pool.encode(into: &$0) }
         var reader = ByteReader(encoded)
         #expect(try Pool(from: &reader) == pool)
-        // Version 4 had a number behind the merge's epoch, before the list of one version that ends it.
+        // Version 4 had a number between the merge's epoch and the final list, which has one version here.
         var old = encoded.array
         old.insert(contentsOf: [16, 0, 0, 0], at: old.count - 20)
         (old[0], old[1], old[2]) = (4, 4, old[2] + 4)
@@ -42,8 +42,8 @@ import Wire
         #expect(throws: WireError.self) { try Pool(from: &reader) }
     }
 
-    /// The joined history begins after everything that any of the groups had.
-    @Test func theJoinedVersionIsTheNewest() {
+    /// The merged history begins after every version of the source PGs.
+    @Test func mergedVersionIsNewest() {
         let versions = [UInt32(1): Version(epoch: Epoch(8), counter: 3), 5: Version(epoch: Epoch(2), counter: 40)]
         let merge = Pool.Merge(epoch: Epoch(9), versions: versions)
         let joined = merge.joined([1, 5])

@@ -8,10 +8,10 @@ import Testing
         ("10.1.0.5/32", "10.1.0.4", false), ("fd00:1::/64", "fd00:1::5", true), ("fd00:1::/64", "fd00:1:0:1::5", false),
         ("0.0.0.0/0", "::1", false), ("10.0.0.0/8", "a.example", false),
     ])
-    func addressesAreInOrOut(network: String, address: String, isIn: Bool) throws {
+    func networkContainsOnlyItsAddresses(network: String, address: String, isIn: Bool) throws {
         #expect(try #require(Network(network)).contains(address) == isIn)
     }
 
     @Test(arguments: ["", "10.1.0.0", "10.1.0.0/33", "10.1.0.0/-1", "10.1.0/24", "fd00::/129", "10.1.0.0/24/1", "a/8"])
-    func otherTextIsNoNetwork(text: String) { #expect(Network(text) == nil) }
+    func invalidNetworkIsRejected(text: String) { #expect(Network(text) == nil) }
 }

@@ -5,7 +5,7 @@ import Foundation
 import Testing
 import Wire
 
-/// Where groups and objects are, compared with what `osdmaptool` of Ceph says of maps that a real Ceph made.
+/// Compares the placement of PGs and objects with the output of `osdmaptool`, on maps from a real Ceph cluster.
 @Suite(.needs(.osdmaptool)) struct OracleTests {
     static let fixtures = ["healthy", "upmaps", "exceptions", "removed", "weightset"]
 
@@ -16,7 +16,7 @@ import Wire
         URL(fileURLWithPath: #filePath).deletingLastPathComponent().appending(path: "Fixtures/\(name).osdmap").path
     }
 
-    /// All groups as `--test-map-pgs-dump-all` shows them: a line each, behind one for each pool.
+    /// All PGs in the format of `--test-map-pgs-dump-all`: a line for each pool, then a line for each of its PGs.
     func dump(_ map: OSDMap) -> [String] {
         var lines: [String] = []
         var buffer = OSDMap.PlacementBuffer()
@@ -39,13 +39,13 @@ import Wire
 
     func oracleDump(_ tool: Tool, _ path: String, _ options: [String] = []) throws -> [String] {
         let text = try tool.run([path] + options + ["--test-map-pgs-dump-all"])
-        // Before the groups it says what it does, behind them it counts.
+        // The tool prints progress before the PGs, and statistics after them.
         return text.split(separator: "\n").map(String.init).prefix { !$0.hasPrefix("#osd") }.filter {
             $0.hasPrefix("pool ") || $0.contains(" raw (")
         }
     }
 
-    @Test(arguments: fixtures) func everyGroupIsWhereCephHasIt(_ name: String) throws {
+    @Test(arguments: fixtures) func pgPlacementMatchesCeph(_ name: String) throws {
         let tool = try Tool(.osdmaptool)
         let map = try CephMap.read(path(name), with: tool)
         let (ours, theirs) = (dump(map), try oracleDump(tool, path(name)))
@@ -54,8 +54,8 @@ import Wire
         for (our, their) in zip(ours, theirs) { #expect(our == their) }
     }
 
-    /// Marking OSDs out moves groups, and makes upmaps to them ignored.
-    @Test(arguments: 0..<12 as Range<Int32>) func everyGroupIsWhereCephHasItWithoutAnOSD(_ osd: Int32) throws {
+    /// Marking an OSD out moves PGs, and upmaps to it are ignored.
+    @Test(arguments: 0..<12 as Range<Int32>) func pgPlacementMatchesCephWithOSDOut(_ osd: Int32) throws {
         let tool = try Tool(.osdmaptool)
         var map = try CephMap.read(path("upmaps"), with: tool)
         map.osds[OSDID(osd)]?.reweight = 0
@@ -63,7 +63,7 @@ import Wire
         #expect(dump(map) == theirs)
     }
 
-    @Test func everyGroupIsWhereCephHasItWithoutTemporarySets() throws {
+    @Test func pgPlacementMatchesCephWithoutTemporarySets() throws {
         let tool = try Tool(.osdmaptool)
         var map = try CephMap.read(path("exceptions"), with: tool)
         map.exceptions.temporary = [:]
@@ -71,22 +71,22 @@ import Wire
         #expect(try dump(map) == oracleDump(tool, path("exceptions"), ["--clear-temp"]))
     }
 
-    @Test(arguments: ["exceptions", "removed"]) func everyObjectIsInCephsGroup(_ name: String) throws {
+    @Test(arguments: ["exceptions", "removed"]) func objectPlacementMatchesCeph(_ name: String) throws {
         let tool = try Tool(.osdmaptool)
         let map = try CephMap.read(path(name), with: tool)
         let objects = ["a", "rbd_data.10de6b8b4567.00000000000003ff", "ümlaut ☃", "twelve bytes"]
         for pool in map.poolsInOrder {
             for object in objects {
-                let said = try tool.run([path(name), "--test-map-object", object, "--pool", "\(pool.id)"])
+                let output = try tool.run([path(name), "--test-map-object", object, "--pool", "\(pool.id)"])
                 let group = pool.group(ofHash: pool.hash(of: ObjectName(object)))
                 let acting = map.placement(of: group).acting.map { "\($0.rawValue)" }.joined(separator: ",")
-                #expect(said.contains(" object '\(object)' -> \(group) -> [\(acting)]"), "\(said)")
+                #expect(output.contains(" object '\(object)' -> \(group) -> [\(acting)]"), "\(output)")
             }
         }
     }
 
-    /// The fixtures have what they are said to have: a map without it would prove nothing.
-    @Test func theFixturesHoldEveryCase() throws {
+    /// The other tests prove nothing unless the fixtures contain these cases.
+    @Test func fixturesCoverEveryCase() throws {
         let tool = try Tool(.osdmaptool)
         let maps = try Self.fixtures.map { try CephMap.read(path($0), with: tool) }
         let all = maps.flatMap(\.poolsInOrder)
@@ -100,7 +100,7 @@ import Wire
         #expect(osds.contains { $0.primaryAffinity == 0 } && osds.contains { 1..<0x10000 ~= $0.primaryAffinity })
         #expect(osds.contains { !$0.isUp && $0.isIn } && osds.contains { $0.isUp && !$0.isIn })
         #expect(maps[3].osds.count < 12 && !maps[4].crush.chooseArguments.isEmpty)
-        // Exceptions that do something: up is not raw, and acting is not up.
+        // Exceptions that have an effect: up differs from raw, and acting differs from up.
         var buffer = OSDMap.PlacementBuffer()
         var counts = (upmapped: 0, temporary: 0, led: 0)
         for map in maps {
@@ -116,7 +116,7 @@ import Wire
         #expect(counts.upmapped > 8 && counts.temporary > 8 && counts.led > 50, "\(counts)")
     }
 
-    @Test(arguments: fixtures) func theMapsGoThroughOurFormat(_ name: String) throws {
+    @Test(arguments: fixtures) func cephMapsRoundTripInOurFormat(_ name: String) throws {
         let map = try CephMap.read(path(name), with: try Tool(.osdmaptool))
         let copy = try OSDMap(decoding: map.encoded)
         #expect(copy.encoded == map.encoded && copy.exceptions == map.exceptions)

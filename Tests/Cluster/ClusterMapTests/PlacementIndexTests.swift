@@ -2,9 +2,9 @@ import ClusterMap
 import Testing
 import Wire
 
-/// After any epoch, whoever places only the groups that the index names has all of them where they are.
+/// After any epoch, recomputing only the PGs that the index reports gives the correct placement of all PGs.
 @Suite struct PlacementIndexTests {
-    @Test(arguments: 1...20 as ClosedRange<UInt64>) func nobodyMovesUnseen(seed: UInt64) throws {
+    @Test(arguments: 1...20 as ClosedRange<UInt64>) func indexReportsEveryMovedPG(seed: UInt64) throws {
         var cluster = try ChangingCluster(seed: seed)
         var index = PlacementIndex()
         var buffer = OSDMap.PlacementBuffer()
@@ -27,7 +27,7 @@ import Wire
             before = map
         }
         #expect(moved > 100)
-        // Otherwise it would do to name them all.
+        // Without this check, an index that reports all PGs would pass.
         #expect(placed < 60 * 64 / 2)
     }
 }

@@ -3,7 +3,7 @@ import Testing
 import Wire
 
 @Suite struct SnapshotTests {
-    /// Runs against a set of numbers.
+    /// Compares the intervals with a plain set of numbers.
     @Test func intervalsAreSets() throws {
         for seed: UInt64 in 1...100 {
             var state = seed
@@ -60,7 +60,7 @@ import Wire
         #expect((try? decode([(1, 2), (4, 4)]))?.description == "1-2,4")
     }
 
-    @Test func aPoolGivesNumbersOnceAndForgetsWhatIsTrimmed() throws {
+    @Test func snapshotIDsAreNotReusedOrTrimmedTwice() throws {
         var snapshots = PoolSnapshots()
         let made = [snapshots.create(), snapshots.create()]
         #expect(made == [SnapID(1), SnapID(2)])
@@ -70,7 +70,7 @@ import Wire
         #expect(third == SnapID(3))
         #expect(snapshots.trimming.contains(SnapID(2)))
         snapshots.trimmed(snapshots.trimming)
-        // Removed for ever, and not trimmed again when its removal is asked for again.
+        // The snapshot stays removed, and a second removal does not trim it again.
         let again = snapshots.remove(SnapID(2))
         #expect(again && snapshots.trimming.isEmpty && snapshots.removed.contains(SnapID(2)))
 
@@ -81,8 +81,8 @@ import Wire
         #expect(try Pool(from: &reader) == pool)
     }
 
-    /// However many snapshots somebody makes, and whichever are removed, the pool can be read.
-    @Test func noMoreAreMadeThanCanBeRemoved() throws {
+    /// The pool can be decoded however many snapshots are created, and whichever are removed.
+    @Test func snapshotLimitKeepsPoolDecodable() throws {
         var snapshots = PoolSnapshots()
         var made = 0
         while made < 70_000, snapshots.create() != nil { made += 1 }
@@ -93,7 +93,7 @@ import Wire
         pool.snapshots = snapshots
         var reader = ByteReader(.encoding { pool.encode(into: &$0) })
         #expect(try Pool(from: &reader) == pool)
-        // There is room again when those are trimmed, and not before.
+        // New snapshots are possible only after the removed ones are trimmed.
         let early = snapshots.create()
         snapshots.trimmed(snapshots.trimming)
         let late = snapshots.create()

@@ -5,22 +5,20 @@ public struct BalanceError: Error, Hashable, Sendable, CustomStringConvertible {
     /// The line.
     public let description: String
 
-    /// An error with this line.
     public init(_ description: String) { self.description = description }
 }
 
-/// The changes that give every OSD its share of groups, and their results.
+/// The changes that give every OSD its share of PGs, and their results.
 public struct BalancePlan: Hashable, Sendable {
-    /// The copy of a group that moves.
+    /// The copy of a PG that moves.
     public struct Move: Hashable, Sendable, CustomStringConvertible {
-        /// The group.
         public var group: PGID
         /// The OSD that has the copy.
         public var from: OSDID
         /// The OSD that gets it.
         public var to: OSDID
 
-        /// The group, and both OSDs with an arrow between them.
+        /// The PG, and both OSDs with an arrow between them.
         public var description: String { "\(group) \(from)->\(to)" }
     }
 
@@ -49,7 +47,6 @@ public struct BalancePlan: Hashable, Sendable {
 
     /// Something that keeps the spread from being as small as the weights alone would allow.
     public struct Binding: Hashable, Sendable {
-        /// The pool.
         public var pool: PoolID
         /// The bucket or OSD that is the limit.
         public var domain: String
@@ -57,9 +54,9 @@ public struct BalancePlan: Hashable, Sendable {
         public var reason: String
     }
 
-    /// The exceptions to set: only `upmapItems`. An empty list removes a group's entry.
+    /// The exceptions to set: only `upmapItems`. An empty list removes a PG's entry.
     public var changes = PGExceptions()
-    /// The resulting moves, by group.
+    /// The resulting moves, by PG.
     public var moves: [Move] = []
     /// The fewest moves that could bring every pool within one copy, if there were no rules.
     public var leastMoves = 0

@@ -1,12 +1,12 @@
 import CRUSH
 import Wire
 
-/// Computes upmap items that give every OSD its share of the groups of every pool, and of all pools together, to within
+/// Computes upmap items that give every OSD its share of the PGs of every pool, and of all pools together, to within
 /// one copy of the ideal. It moves as little as possible.
 ///
 /// The ideal of an OSD follows from its weight and reweight among the OSDs that the pool's rule can choose. No failure
 /// domain gets more than the rule lets it hold. If the rule allows it, a copy moves directly from an OSD that has too
-/// many to one that has too few; otherwise along the shortest way over other OSDs. Every step follows the rule. The
+/// many to one that has too few; otherwise along the shortest path through other OSDs. Every step follows the rule. The
 /// same map always gives the same plan.
 public struct Balancer {
     private var pools: [PoolBalance] = []
@@ -112,16 +112,16 @@ public struct Balancer {
             let high = members.filter { load[$0] > one }.sorted { isBefore($1, $0, load) }
             let low = members.filter { load[$0] < -one }.sorted { isBefore($0, $1, load) }
             if high.isEmpty, low.isEmpty { return }
-            let getters = members.filter { load[$0] <= BalancePlan.Spread.slack }.sorted { isBefore($0, $1, load) }
-            let givers = members.filter { load[$0] >= -BalancePlan.Spread.slack }.sorted { isBefore($1, $0, load) }
+            let receivers = members.filter { load[$0] <= BalancePlan.Spread.slack }.sorted { isBefore($0, $1, load) }
+            let donors = members.filter { load[$0] >= -BalancePlan.Spread.slack }.sorted { isBefore($1, $0, load) }
             let hasMoved =
                 high.isEmpty
-                ? exchange(low, with: givers, isGiving: false, scope)
-                : exchange(high, with: getters, isGiving: true, scope)
+                ? exchange(low, with: donors, isGiving: false, scope)
+                : exchange(high, with: receivers, isGiving: true, scope)
             if hasMoved { continue }
             let isRelieved =
-                high.contains { walk(from: [$0], to: getters, scope) }
-                || low.contains { walk(from: givers, to: [$0], scope) }
+                high.contains { walk(from: [$0], to: receivers, scope) }
+                || low.contains { walk(from: donors, to: [$0], scope) }
             if !isRelieved { return }
         }
         // A plan that has steps is worth continuing. If all attempts were used without a step, it is not.
@@ -157,14 +157,14 @@ public struct Balancer {
         guard source != target else { return nil }
         let (from, to) = (OSDID(Int32(source)), OSDID(Int32(target)))
         var best: (pool: Int, seed: UInt32)?
-        var liking = -1
+        var bestPreference = -1
         for pool in candidates(scope) where mayMove(pool, source, target, scope) {
             for seed in pools[pool].holders[source] {
                 stepsLeft -= 1
                 let preference = pools[pool].preference(seed, from: from, to: to)
-                guard preference > liking, pools[pool].allows(seed, from: from, to: to) else { continue }
+                guard preference > bestPreference, pools[pool].allows(seed, from: from, to: to) else { continue }
                 best = (pool, seed)
-                liking = preference
+                bestPreference = preference
                 if preference >= 2 { return best }
             }
         }
@@ -193,7 +193,7 @@ public struct Balancer {
         steps += 1
     }
 
-    // MARK: Ways
+    // MARK: Paths
 
     private struct Hop {
         var pool: Int
@@ -202,8 +202,8 @@ public struct Balancer {
         var target: Int
     }
 
-    /// Moves a copy from one of `sources` to one of `targets` along the shortest way over other OSDs: each OSD on the
-    /// way gives one copy and gets one. False when there is no way.
+    /// Moves a copy from one of `sources` to one of `targets` along the shortest path through other OSDs: each OSD on
+    /// the path gives one copy and gets one. False when there is no path.
     private mutating func walk(from sources: [Int], to targets: [Int], _ scope: Scope) -> Bool {
         let goals = Set(targets)
         let members = members(scope)
@@ -228,16 +228,16 @@ public struct Balancer {
         return false
     }
 
-    /// Follows the way that ends at `target`. Hops of the same group may conflict; then nothing is moved.
+    /// Follows the path that ends at `target`. Hops of the same PG may conflict; then nothing is moved.
     private mutating func follow(_ hops: [Int: Hop], to target: Int) -> Bool {
-        var way: [Hop] = []
+        var path: [Hop] = []
         var place = target
         while let hop = hops[place] {
-            way.append(hop)
+            path.append(hop)
             place = hop.source
         }
         let before = (pools, total, steps)
-        for hop in way {
+        for hop in path {
             let (from, to) = (OSDID(Int32(hop.source)), OSDID(Int32(hop.target)))
             guard pools[hop.pool].holders[hop.source].contains(hop.seed),
                 pools[hop.pool].allows(hop.seed, from: from, to: to)

@@ -1,22 +1,22 @@
 import CRUSH
 import Wire
 
-/// A pool while it is being balanced: where the copies of its groups are, and how many each OSD should have.
+/// A pool while it is being balanced: where the copies of its PGs are, and how many each OSD should have.
 ///
 /// It is treated as if every OSD that is in were up, since an OSD that is down for a while keeps its place. An OSD that
 /// is down neither gives nor gets copies.
 struct PoolBalance {
     let pool: Pool
     let shape: RuleShape
-    /// What CRUSH chooses for each group.
+    /// What CRUSH chooses for each PG.
     private(set) var raw: [[OSDID]] = []
-    /// The replacements of each group.
+    /// The replacements of each PG.
     private(set) var items: [[UpmapItem]] = []
-    /// Where each group is with these replacements.
+    /// Where each PG is with these replacements.
     private(set) var current: [[OSDID]] = []
-    /// Where each group was at the beginning.
+    /// Where each PG was at the beginning.
     private(set) var start: [[OSDID]] = []
-    /// The groups that an OSD holds a copy of, by number of the OSD.
+    /// The PGs that an OSD holds a copy of, by number of the OSD.
     private(set) var holders: [[UInt32]]
     /// How many copies more than its ideal each OSD has; 0 for those that do not take part.
     private(set) var surplus: [Double]
@@ -192,22 +192,22 @@ struct PoolBalance {
 
     // MARK: Moves
 
-    /// True when the copy of a group on `source` can go to `target`.
+    /// True when the copy of a PG on `source` can go to `target`.
     func allows(_ seed: UInt32, from source: OSDID, to target: OSDID) -> Bool {
         let group = Int(seed)
         guard shape.allows(current[group], replacing: source, by: target) else { return false }
         guard raw[group].contains(target), !isHome(group, source, target) else { return true }
-        // The target's own copy was moved away. In a pool of shards, places have a meaning, and an exchange would move
-        // both.
+        // The target's own copy was moved away. In a pool of shards, positions have a meaning, and an exchange would
+        // move both.
         return pool.canShift
     }
 
-    /// True when CRUSH chose the target for the place that the source has now.
+    /// True when CRUSH chose the target for the position that the source has now.
     private func isHome(_ group: Int, _ source: OSDID, _ target: OSDID) -> Bool {
         items[group].contains { $0.from == target && $0.to == source }
     }
 
-    /// Moves the copy of a group.
+    /// Moves the copy of a PG.
     mutating func move(_ seed: UInt32, from source: OSDID, to target: OSDID) {
         let group = Int(seed)
         guard let place = current[group].firstIndex(of: source) else {
@@ -244,7 +244,7 @@ struct PoolBalance {
 }
 
 extension OSDMap {
-    /// A raw set with the group's replacements, as if all OSDs were up.
+    /// A raw set with the PG's replacements, as if all OSDs were up.
     func placedAsIfUp(_ raw: [OSDID], _ group: PGID) -> [OSDID] {
         var set = raw
         applyUpmaps(group, to: &set)

@@ -1,16 +1,16 @@
 import CRUSH
 import Wire
 
-/// What a rule requires of the OSDs of a group, in a form that shows without CRUSH whether one of them can be replaced.
+/// What a rule requires of the OSDs of a PG, in a form that shows without CRUSH whether one of them can be replaced.
 ///
 /// A rule has one or more parts, each with take, choose steps and emit. Each choose step before the OSDs is a level: it
-/// limits in how many domains of a type the group's OSDs may be, and how many of them may be in each.
+/// limits in how many domains of a type the PG's OSDs may be, and how many of them may be in each.
 struct RuleShape {
     /// A choose step above the OSDs.
     struct Level {
-        /// The most domains that a group's OSDs may be in, within one domain of the level above.
+        /// The most domains that a PG's OSDs may be in, within one domain of the level above.
         var domains: Int
-        /// The most OSDs of a group in one domain.
+        /// The most OSDs of a PG in one domain.
         var capacity: Int
     }
 
@@ -24,7 +24,7 @@ struct RuleShape {
 
     /// One part of the rule, from take to emit.
     struct Part {
-        /// How many OSDs of a group it chooses.
+        /// How many OSDs of a PG it chooses.
         var copies: Int
         var levels: [Level] = []
         var take: ItemID
@@ -96,7 +96,7 @@ struct RuleShape {
         }
         guard let root = crush.bucket(take) else { return }
         var seen: Set<ItemID> = []
-        do throws(TwoWays) {
+        do throws(DuplicatePath) {
             try walk(root, level: 0, parent: -1, types, crush, &part, &seen)
         } catch {
             let name = crush.name(of: error.item) ?? "\(error.item)"
@@ -106,24 +106,24 @@ struct RuleShape {
         parts.append(part)
     }
 
-    /// A bucket or an OSD is twice below what a rule takes.
-    private struct TwoWays: Error { var item: ItemID }
+    /// The rule reaches a bucket or an OSD by two paths.
+    private struct DuplicatePath: Error { var item: ItemID }
 
     /// Finds the domains and the OSDs below a bucket. Throws at the first item that it reaches a second time: otherwise
-    /// buckets in several places would multiply from level to level. `CRUSHLimits.depth` bounds the recursion.
+    /// buckets with several parents would multiply from level to level. `CRUSHLimits.depth` bounds the recursion.
     private mutating func walk(
         _ bucket: Bucket, level: Int, parent: Int, _ types: [TypeID], _ crush: CRUSHMap, _ part: inout Part,
         _ seen: inout Set<ItemID>
-    ) throws(TwoWays) {
+    ) throws(DuplicatePath) {
         for item in bucket.items where item.weight > .zero {
             if let osd = item.id.osd {
                 // Without a domain of every level above it, CRUSH never reaches this OSD.
                 guard level == types.count else { continue }
                 let place = Place(part: parts.count, domain: parent, weight: item.weight.rawValue)
-                guard note(place, of: osd) else { throw TwoWays(item: item.id) }
+                guard note(place, of: osd) else { throw DuplicatePath(item: item.id) }
                 part.osds.append(osd)
             } else if let below = crush.bucket(item.id) {
-                guard seen.insert(item.id).inserted else { throw TwoWays(item: item.id) }
+                guard seen.insert(item.id).inserted else { throw DuplicatePath(item: item.id) }
                 if level < types.count, below.type == types[level] {
                     part.domains.append(Domain(bucket: item.id, parent: parent, level: level))
                     try walk(below, level: level + 1, parent: part.domains.count - 1, types, crush, &part, &seen)
@@ -134,7 +134,7 @@ struct RuleShape {
         }
     }
 
-    /// False when the OSD has a place already.
+    /// False if the OSD already has a position.
     private mutating func note(_ place: Place, of osd: OSDID) -> Bool {
         let index = Int(osd.rawValue)
         if index >= places.count {

@@ -2,7 +2,7 @@ import CRUSH
 import Wire
 
 extension OSDMap {
-    /// Throws unless these replacements of a group take effect, one after another, and follow the rule of its pool. The
+    /// Throws unless these replacements of a PG take effect, one after another, and follow the rule of its pool. The
     /// error names the first problem.
     public func check(_ items: [UpmapItem], of group: PGID, in pool: Pool) throws(BalanceError) {
         guard !pool.isToBeMerged(group.seed) else {
@@ -55,7 +55,7 @@ extension OSDMap {
         return apply { shape.allows($0, replacing: $1.from, by: $1.to) }
     }
 
-    /// The set that CRUSH, or the group's upmap, chooses.
+    /// The set that CRUSH, or the PG's upmap, chooses.
     private func bareSet(of group: PGID, in pool: Pool) -> [OSDID] {
         var bare = self
         bare.exceptions = PGExceptions()
@@ -66,7 +66,7 @@ extension OSDMap {
     }
 
     /// The changes that remove upmaps which no longer take effect or no longer follow the rule, after OSDs went out or
-    /// were removed, or the hierarchy changed. The other items of a group stay.
+    /// were removed, or the hierarchy changed. The other items of a PG stay.
     public var staleUpmaps: PGExceptions {
         var changes = PGExceptions()
         var shapes: [PoolID: RuleShape] = [:]
@@ -77,7 +77,7 @@ extension OSDMap {
                 continue
             }
             if shapes[pool.id] == nil { shapes[pool.id] = try? RuleShape(of: pool, in: crush) }
-            // If groups cannot be checked against a rule, their upmaps are left to the administrator.
+            // If PGs cannot be checked against a rule, their upmaps are left to the administrator.
             guard let shape = shapes[pool.id] else { continue }
             if let list = exceptions.upmaps[group],
                 list.contains(where: { $0 != .none && (osds.isOut($0) || shape.place(of: $0) == nil) })

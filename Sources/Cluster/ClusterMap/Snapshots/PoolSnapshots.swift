@@ -7,7 +7,7 @@ public struct PoolSnapshots: Hashable, Sendable {
     public private(set) var sequence = SnapID.none
     /// All that were removed.
     public private(set) var removed = SnapIntervals()
-    /// Those of `removed` that some group may not have trimmed yet.
+    /// Those of `removed` that some PG may not have trimmed yet.
     public private(set) var trimming = SnapIntervals()
     /// How many numbers were skipped. Few of them, if any, are snapshots.
     var skipped: UInt64 = 0
@@ -46,7 +46,7 @@ public struct PoolSnapshots: Hashable, Sendable {
         return true
     }
 
-    /// All groups have trimmed these.
+    /// All PGs have trimmed these.
     public mutating func trimmed(_ snaps: SnapIntervals) { trimming = trimming.subtracting(snaps) }
 
     init(from reader: inout ByteReader) throws(WireError) {

@@ -3,7 +3,7 @@ import ClusterMap
 import Foundation
 import Wire
 
-/// An OSD map of Ceph as `osdmaptool --dump json` shows it: what our map is made of for the comparison.
+/// A Ceph OSD map as `osdmaptool --dump json` prints it. Our map is built from it for the comparison.
 struct CephMap: Decodable {
     struct Pool: Decodable {
         var pool: Int64
@@ -39,7 +39,7 @@ struct CephMap: Decodable {
         var mappings: [Mapping]
     }
 
-    /// Name and OSD in turn.
+    /// PG names and OSDs alternate.
     enum Primary: Decodable {
         case group(String)
         case osd(Int32)
@@ -106,7 +106,7 @@ struct CephMap: Decodable {
         return value
     }
 
-    /// Reads a map with the oracle's eyes. `options` change it for this run only, such as `--mark-out 3`.
+    /// Reads a map through `osdmaptool`. `options` such as `--mark-out 3` do not change the file.
     static func read(_ path: String, with tool: Tool, options: [String] = []) throws -> OSDMap {
         let json = try tool.run([path] + options + ["--dump", "json"])
         try tool.run([path, "--export-crush", tool.file("crush")])

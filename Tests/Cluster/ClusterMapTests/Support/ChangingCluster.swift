@@ -3,7 +3,7 @@ import ClusterMap
 import Conditions
 import Wire
 
-/// A cluster of 24 OSDs in which something of everything changes.
+/// A cluster of 24 OSDs with random changes of every kind.
 struct ChangingCluster {
     private(set) var map: OSDMap
     private var random: Seeded

@@ -3,13 +3,12 @@ import Foundation
 
 /// A program of Ceph, the oracle of these tests, with a directory of its own for its files.
 final class Tool {
-    /// What went wrong in running it.
     struct Failure: Error, CustomStringConvertible { let description: String }
 
     private let path: String
     let directory: URL
 
-    /// The test must have the trait `needs` for it.
+    /// The test must have the trait `needs` for the program.
     init(_ program: ExternalProgram) throws {
         path = program.path
         directory = FileManager.default.temporaryDirectory.appending(path: "nacre-map-\(UUID().uuidString)")
@@ -21,7 +20,7 @@ final class Tool {
     /// The path of a file of this name in the directory.
     func file(_ name: String) -> String { directory.appending(path: name).path }
 
-    /// Runs it and returns its standard output. Throws, with what it said, when it does not end with status 0.
+    /// Runs the tool and returns its standard output. Throws with its error output unless it exits with status 0.
     @discardableResult
     func run(_ arguments: [String]) throws -> String {
         let files = (file("stdout"), file("stderr"))
