@@ -17,7 +17,7 @@ public enum MessengerLimits {
     /// Messages and bytes of one session that wait for their acknowledgement before the owner is asked to slow down.
     public static let unacknowledgedMessages = 16_384
     public static let unacknowledgedBytes = 256 << 20
-    /// A session that holds this many times as much is given up, and both sides are told.
+    /// A session that holds this many times as much is given up, and both sides are notified.
     public static let overflowFactor = 4
 
     /// Messages and bytes received that are acknowledged at the end of the turn, even if no message can carry the
@@ -56,7 +56,7 @@ public enum MessengerLimits {
     /// After this many bytes, the rest waits for the next turn. So a long message is passed on while the next one
     /// arrives.
     static let receivedPerTurn = 1 << 20
-    /// If a payload still lacks this much, the rest is received directly into its final place in memory.
+    /// If a payload still lacks this much, the rest is received directly into its destination buffer.
     static let directBytes = 16 << 10
 
     /// Stops the program when the limits contradict each other.

@@ -6,7 +6,8 @@ import Wire
 
 import Messenger
 
-/// Time, byte pipes and timers for several cores, from a seed. Pipes delay, split and join what they carry, and are cut.
+/// Simulates time, byte pipes and timers for several cores from a seed. Pipes delay, split and join their data, and can
+/// be cut.
 final class SimulatedNetwork {
     enum Event {
         case timer(Node, MessengerTimer)
@@ -34,7 +35,7 @@ final class SimulatedNetwork {
     private var events: [(time: Int, number: Int, event: Event)] = []
     private var count = 0
     var listening: [UInt16: Node] = [:]
-    /// Transcript of what owners were told, in order.
+    /// The events that owners received, in order.
     var transcript: [String] = []
 
     init(_ random: Seeded) { self.random = random }
@@ -96,7 +97,7 @@ final class SimulatedNetwork {
         }
     }
 
-    /// Cuts a random connection of `node`: what is under way in both directions is lost, and each end hears of it later.
+    /// Cuts a random connection of `node`. Data in flight is lost in both directions, and each end notices later.
     func cut(_ node: Node) {
         let ids = node.pipes.keys.sorted { "\($0)" < "\($1)" }
         guard let id = ids.randomElement(using: &random), let out = node.pipes[id], let back = node.incoming[id] else {
@@ -111,7 +112,7 @@ final class SimulatedNetwork {
     }
 }
 
-/// A core with an owner that writes down what it is told.
+/// A core with an owner that records its events.
 final class Node: MessengerEnvironment {
     let name: String
     let network: SimulatedNetwork

@@ -15,7 +15,8 @@ import Messenger
         return bytes
     }
 
-    /// Feeds `bytes` in pieces and returns what came out. After each the parser may take of a long payload what comes next itself.
+    /// Feeds `bytes` in pieces and returns the frames. After each piece, the parser may receive the next part of a long
+    /// payload directly.
     private func parse(
         _ bytes: [UInt8], piece: () -> Int, limit: Int = MessengerLimits.payloadBytes
     ) throws -> [(header: FrameHeader, payload: Bytes)] {
@@ -34,9 +35,9 @@ import Messenger
             }
             try result.get()
             start = end
-            let took = parser.receive { room in
-                let count = min(room.count, bytes.count - start, piece() * 100)
-                room.copyBytes(from: bytes[start..<start + count])
+            let took = parser.receive { buffer in
+                let count = min(buffer.count, bytes.count - start, piece() * 100)
+                buffer.copyBytes(from: bytes[start..<start + count])
                 start += count
                 return count
             }
@@ -46,7 +47,7 @@ import Messenger
         return frames
     }
 
-    @Test func framesComeOutWholeHoweverTheyAreCut() throws {
+    @Test func fragmentedFramesAreReassembled() throws {
         var random = Seeded(#function)
         for _ in 0..<300 {
             var stream: [UInt8] = []
@@ -73,16 +74,16 @@ import Messenger
         }
     }
 
-    @Test func lengthsOverTheLimitAreRefusedBeforeTheirBytes() {
+    @Test func oversizedFrameIsRejectedByItsHeader() {
         let header = Array(frame(.hello, Bytes(repeating: 1, count: 5000))[..<64])
         #expect(throws: WireError.self) { try parse(header, piece: { 64 }, limit: 4096) }
     }
 
-    @Test func strangersAreToldByTheirFirstBytes() {
+    @Test func foreignProtocolIsRejectedByFirstBytes() {
         #expect(throws: WireError.self) { try parse(Array("GET ".utf8), piece: { 1 }) }
     }
 
-    @Test func garbageNeverStopsTheProgram() {
+    @Test func garbageNeverCrashesParser() {
         var random = Seeded(#function)
         let seeds = [
             frame(.message, Bytes(repeating: 9, count: 100), sequence: 1),

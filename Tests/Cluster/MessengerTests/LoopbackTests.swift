@@ -10,7 +10,7 @@ import Wire
 
 import Messenger
 
-/// An owner on a loop that counts what it is told. Everything it has is used on the loop alone.
+/// An owner that counts its events. All its state is confined to its event loop.
 final class CountingOwner: MessengerHandler {
     var messenger: Messenger<CountingOwner>!
     var received: [UInt64] = []
@@ -48,7 +48,7 @@ final class CountingOwner: MessengerHandler {
     }
 }
 
-/// A messenger, its owner and the way to them from a test.
+/// A messenger and its owner, with access to them from a test.
 struct Party {
     let loop: any EventLoop
     let owner: NIOLoopBound<CountingOwner>
@@ -84,8 +84,8 @@ struct Party {
         try await loop.flatSubmit { owner.value.messenger.shutdown() }.get()
     }
 
-    /// Waits until it holds, at most a minute. Other tests may keep this task from running for longer than that, so it looks
-    /// once more at the end.
+    /// Waits up to a minute for the condition. Other tests may starve this task for longer than that, so it checks once
+    /// more at the end.
     func wait(_ condition: @escaping @Sendable (CountingOwner) -> Bool) async throws -> Bool {
         let end = ContinuousClock.now + .seconds(60)
         while true {
@@ -172,8 +172,8 @@ private final class CuttingProxy: ChannelInboundHandler {
         try await server.shutdown()
     }
 
-    /// Data that goes to the socket from where it lies, through connections that are cut.
-    @Test(arguments: [nil, TestKeys.good]) func longRunsArriveWhole(keys: TestKeys?) async throws {
+    /// Sends uncopied data through connections that are cut.
+    @Test(arguments: [nil, TestKeys.good]) func largePayloadsSurviveCuts(keys: TestKeys?) async throws {
         let loop = group.next()
         let server = try await Party(.osd(OSDID(0)), incarnation: 1, on: loop, keys: keys)
         let client = try await Party(.client("c"), incarnation: 2, on: loop, keys: keys)
@@ -181,7 +181,7 @@ private final class CuttingProxy: ChannelInboundHandler {
         let proxy = try await CuttingProxy.listen(to: target, seed: Seeded(#function), on: loop)
         let endpoint = Endpoint(host: "127.0.0.1", port: UInt16(proxy.localAddress!.port!))
         let object = ObjectID(pool: PoolID(1), hash: 7, name: ObjectName("disk"), snap: .head)
-        // A message gets through a connection that ends after 300,000 bytes at most.
+        // Each message must fit through a connection that is cut after at most 300,000 bytes.
         let lengths = [100, 4096, Payload.shortestRun, 17_000, 40_000]
         let sent = (0..<60).map { number in
             let steps = (0..<number % 6 + 1).map { step in
@@ -205,7 +205,7 @@ private final class CuttingProxy: ChannelInboundHandler {
         try await server.shutdown()
     }
 
-    @Test func aRestartedProcessIsAReset() async throws {
+    @Test func peerRestartResetsSession() async throws {
         let loop = group.next()
         let first = try await Party(.osd(OSDID(0)), incarnation: 1, on: loop)
         let endpoint = try await first.listen()
@@ -245,7 +245,7 @@ private final class CuttingProxy: ChannelInboundHandler {
         try await server.shutdown()
     }
 
-    @Test func addressesThatCannotBeUsedAreNamed() async throws {
+    @Test func unusableAddressIsReported() async throws {
         let loop = group.next()
         let one = try await Party(.osd(OSDID(0)), incarnation: 1, on: loop)
         let endpoint = try await one.listen()
@@ -260,9 +260,9 @@ private final class CuttingProxy: ChannelInboundHandler {
         try await two.shutdown()
     }
 
-    /// Between processes of one host bytes go through the socket beside the port. Who has its name would be taken for the one that
-    /// has the port, so both are needed.
-    @Test func theLocalSocketBelongsToThePort() async throws {
+    /// Processes on one host use a local socket that is named after the port. A process that owns that name could pose
+    /// as the owner of the port, so a listener must bind both.
+    @Test func localSocketIsBoundAndReleasedWithPort() async throws {
         let loop = group.next()
         let endpoint = Endpoint(host: "127.83.12.7", port: 6789)
         let name = try SocketAddress(unixDomainSocketPath: "\0nacre/\(endpoint)")
@@ -291,8 +291,8 @@ private final class CuttingProxy: ChannelInboundHandler {
         #expect(try await isSoonRefused())
     }
 
-    /// Measures, and prints: messages in flight one and 64 at a time, and large ones. Two loops, so two threads.
-    @Test(.whenOptimised) func rates() async throws {
+    /// Measures and prints the rate with 1 and with 64 messages in flight. Uses two loops, and so two threads.
+    @Test(.whenOptimised) func roundTripRatesAreMeasured() async throws {
         let server = try await Party(.osd(OSDID(0)), incarnation: 1, on: group.next(), echoes: true)
         let client = try await Party(.client("c"), incarnation: 2, on: group.next())
         let endpoint = try await server.listen()

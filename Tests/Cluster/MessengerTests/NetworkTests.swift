@@ -9,11 +9,11 @@ import Protocol
 import Testing
 import Wire
 
-/// A network that only the test knows: loops whose sockets are in a namespace of their own, with an address that is not loopback.
-private enum LoneNetwork {
+/// A private network: event loops whose sockets are in their own namespace, with a non-loopback address.
+private enum PrivateNetwork {
     static let address = "10.77.0.1"
 
-    /// A thread leaves the network of the process; the threads and programs that it starts are where it is.
+    /// One thread leaves the process's network namespace. The threads and programs that it starts inherit the new one.
     static func makeLoops() async throws -> MultiThreadedEventLoopGroup {
         try await withCheckedThrowingContinuation { continuation in
             Thread.detachNewThread {
@@ -42,24 +42,24 @@ private enum LoneNetwork {
 }
 
 @Suite(.serialized, .enabled(if: geteuid() == 0, "needs root"), .needs(.ip)) struct NetworkTests {
-    @Test func addressesThatOthersReachAreForThoseWhoProveThemselves() async throws {
-        let group = try await LoneNetwork.makeLoops()
+    @Test func nonLoopbackAddressRequiresAuthentication() async throws {
+        let group = try await PrivateNetwork.makeLoops()
         let server = try await Party(.monitor("a"), incarnation: 1, on: group.next(), echoes: true, keys: .knowing())
         let client = try await Party(.client("c"), incarnation: 2, on: group.next(), keys: .showing())
-        let endpoint = try await server.listen(Endpoint(host: LoneNetwork.address, port: 0))
-        #expect(endpoint.host == LoneNetwork.address && endpoint.port > 0)
+        let endpoint = try await server.listen(Endpoint(host: PrivateNetwork.address, port: 0))
+        #expect(endpoint.host == PrivateNetwork.address && endpoint.port > 0)
         try await client.run { owner in
             owner.messenger.send(CountingOwner.command(1), to: owner.messenger.connect(to: endpoint))
         }
         #expect(try await client.wait { $0.received == [1] })
-        #expect(try await server.run { $0.peers.first?.address.hasPrefix(LoneNetwork.address) } == true)
+        #expect(try await server.run { $0.peers.first?.address.hasPrefix(PrivateNetwork.address) } == true)
 
-        // Nobody tries it without a key, and who does all the same learns nothing.
+        // A messenger without a key does not connect, and a peer that connects anyway learns nothing.
         let bare = try await Party(.client("c"), incarnation: 3, on: group.next())
         _ = try await bare.run { $0.messenger.connect(to: endpoint) }
         #expect(try await bare.wait { "\($0.reasons)".contains("without authentication only loopback") })
         await #expect {
-            try await bare.listen(Endpoint(host: LoneNetwork.address, port: 0))
+            try await bare.listen(Endpoint(host: PrivateNetwork.address, port: 0))
         } throws: { "\($0)".contains("without authentication only loopback") }
         let hello = Hello(
             method: .none, identity: Identity(cluster: nil, entity: .client("x"), incarnation: 1), cookie: 1,
@@ -77,8 +77,8 @@ private enum LoneNetwork {
         try await group.shutdownGracefully()
     }
 
-    @Test func theFirstFreePortOfARangeIsTaken() async throws {
-        let group = try await LoneNetwork.makeLoops()
+    @Test func listenerBindsFirstFreePortOfRange() async throws {
+        let group = try await PrivateNetwork.makeLoops()
         let loop = group.next()
         var bound: [Endpoint] = []
         var parties: [Party] = []
@@ -104,26 +104,26 @@ private enum LoneNetwork {
 
     /// All that comes back until the peer ends the connection.
     private func answer(to bytes: [UInt8], at endpoint: Endpoint, on loop: any EventLoop) async throws -> String {
-        let heard = NIOLoopBoundBox.makeBoxSendingValue(ByteBuffer(), eventLoop: loop)
+        let response = NIOLoopBoundBox.makeBoxSendingValue(ByteBuffer(), eventLoop: loop)
         let channel = try await loop.flatSubmit {
             ClientBootstrap(group: loop).channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
-                    try channel.pipeline.syncOperations.addHandler(Collector(heard))
+                    try channel.pipeline.syncOperations.addHandler(Collector(response))
                 }
             }.connect(host: endpoint.host, port: Int(endpoint.port))
         }.get()
         try await channel.writeAndFlush(ByteBuffer(bytes: bytes))
         try await channel.closeFuture.get()
-        return try await loop.submit { String(buffer: heard.value) }.get()
+        return try await loop.submit { String(buffer: response.value) }.get()
     }
 }
 
 private final class Collector: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
-    private let heard: NIOLoopBoundBox<ByteBuffer>
+    private let response: NIOLoopBoundBox<ByteBuffer>
 
-    init(_ heard: NIOLoopBoundBox<ByteBuffer>) { self.heard = heard }
+    init(_ response: NIOLoopBoundBox<ByteBuffer>) { self.response = response }
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        heard.value.writeImmutableBuffer(unwrapInboundIn(data))
+        response.value.writeImmutableBuffer(unwrapInboundIn(data))
     }
 }

@@ -8,7 +8,7 @@ import Protocol
 import Testing
 import Wire
 
-/// What one end shows and whom it knows.
+/// The credential of one end, and the peers that it admits.
 struct TestKeys: Sendable, CustomTestStringConvertible {
     var shown: Credential?
     var known: [Bytes: Admission] = [:]
@@ -17,12 +17,12 @@ struct TestKeys: Sendable, CustomTestStringConvertible {
 
     var testDescription: String { "\(encryption), \(known.count) known" }
 
-    /// Shows `client.admin`, or another name.
+    /// Authenticates as `client.admin`, or another name.
     static func showing(_ name: String = "client.admin", _ byte: UInt8 = 1) -> TestKeys {
         TestKeys(shown: Credential(label: Bytes(name), secret: Secret(Bytes(repeating: byte, count: 32))!))
     }
 
-    /// Knows one name.
+    /// Admits one name.
     static func knowing(_ name: String = "client.admin", _ byte: UInt8 = 1) -> TestKeys {
         let peer = AuthenticatedPeer(entity: name, capabilities: Capabilities([.osd: "allow *"]))
         return TestKeys(known: [Bytes(name): Admission(secret: Secret(Bytes(repeating: byte, count: 32))!, peer: peer)])
@@ -52,30 +52,30 @@ final class FixedGatekeeper: Gatekeeper {
     var admitsUnproven: Bool { keys.admitsUnproven }
 }
 
-/// Passes bytes on and keeps them, as somebody on the way could.
+/// Forwards and records bytes, as an eavesdropper could.
 private final class Eavesdropper: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     private let other: any Channel
-    private let heard: NIOLoopBoundBox<ByteBuffer>
+    private let captured: NIOLoopBoundBox<ByteBuffer>
 
-    init(to other: any Channel, _ heard: NIOLoopBoundBox<ByteBuffer>) {
+    init(to other: any Channel, _ captured: NIOLoopBoundBox<ByteBuffer>) {
         self.other = other
-        self.heard = heard
+        self.captured = captured
     }
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         let buffer = unwrapInboundIn(data)
-        heard.value.writeImmutableBuffer(buffer)
+        captured.value.writeImmutableBuffer(buffer)
         other.writeAndFlush(buffer, promise: nil)
     }
     func channelInactive(context: ChannelHandlerContext) { other.close(promise: nil) }
 
     static func listen(
-        to target: Endpoint, _ heard: NIOLoopBoundBox<ByteBuffer>, on loop: any EventLoop
+        to target: Endpoint, _ captured: NIOLoopBoundBox<ByteBuffer>, on loop: any EventLoop
     ) async throws -> any Channel {
         try await ServerBootstrap(group: loop).childChannelInitializer { near in
             ClientBootstrap(group: loop).connect(host: target.host, port: Int(target.port)).flatMapThrowing {
-                try $0.pipeline.syncOperations.addHandler(Eavesdropper(to: near, heard))
-                try near.pipeline.syncOperations.addHandler(Eavesdropper(to: $0, heard))
+                try $0.pipeline.syncOperations.addHandler(Eavesdropper(to: near, captured))
+                try near.pipeline.syncOperations.addHandler(Eavesdropper(to: $0, captured))
             }
         }.bind(host: "127.0.0.1", port: 0).get()
     }
@@ -84,7 +84,7 @@ private final class Eavesdropper: ChannelInboundHandler {
 @Suite(.serialized) struct SecureConnectionTests {
     private let loop = MultiThreadedEventLoopGroup.singleton.next()
 
-    /// Why a client is not let in; of those that are not admitted the server's owner hears nothing.
+    /// The reason why a client is rejected. The server's owner gets no event for rejected clients.
     private func refusal(
         of keys: TestKeys?, by server: TestKeys?, to entity: Entity = .monitor("a"), as client: Entity = .client("c")
     ) async throws -> String {
@@ -100,7 +100,7 @@ private final class Eavesdropper: ChannelInboundHandler {
         return reason.replacing("\(endpoint)", with: "HERE")
     }
 
-    @Test func bothKnowWhoTheOtherHasProvenToBe() async throws {
+    @Test func bothEndsLearnAuthenticatedIdentity() async throws {
         let server = try await Party(.monitor("a"), incarnation: 1, on: loop, echoes: true, keys: .knowing())
         let client = try await Party(.client("c"), incarnation: 2, on: loop, keys: .showing())
         let endpoint = try await server.listen()
@@ -115,7 +115,7 @@ private final class Eavesdropper: ChannelInboundHandler {
         try await server.shutdown()
     }
 
-    @Test func whoIsNotAdmittedIsToldWhatToDo() async throws {
+    @Test func rejectionMessageNamesRemedy() async throws {
         let unknown =
             "HERE does not admit client.admin: it has another key there, or none: see nacre auth get-or-create"
             + ", or let the host join again if it was removed"
@@ -131,12 +131,12 @@ private final class Eavesdropper: ChannelInboundHandler {
         #expect(try await refusal(of: nil, by: open) == "none")
     }
 
-    @Test func nobodyPassesForAnother() async throws {
+    @Test func impersonationIsRejected() async throws {
         #expect(
             try await refusal(of: .showing("osd.3"), by: .knowing("osd.3"), as: .osd(OSDID(3))) == "none")
         #expect(
             try await refusal(of: .showing("osd.3"), by: .knowing("osd.3"), as: .osd(OSDID(4))) == "not admitted")
-        // The keys of one service prove nothing about the other.
+        // Keys for one service are not valid for the other.
         #expect(
             try await refusal(of: .showing(), by: .knowing(), to: .osd(OSDID(1)))
                 == "HERE is osd.1, which was not asked for")
@@ -146,12 +146,12 @@ private final class Eavesdropper: ChannelInboundHandler {
         (Encryption.betweenHosts, Encryption.betweenHosts, false), (.always, .never, false), (.never, .always, false),
         (.never, .never, true),
     ])
-    func nothingIsReadOnTheWay(client: Encryption, server: Encryption, isReadable: Bool) async throws {
-        let heard = NIOLoopBoundBox.makeBoxSendingValue(ByteBuffer(), eventLoop: loop)
+    func trafficIsEncryptedUnlessBothDecline(client: Encryption, server: Encryption, isReadable: Bool) async throws {
+        let captured = NIOLoopBoundBox.makeBoxSendingValue(ByteBuffer(), eventLoop: loop)
         let server = try await Party(
             .monitor("a"), incarnation: 1, on: loop, echoes: true, keys: .knowing().encrypting(server))
         let client = try await Party(.client("c"), incarnation: 2, on: loop, keys: .showing().encrypting(client))
-        let proxy = try await Eavesdropper.listen(to: server.listen(), heard, on: loop)
+        let proxy = try await Eavesdropper.listen(to: server.listen(), captured, on: loop)
         let endpoint = Endpoint(host: "127.0.0.1", port: UInt16(proxy.localAddress!.port!))
         let long = String(repeating: "open sesame ", count: 300)
         try await client.run { owner in
@@ -160,7 +160,7 @@ private final class Eavesdropper: ChannelInboundHandler {
             owner.messenger.send(CountingOwner.command(2, long), to: session)
         }
         #expect(try await client.wait { $0.received == [1, 2] })
-        let text = try await loop.submit { String(buffer: heard.value) }.get()
+        let text = try await loop.submit { String(buffer: captured.value) }.get()
         #expect(text.utf8.count > 2 * long.utf8.count)
         #expect(text.contains("sesame") == isReadable)
         try await client.shutdown()

@@ -24,7 +24,7 @@ import Messenger
     }
 
     /// Cuts come at any point; everything arrives once and in order on both sides, and nothing is ever reset.
-    @Test func cutsLoseNothingDoubleNothing() {
+    @Test func cutsNeitherLoseNorDuplicateMessages() {
         var seeds = Seeded(#function)
         for _ in 0..<150 {
             let (network, a, b) = pair(Seeded(seed: seeds.next()))
@@ -49,13 +49,13 @@ import Messenger
             #expect(b.received[b.openSessions[0]] == (1...sent).map { $0 }, "seed \(network.random.seed)")
             #expect((a.received[session] ?? []) == (0..<answered).map { $0 + 1 }, "seed \(network.random.seed)")
             #expect(a.resets.isEmpty && a.reports.isEmpty && b.reports.isEmpty)
-            // Acknowledged down to the last, without traffic in the other direction.
+            // Every message is acknowledged, even without traffic in the other direction.
             #expect(a.core.sessions[session.key]?.session.waitingMessages == 0)
         }
     }
 
     /// The acceptor's process dies at any point: a reset is seen, and what comes after it arrives once and in order.
-    @Test func aRestartIsSeenAsReset() {
+    @Test func acceptorRestartResetsSession() {
         var seeds = Seeded(#function)
         for _ in 0..<100 {
             let (network, a, b) = pair(Seeded(seed: seeds.next()))
@@ -68,7 +68,7 @@ import Messenger
             run(network, milliseconds: 500)
             let c = Node("c", .osd(OSDID(0)), incarnation: 3, in: network)
             network.listening[1] = c
-            // The first welcome may be lost, and the second is not a resumption all the same.
+            // Even if the first welcome is lost, the second does not resume the session.
             for _ in 0..<Int.random(in: 0...200, using: &network.random) { _ = network.step(until: network.now + 20) }
             network.cut(a)
             run(network, milliseconds: 20_000)
@@ -81,8 +81,9 @@ import Messenger
         }
     }
 
-    /// The welcome of a restarted acceptor is lost: its second one is a reset as well, and what it sent meanwhile arrives.
-    @Test func aLostWelcomeIsNoResumption() {
+    /// The first welcome of a restarted acceptor is lost. The second still resets the session, and messages sent in
+    /// between arrive.
+    @Test func lostWelcomeStillResetsSession() {
         var seeds = Seeded(#function)
         for _ in 0..<30 {
             let (network, a, b) = pair(Seeded(seed: seeds.next()))
@@ -102,7 +103,7 @@ import Messenger
         }
     }
 
-    @Test func aProcessThatIsGoneIsProofOfDeath() {
+    @Test func deadPeerIsReportedAsConnectionRefused() {
         let (network, a, b) = pair(Seeded(seed: 1))
         var reasons: [Interruption] = []
         a.onInterrupted = { reasons.append($1) }
@@ -114,7 +115,7 @@ import Messenger
         #expect(reasons.prefix(2) == [.closedByPeer, .connectionRefused])
     }
 
-    @Test func anInterruptedSessionIsForgottenAfterItsTime() {
+    @Test func interruptedSessionExpires() {
         let (network, a, b) = pair(Seeded(seed: 2))
         let session = a.core.connect(to: address, expecting: nil)
         run(network, milliseconds: 100)
@@ -128,7 +129,7 @@ import Messenger
         #expect(a.resets[session] == 1 && b.openSessions.count == 1)
     }
 
-    @Test func transcriptOfACut() {
+    @Test func cutSessionIsInterruptedThenResumed() {
         let (network, a, b) = pair(Seeded(seed: 3))
         let session = a.core.connect(to: address, expecting: nil)
         run(network, milliseconds: 100)
@@ -136,9 +137,9 @@ import Messenger
         run(network, milliseconds: 10_000)
         a.core.close(session)
         run(network, milliseconds: 100)
-        let told = network.transcript.filter { !$0.hasPrefix("b interrupted") }
+        let events = network.transcript.filter { !$0.hasPrefix("b interrupted") }
         #expect(
-            told == [
+            events == [
                 "b opened client.a resumed=false", "a opened osd.0 resumed=false", "a interrupted: closed by the peer",
                 "b opened client.a resumed=true", "a opened osd.0 resumed=true", "b closed",
             ])
@@ -173,7 +174,7 @@ import Messenger
         #expect(reason.contains("10.0.0.1:1"))
     }
 
-    @Test func handshakesHaveTheirTime() {
+    @Test func handshakeTimesOut() {
         let (network, _, b) = pair(Seeded(seed: 6))
         let id = b.core.accepted(from: "127.0.0.1:9", isLocal: true)!
         run(network, milliseconds: MessengerLimits.handshakeMilliseconds - 1)
@@ -182,7 +183,7 @@ import Messenger
         #expect(b.core.connections[id.key] == nil && b.core.handshakeCount == 0)
     }
 
-    @Test func pressureIsToldAndOverflowResets() {
+    @Test func backpressureIsReportedAndOverflowResets() {
         let (network, a, b) = pair(Seeded(seed: 7))
         let session = a.core.connect(to: address, expecting: nil)
         run(network, milliseconds: 100)
@@ -203,8 +204,8 @@ import Messenger
         #expect(b.openSessions.count == 1 && b.received[b.openSessions[0]] == [5])
     }
 
-    /// A peer that has gone without a word is noticed, and one that only pauses is not taken for dead.
-    @Test func silenceIsDeathButPausingIsNot() {
+    /// A peer that disappears silently is detected. A peer that only pauses reading is not considered dead.
+    @Test func silentPeerTimesOutButPausedPeerDoesNot() {
         let (network, a, b) = pair(Seeded(seed: 8))
         var reasons: [Interruption] = []
         a.onInterrupted = { reasons.append($1) }
@@ -219,8 +220,8 @@ import Messenger
         #expect(reasons.first == .timedOut)
     }
 
-    /// Hellos that say they are no attempt at all leave nothing behind.
-    @Test func aHelloWithoutAnAttemptLeavesNothing() {
+    /// Hellos with attempt number 0 leave no state behind.
+    @Test func helloWithAttemptZeroLeavesNoState() {
         let (network, _, b) = pair(Seeded(seed: 9))
         for cookie in 1...50 as ClosedRange<UInt64> {
             let id = b.core.accepted(from: "127.0.0.1:9", isLocal: true)!
@@ -237,7 +238,7 @@ import Messenger
         #expect(b.core.sessions.count == 0 && b.core.accepted.isEmpty && b.core.handshakeCount == 0)
     }
 
-    /// An owner that closes a session when it hears that it was superseded does not upset the count of those that wait.
+    /// The count of interrupted sessions stays correct if the owner closes a session on the `superseded` event.
     @Test func closingASupersededSessionKeepsTheCount() {
         let (network, a, b) = pair(Seeded(seed: 10))
         let session = a.core.connect(to: address, expecting: nil)
@@ -248,7 +249,7 @@ import Messenger
             superseded += 1
             b.core.close(id)
         }
-        // The initiator gives its connection up; the acceptor has not heard of it when the next one comes.
+        // The initiator drops its connection. The acceptor has not noticed when the next one arrives.
         let old = a.core.sessions[session.key]!.connection!
         a.pipes.removeValue(forKey: old.id)
         a.core.disconnected(old.id, why: .timedOut)
@@ -257,7 +258,7 @@ import Messenger
     }
 
     /// A message too large for a frame ends its session, and neither the process nor other sessions.
-    @Test func anOversizedMessageEndsItsSessionOnly() {
+    @Test func oversizedMessageEndsOnlyItsSession() {
         let (network, a, b) = pair(Seeded(seed: 11))
         let session = a.core.connect(to: address, expecting: nil)
         let other = a.core.connect(to: address, expecting: nil)

@@ -8,16 +8,16 @@ import SecureTransport
 import Testing
 import Wire
 
-/// Whatever a stranger sends, from the first byte on: it is never let in, and costs little.
+/// Whatever bytes an unauthenticated peer sends, it is never admitted and uses few resources.
 @Suite struct StrangerFuzzTests {
     private static let trials = 3000
-    /// What a connection may bring the stranger for what it has sent: a server's flight, or a refusal.
+    /// The most bytes that the peer may get in response: a server's handshake flight, or a refusal.
     private static let answerBytes = 1024
-    /// All memory that is asked for meanwhile.
+    /// The limit on the memory allocated for one connection.
     private static let memoryBytes: UInt64 = 512 << 10
 
-    /// One end that listens, and what it has answered.
-    private final class Door {
+    /// A listening end, and the number of bytes that it has sent in response.
+    private final class Listener {
         let node: Node
         var answered = 0
 
@@ -28,15 +28,15 @@ import Wire
                 gatekeeper: FixedGatekeeper(.knowing()), environment: node)
         }
 
-        /// A connection on which that comes, in pieces.
-        func knock(_ bytes: [UInt8], _ random: inout Seeded) throws {
+        /// Opens a connection and delivers the bytes in pieces.
+        func deliver(_ bytes: [UInt8], _ random: inout Seeded) throws {
             let id = try #require(node.core.accepted(from: "203.0.113.7:1", isLocal: false))
-            var proof: AuthHandshake? = node.core.proofOfAccepted(isSameHost: false)
+            var handshake: AuthHandshake? = node.core.acceptorHandshake(isSameHost: false)
             var start = 0
             while start < bytes.count, node.core.connections[id.key] != nil {
                 let end = Int.random(in: (start + 1)...bytes.count, using: &random)
                 Bytes(Array(bytes[start..<end])).withUnsafeBytes { piece in
-                    guard let present = proof else { return node.core.receive(piece, on: id) }
+                    guard let present = handshake else { return node.core.receive(piece, on: id) }
                     let outcome = present.receive(piece)
                     present.takeOutput { answered += $0.count }
                     switch outcome {
@@ -44,7 +44,7 @@ import Wire
                     case .failed(let why): node.core.disconnected(id, why: why)
                     case .done(let peer, _, let unread):
                         #expect(peer == nil, "a stranger has proven to be somebody")
-                        proof = nil
+                        handshake = nil
                         node.core.receive(UnsafeRawBufferPointer(rebasing: piece.suffix(unread)), on: id)
                     }
                 }
@@ -54,16 +54,16 @@ import Wire
         }
     }
 
-    /// What somebody who knows the name, but not its key, would begin with; or who knows both, and is recorded.
+    /// The first bytes from a client that knows the name but not its key, or from a recording of one that knows both.
     private static func clientHello(_ keys: TestKeys) throws -> [UInt8] {
         let credential = try #require(keys.shown)
-        let proof = try AuthHandshake(showing: credential, to: .monitor, at: "there", encrypted: true)
+        let handshake = try AuthHandshake(showing: credential, to: .monitor, at: "there", encrypted: true)
         var bytes: [UInt8] = []
-        proof.takeOutput { bytes += $0 }
+        handshake.takeOutput { bytes += $0 }
         return bytes
     }
 
-    /// A hello whose checksums hold, whatever its payload is.
+    /// A frame with valid checksums and any payload.
     private static func frame(_ payload: [UInt8], kind: FrameKind) -> [UInt8] {
         let payload = Payload(Bytes(payload))
         let frame = OutgoingFrame(header: FrameHeader(kind, payload: payload), payload: payload)
@@ -74,16 +74,16 @@ import Wire
 
     private static func mutate(_ bytes: inout [UInt8], _ random: inout Seeded) {
         for _ in 0..<Int.random(in: 1...4, using: &random) where !bytes.isEmpty {
-            let place = Int.random(in: 0..<bytes.count, using: &random)
+            let offset = Int.random(in: 0..<bytes.count, using: &random)
             switch Int.random(in: 0..<6, using: &random) {
-            case 0: bytes[place] = .random(in: 0...255, using: &random)
-            case 1: bytes[place] = [0, 1, 0x7f, 0x80, 0xff][Int.random(in: 0..<5, using: &random)]
-            case 2: bytes.removeSubrange(place...)
-            case 3: bytes.remove(at: place)
-            case 4: bytes.insert(contentsOf: bytes[place...].prefix(64), at: place)
+            case 0: bytes[offset] = .random(in: 0...255, using: &random)
+            case 1: bytes[offset] = [0, 1, 0x7f, 0x80, 0xff][Int.random(in: 0..<5, using: &random)]
+            case 2: bytes.removeSubrange(offset...)
+            case 3: bytes.remove(at: offset)
+            case 4: bytes.insert(contentsOf: bytes[offset...].prefix(64), at: offset)
             default:
                 let count = Int.random(in: 1...20_000, using: &random)
-                bytes.insert(contentsOf: [UInt8](repeating: 0, count: count), at: place)
+                bytes.insert(contentsOf: [UInt8](repeating: 0, count: count), at: offset)
             }
         }
     }
@@ -97,15 +97,15 @@ import Wire
         return Duration(end) - Duration(start)
     }
 
-    @Test func nothingAStrangerSendsLetsItInOrCostsMuch() throws {
+    @Test func fuzzedInputIsRejectedCheaply() throws {
         var random = Seeded(#function)
         let hellos = [try Self.clientHello(.showing("client.admin", 2)), try Self.clientHello(.showing())]
         let hello = Hello(
             method: .none, identity: Identity(cluster: nil, entity: .client("x"), incarnation: 1), cookie: 1,
             acceptorCookie: 0, attempt: 1, lastReceived: 0)
-        let door = Door()
-        // What is made once is not counted.
-        try door.knock(hellos[0], &random)
+        let listener = Listener()
+        // One-time allocations are not counted.
+        try listener.deliver(hellos[0], &random)
         var slowest = Duration.zero, largest: UInt64 = 0
         for trial in 0..<Self.trials {
             var bytes: [UInt8]
@@ -122,15 +122,15 @@ import Wire
                 let kind = FrameKind(rawValue: .random(in: 1...7, using: &random)) ?? .hello
                 if kind != .message { bytes = Self.frame(bytes, kind: kind) }
             }
-            door.answered = 0
+            listener.answered = 0
             let before = allocation_bytes()
-            let time = try Self.processorTime { try door.knock(bytes, &random) }
+            let time = try Self.processorTime { try listener.deliver(bytes, &random) }
             largest = max(largest, allocation_bytes() - before)
             slowest = max(slowest, time)
-            #expect(door.answered <= Self.answerBytes, "trial \(trial): \(bytes.count) bytes are answered by more")
+            #expect(listener.answered <= Self.answerBytes, "trial \(trial): \(bytes.count) bytes are answered by more")
         }
-        #expect(door.node.openSessions.isEmpty && door.node.core.connections.count == 0)
-        #expect(door.node.core.handshakeCount == 0)
+        #expect(listener.node.openSessions.isEmpty && listener.node.core.connections.count == 0)
+        #expect(listener.node.core.handshakeCount == 0)
         #expect(slowest < .seconds(2), "one took \(slowest)")
         #expect(largest < Self.memoryBytes, "one took \(largest) bytes")
     }

@@ -5,9 +5,9 @@ import Wire
 /// Which frames are encrypted once the two ends have authenticated. Both directions are treated alike.
 public enum Encryption: String, Sendable, CaseIterable {
     case always
-    /// All except those between processes of one host, where nobody else can read them.
+    /// All except those between processes of one host, which cannot be intercepted.
     case betweenHosts = "between-hosts"
-    /// None: for networks that nobody else can reach. Both ends have to choose it.
+    /// None: for private networks. Both ends have to choose it.
     case never
 
     func isNeeded(onSameHost isSameHost: Bool) -> Bool {
@@ -31,7 +31,7 @@ package final class AuthHandshake {
         case failed(Interruption)
     }
 
-    /// The form of frames is agreed within the handshake, so that nobody in between can influence it.
+    /// The form of frames is negotiated within the handshake, so that a man in the middle cannot influence it.
     private enum FrameForm: String { case encrypted = "nacre", plain = "nacre-plain" }
 
     private static let handshakeRecord: UInt8 = 22
@@ -47,11 +47,11 @@ package final class AuthHandshake {
     private let isEncrypted: Bool
     private var session: TLSSession?
     private var admission: Admission?
-    private var shown = ""
+    private var peerLabel = ""
     private var isBegun = false
-    private var lastWord: [UInt8] = []
+    private var refusalFrame: [UInt8] = []
 
-    /// Shows a credential to a peer of that service.
+    /// Authenticates to a peer of that service.
     package init(
         showing credential: Credential, to service: Service, at address: String, encrypted: Bool
     ) throws(TLSError) {
@@ -67,8 +67,8 @@ package final class AuthHandshake {
         isEncrypted = encrypted
     }
 
-    /// True for an acceptor that has heard nothing yet.
-    var awaitsFirstWord: Bool { if case .acceptor = role { !isBegun } else { false } }
+    /// True for an acceptor that has received nothing yet.
+    var awaitsFirstByte: Bool { if case .acceptor = role { !isBegun } else { false } }
 
     /// Takes bytes from the peer.
     package func receive(_ bytes: UnsafeRawBufferPointer) -> Outcome {
@@ -84,7 +84,7 @@ package final class AuthHandshake {
             case .acceptor(let gatekeeper):
                 guard first == Self.handshakeRecord else { return .done(nil, nil, unread: bytes.count) }
                 guard let gatekeeper else {
-                    lastWord = Refusal.frame("no authentication here")
+                    refusalFrame = Refusal.frame("no authentication here")
                     return .failed(.handshakeRefused("it wants to prove who it is, and this end has no keys"))
                 }
                 do throws(TLSError) { try accept(gatekeeper) } catch { return .failed(.unreachable("\(error)")) }
@@ -108,7 +108,7 @@ package final class AuthHandshake {
             acceptor: .acceptor,
             admit: { [unowned self] label in
                 admission = gatekeeper.admission(for: label)
-                shown = Self.text(label)
+                peerLabel = Self.text(label)
                 return admission?.secret
             },
             choose: { [isEncrypted] offered in
@@ -120,8 +120,8 @@ package final class AuthHandshake {
 
     /// Output for the peer, also after a failure.
     package func takeOutput(_ body: (UnsafeRawBufferPointer) -> Void) {
-        if !lastWord.isEmpty { lastWord.withUnsafeBytes(body) }
-        lastWord = []
+        if !refusalFrame.isEmpty { refusalFrame.withUnsafeBytes(body) }
+        refusalFrame = []
         session?.takeOutput(body)
     }
 
@@ -129,7 +129,7 @@ package final class AuthHandshake {
     private func interruption(_ error: TLSError) -> Interruption {
         switch (role, error.reason) {
         case (.acceptor, .unproven):
-            .handshakeRefused(shown.isEmpty ? "it shows no key" : "\(shown): \(error)")
+            .handshakeRefused(peerLabel.isEmpty ? "it shows no key" : "\(peerLabel): \(error)")
         case (.initiator(let credential, .monitor, let address), .refused):
             .handshakeRefused(
                 "\(address) does not admit \(Self.text(credential.label)): it has another key there, or none: "

@@ -30,7 +30,7 @@ package enum FrameKind: UInt8 {
 /// | 12 | 4 | CRC-32C of the payload |
 /// | 16 | 8 | sequence: 1 for the session's first message, 0 in frames that are no message |
 /// | 24 | 8 | the last sequence received from the peer in this session |
-/// | 32 | 28 | zero; the place of the authentication tag |
+/// | 32 | 28 | zero; reserved for the authentication tag |
 /// | 60 | 4 | CRC-32C of bytes 0 to 59 |
 ///
 /// The header has a checksum of its own, so that a length is trusted only if it is what the peer wrote.
@@ -107,8 +107,7 @@ package struct FrameHeader: Equatable {
     }
 }
 
-/// Assembles frames from the pieces that arrive on a connection. Payloads are copied once, to their final place in
-/// memory.
+/// Assembles frames from the pieces that arrive on a connection. Payloads are copied once, to their destination buffer.
 package struct FrameParser: ~Copyable {
     /// Larger payloads are refused before memory is allocated for them; raised when the handshake is complete.
     package var payloadLimit = MessengerLimits.handshakeBytes
@@ -143,8 +142,8 @@ package struct FrameParser: ~Copyable {
         return (complete, bytes)
     }
 
-    /// Lets `source` write the rest of a long payload directly to its final place in memory. False when no such payload
-    /// is in progress, or nothing arrived.
+    /// Lets `source` write the rest of a long payload directly to its destination buffer. False when no such payload is
+    /// in progress, or nothing arrived.
     package mutating func receive(from source: (UnsafeMutableRawBufferPointer) -> Int) -> Bool {
         guard let header else { return false }
         let before = payload.count, missing = Int(header.payloadCount) - before

@@ -72,7 +72,7 @@ package struct Hello: Equatable {
 }
 
 /// The acceptor's answer to a hello that it accepts. The initiator compares `cookie` with the one it knows: if they are
-/// equal, the session is resumed; if not, the acceptor has lost it. Neither side has to say which, so they cannot
+/// equal, the session is resumed; if not, the acceptor has lost it. Neither side has to state which, so they cannot
 /// disagree.
 package struct Welcome: Equatable {
     package var version: UInt8

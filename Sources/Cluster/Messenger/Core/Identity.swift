@@ -53,12 +53,12 @@ public enum Entity: Hashable, Sendable, CustomStringConvertible {
     }
 }
 
-/// What one end of a session says about itself.
+/// The identity that one end of a session announces.
 public struct Identity: Hashable, Sendable {
     /// The cluster it belongs to; nil when it does not know yet and accepts any.
     public var cluster: UniqueID?
     public var entity: Entity
-    /// Distinguishes this run of the process from all others: random, or a counter that is stored before it is used.
+    /// Distinguishes this start of the process from all others: random, or a counter that is stored before it is used.
     public var incarnation: UInt64
     /// The newest formats that it can read.
     public var level = FormatLevel.newest
@@ -99,7 +99,7 @@ public enum Interruption: Error, Hashable, Sendable, CustomStringConvertible {
     /// Nothing listens at the address: the process is gone. For a peer that was there before, this proves that it has
     /// ended.
     case connectionRefused
-    /// The peer's side ended the connection; its kernel said so.
+    /// The peer's kernel closed the connection.
     case closedByPeer
     /// The peer was silent for too long, or did not finish the handshake in time.
     case timedOut
@@ -109,7 +109,7 @@ public enum Interruption: Error, Hashable, Sendable, CustomStringConvertible {
     case forbidden(String)
     /// The address cannot be reached or resolved; the text is one line.
     case unreachable(String)
-    /// What the peer sent makes no sense; the text is one line.
+    /// The peer sent invalid data; the text is one line.
     case violation(String)
     /// The initiator came back on a new connection before the end of the old one was seen.
     case superseded

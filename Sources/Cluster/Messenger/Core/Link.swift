@@ -88,7 +88,7 @@ package final class Connection {
     /// The peer's address, and whether only this host has it.
     package var address: String
     package var isLocal: Bool
-    /// Both ends have proven that they know the same key, or the peer has proven its identity.
+    /// Both ends have authenticated with a shared key, or the peer has authenticated its identity.
     package var isProven = false
     /// The authenticated identity of an accepted peer.
     package var proven: AuthenticatedPeer?

@@ -21,7 +21,7 @@ extension MessengerCore {
     /// True while the core waits for the stream; a stream that opens later has to be closed.
     public func isDialing(_ id: ConnectionID) -> Bool { connections[id.key]?.phase == .dialing }
 
-    /// A stream that `dial` asked for is open; `isProven` when both ends have proven to know the same key.
+    /// A stream that `dial` asked for is open; `isProven` when both ends have authenticated with a shared key.
     public func dialed(_ id: ConnectionID, isProven: Bool = false) {
         guard let connection = connections[id.key], let link = connection.link, connection.phase == .dialing else {
             return
@@ -110,7 +110,7 @@ extension MessengerCore {
         if let reason = inadmissible(hello, connection) {
             return refuse(connection, Refusal.notAdmitted, log: reason)
         }
-        if let reason = objection(to: hello, connection) { return refuse(connection, reason) }
+        if let reason = rejectionReason(to: hello, connection) { return refuse(connection, reason) }
         let key = Link.Key(
             entity: hello.identity.entity, incarnation: hello.identity.incarnation, cookie: hello.cookie)
         let known = accepted[key]
@@ -126,7 +126,8 @@ extension MessengerCore {
         try link.session.resume(peerReceived: peerReceived)
         link.attempt = hello.attempt
         if let old = link.connection {
-            // It counts as interrupted between the two, since its owner may close it when told.
+            // The session counts as interrupted between the two connections, since its owner may close it in the
+            // callback.
             link.connection = nil
             interruptedCount += 1
             end(old)
@@ -150,15 +151,15 @@ extension MessengerCore {
             guard connection.isLocal else { return "\(entity) has not proven who it is" }
             return gatekeeper.admitsUnproven ? nil : "\(entity) has not proven who it is, and authentication is enabled"
         }
-        // Clients choose the name that they are seen by; daemons are who they are. Monitors know all keys: to one that does not know theirs
-        // they show its own.
+        // Clients choose their visible name, but daemons must use their authenticated one. Monitors know all keys: if a
+        // peer does not know a monitor's key, that monitor uses the peer's own.
         let isColleague = entity.service == .monitor && proven.entity == "\(identity.entity)"
         guard entity.service != nil, proven.entity != "\(entity)", !isColleague else { return nil }
         return "\(proven.entity) says that it is \(entity)"
     }
 
     /// Why the hello cannot be accepted, in one line for the initiator's user; nil when it can.
-    private func objection(to hello: Hello, _ connection: Connection) -> String? {
+    private func rejectionReason(to hello: Hello, _ connection: Connection) -> String? {
         guard hello.versions.contains(FrameHeader.version) else {
             return "\(identity.entity) speaks protocol version \(FrameHeader.version), "
                 + "\(hello.identity.entity) \(hello.versions.lowerBound) to \(hello.versions.upperBound): upgrade one of them"
@@ -179,8 +180,8 @@ extension MessengerCore {
     }
 
     private func accept(_ key: Link.Key, _ peer: Identity) -> Link {
-        // This is a new run of a process: the sessions of its earlier runs will not be resumed. They are removed in
-        // order, because their slots are reused.
+        // This is a new incarnation of a process, so the sessions of earlier ones will not be resumed. They are removed
+        // in order, because their slots are reused.
         let left = accepted.values.filter {
             $0.key.entity == key.entity && $0.key.incarnation != key.incarnation && $0.connection == nil
         }
@@ -200,7 +201,7 @@ extension MessengerCore {
         connection.isHeard = true
         link.peer = peer
         if link.isReadingPaused { shell.setReading(false, connection.id) }
-        watchLife()
+        scheduleLivenessCheck()
         touch(link)
         shell.opened(
             link.id, peer: PeerIdentity(peer, address: connection.address, proven: connection.proven),
@@ -260,13 +261,13 @@ extension MessengerCore {
         }
     }
 
-    /// Drops an accepted session without a connection, and tells the owner.
+    /// Drops an accepted session without a connection, and notifies the owner.
     func forget(_ link: Link) {
         remove(link, sayingGoodbye: false)
         shell.closed(link.id)
     }
 
-    /// Drops messages that cannot be delivered, and tells both sides.
+    /// Drops messages that cannot be delivered, and notifies both sides.
     func giveUp(_ link: Link, _ reason: String) {
         shell.report("gave up \(link.id) with \(link.peer.map { "\($0.entity)" } ?? "its peer"): \(reason)")
         guard link.isInitiator else { return forget(link) }
@@ -285,7 +286,7 @@ extension MessengerCore {
         shell.reset(link.id)
     }
 
-    /// After everything that waited was dropped.
+    /// Ends backpressure after all waiting messages were dropped.
     private func relieve(_ link: Link) {
         guard link.isPressureHigh else { return }
         link.isPressureHigh = false

@@ -9,9 +9,9 @@ import Wire
 ///
 /// A session outlives its connections. The side that opened it (the initiator) reconnects, so two daemons that both
 /// send requests to each other have two sessions. Between `opened` and `reset` or `closed`, no message is lost,
-/// duplicated or reordered: messages are kept until they are acknowledged, both handshake frames say what was received,
-/// and the rest is sent again. If the acceptor has forgotten the session, it welcomes a new one under another cookie,
-/// which tells the initiator.
+/// duplicated or reordered: messages are kept until they are acknowledged, both handshake frames state what was
+/// received, and the rest is sent again. If the acceptor has forgotten the session, it welcomes a new one under another
+/// cookie, from which the initiator learns of the loss.
 public final class MessengerCore<Environment: MessengerEnvironment> {
     /// The shell owns this object. Unsafe, because a counted reference would cost an atomic operation at every
     /// effect.
@@ -58,7 +58,7 @@ public final class MessengerCore<Environment: MessengerEnvironment> {
         let link = sessions.insert { key in
             Link(id: SessionID(key: key), role: .initiator(endpoint, expecting: expected), cookie: cookie)
         }
-        if objection(toDialing: endpoint, expected) == nil {
+        if rejectionReason(toDialing: endpoint, expected) == nil {
             dial(link, endpoint)
         } else {
             shell.setTimer(.reconnect(link.id, attempt: 0), milliseconds: 0)
@@ -106,8 +106,8 @@ public final class MessengerCore<Environment: MessengerEnvironment> {
 
     // MARK: Authentication
 
-    /// How a stream that this side opened begins; nil when it begins with frames. `isLocal`: the peer's address belongs
-    /// to this host. `isSameHost`: the stream cannot leave this host.
+    /// The handshake for a stream that this side opened; nil if frames begin at once. `isLocal`: the peer's address
+    /// belongs to this host. `isSameHost`: the stream cannot leave this host.
     func proof(ofDialed id: ConnectionID, isLocal: Bool, isSameHost: Bool) throws(Interruption) -> AuthHandshake? {
         guard let link = connections[id.key]?.link, case .initiator(let endpoint, let expected) = link.role else {
             preconditionFailure("\(id) was not dialed")
@@ -124,8 +124,8 @@ public final class MessengerCore<Environment: MessengerEnvironment> {
         } catch { throw .unreachable("\(endpoint): \(error)") }
     }
 
-    /// How a stream that a peer opened begins.
-    package func proofOfAccepted(isSameHost: Bool) -> AuthHandshake {
+    /// The handshake for a stream that a peer opened.
+    package func acceptorHandshake(isSameHost: Bool) -> AuthHandshake {
         AuthHandshake(admittedBy: gatekeeper, encrypted: encryption.isNeeded(onSameHost: isSameHost))
     }
 
@@ -133,7 +133,7 @@ public final class MessengerCore<Environment: MessengerEnvironment> {
     var isGuarded: Bool { gatekeeper?.admitsUnproven == false }
 
     /// Why the core does not even try to connect to an address now.
-    private func objection(toDialing endpoint: Endpoint, _ expected: Entity?) -> Interruption? {
+    private func rejectionReason(toDialing endpoint: Endpoint, _ expected: Entity?) -> Interruption? {
         let service = expected?.service ?? .monitor
         // A name may belong to this host, or to none.
         if endpoint.isLoopback || service == .monitor && endpoint.isName { return nil }
@@ -152,7 +152,7 @@ public final class MessengerCore<Environment: MessengerEnvironment> {
 
     // MARK: Turns
 
-    /// The events of a turn have been handled: tells the owner, then sends everything that was queued.
+    /// The events of a turn have been handled. Notifies the owner, then sends everything that was queued.
     public func endTurn() {
         for link in touched where sessions[link.id.key] === link { checkPressure(link) }
         shell.turnEnded()
@@ -249,8 +249,8 @@ public final class MessengerCore<Environment: MessengerEnvironment> {
         }
     }
 
-    /// Call this after `receive`: the connection's stream writes the rest of a long payload directly to its final place
-    /// in memory, as far as it has arrived.
+    /// Call this after `receive`: the connection's stream writes the rest of a long payload directly to its destination
+    /// buffer, as far as it has arrived.
     public func receive(from source: (UnsafeMutableRawBufferPointer) -> Int, on id: ConnectionID) {
         guard let connection = connections[id.key], connection.parser.receive(from: source) else { return }
         receive(UnsafeRawBufferPointer(start: nil, count: 0), on: id)
@@ -343,7 +343,7 @@ public final class MessengerCore<Environment: MessengerEnvironment> {
             guard let link = sessions[id.key], link.attempt == attempt, link.connection == nil,
                 case .initiator(let endpoint, let expected) = link.role
             else { return }
-            guard let why = objection(toDialing: endpoint, expected) else { return dial(link, endpoint) }
+            guard let why = rejectionReason(toDialing: endpoint, expected) else { return dial(link, endpoint) }
             if !why.isRefusal {
                 shell.setTimer(timer, milliseconds: MessengerLimits.lastBackOffMilliseconds)
             }
@@ -358,19 +358,19 @@ public final class MessengerCore<Environment: MessengerEnvironment> {
             settle(isTimeUp: true)
         case .liveness:
             isLivenessTimerSet = false
-            for connection in connections.all where connection.phase == .open { checkLife(connection) }
-            watchLife()
+            for connection in connections.all where connection.phase == .open { checkLiveness(connection) }
+            scheduleLivenessCheck()
         }
     }
 
     /// Begins to check connections at intervals, while there are any.
-    func watchLife() {
+    func scheduleLivenessCheck() {
         guard !isLivenessTimerSet, connections.count > 0 else { return }
         isLivenessTimerSet = true
         shell.setTimer(.liveness, milliseconds: MessengerLimits.livenessMilliseconds)
     }
 
-    private func checkLife(_ connection: Connection) {
+    private func checkLiveness(_ connection: Connection) {
         guard let link = connection.link else { preconditionFailure("\(connection.id) is open without a session") }
         // The session is kept: its initiator reconnects with a newer ticket, or is no longer admitted. Not all
         // connections are ended at once: if too many sessions wait for their initiators, the oldest are forgotten.

@@ -20,7 +20,7 @@ public protocol MessengerEnvironment: AnyObject {
     /// Calls the core's `timerFired` after a time. Timers are never cancelled; the core ignores those that it no longer
     /// needs.
     func setTimer(_ timer: MessengerTimer, milliseconds: Int)
-    /// Calls the core's `endTurn` when the present events have been handled.
+    /// Calls the core's `endTurn` when the current events have been handled.
     func scheduleTurnEnd()
     /// An unpredictable number.
     func random() -> UInt64
@@ -52,7 +52,7 @@ public struct OutgoingFrame {
     /// The bytes of the whole frame.
     public var byteCount: Int { FrameHeader.byteCount + payload.count }
 
-    /// Writes the frame into `bytes`, which has room for `byteCount`.
+    /// Writes the frame into `bytes`, which must hold `byteCount` bytes.
     public func encode(into bytes: UnsafeMutableRawBufferPointer) {
         header.encode(into: bytes)
         payload.copy(into: UnsafeMutableRawBufferPointer(rebasing: bytes[FrameHeader.byteCount...]))
@@ -61,7 +61,7 @@ public struct OutgoingFrame {
 
 /// A timer of a `MessengerCore`.
 public enum MessengerTimer: Hashable, Sendable {
-    /// The time for a connection's handshake is over.
+    /// A connection's handshake has timed out.
     case handshake(ConnectionID)
     /// A session that this side opened reconnects.
     case reconnect(SessionID, attempt: UInt64)

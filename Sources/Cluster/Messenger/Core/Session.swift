@@ -106,7 +106,7 @@ package struct Session {
         sent = max(sent, peerReceived)
         try acknowledge(peerReceived)
         sent = peerReceived
-        // The handshake has told the peer what was received.
+        // The handshake has already acknowledged everything received.
         _ = acknowledgement()
     }
 }

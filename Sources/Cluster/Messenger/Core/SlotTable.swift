@@ -46,6 +46,6 @@ package struct SlotTable<Element: AnyObject> {
         free.append(key.index)
     }
 
-    /// All elements, in the order of their places.
+    /// All elements, in slot order.
     package var all: [Element] { slots.compactMap { $0.element } }
 }

@@ -5,13 +5,13 @@ import NIOPosix
 import SecureTransport
 import Sockets
 
-/// One socket: what it brings goes to the core as it lies in the receive buffer; what the core writes is gathered, and sent from where
-/// it lies, or encrypted. Frames travel in one way only, from the first to the last.
+/// One socket. Incoming bytes go to the core straight from the receive buffer. Outgoing frames are gathered, then sent
+/// without copying, or encrypted. A connection's frames are either all encrypted or all plain.
 final class ConnectionHandler<Handler: MessengerHandler>: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
-    private enum Way {
+    private enum Mode {
         /// Still authenticating: no frames yet.
         case proof(AuthHandshake)
         case plain
@@ -19,7 +19,7 @@ final class ConnectionHandler<Handler: MessengerHandler>: ChannelInboundHandler,
     }
 
     let id: ConnectionID
-    private var way: Way
+    private var mode: Mode
     private let messenger: Messenger<Handler>
     private var context: ChannelHandlerContext?
     private var socket: DirectSocket?
@@ -33,7 +33,7 @@ final class ConnectionHandler<Handler: MessengerHandler>: ChannelInboundHandler,
     /// Frames begin at once, or after authentication.
     init(id: ConnectionID, after proof: AuthHandshake?, messenger: Messenger<Handler>) {
         self.id = id
-        way = proof.map { .proof($0) } ?? .plain
+        mode = proof.map { .proof($0) } ?? .plain
         self.messenger = messenger
     }
 
@@ -42,7 +42,7 @@ final class ConnectionHandler<Handler: MessengerHandler>: ChannelInboundHandler,
     func handlerAdded(context: ChannelHandlerContext) {
         self.context = context
         socket = DirectSocket(below: context)
-        // A channel that this side opened is active before it gets a handler, and does not say so again.
+        // A channel that this side opened is active before it gets a handler, and does not report that again.
         if context.channel.isActive { beginReading() }
     }
 
@@ -55,7 +55,7 @@ final class ConnectionHandler<Handler: MessengerHandler>: ChannelInboundHandler,
     /// Reads the bytes that have arrived, bypassing the channel. False leaves the event to the channel: the end of the
     /// stream, an error, authentication, or encryption.
     private func readDirectly() -> Bool {
-        guard !isClosing, case .plain = way, let socket else { return false }
+        guard !isClosing, case .plain = mode, let socket else { return false }
         let memory = messenger.receiveMemory
         let limit = socket.receivedBytes + MessengerLimits.receivedPerTurn
         for n in 0..<MessengerLimits.receivesPerTurn {
@@ -70,24 +70,24 @@ final class ConnectionHandler<Handler: MessengerHandler>: ChannelInboundHandler,
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        if case .proof(let proof) = way, proof.awaitsFirstWord, let guest = messenger.guest,
+        if case .proof(let proof) = mode, proof.awaitsFirstByte, let guest = messenger.guest,
             unwrapInboundIn(data).readableBytesView.first == guest.firstByte
         {
-            return giveAway(context, to: guest, data)
+            return handOver(context, to: guest, data)
         }
         unwrapInboundIn(data).withUnsafeReadableBytes { handleInput($0) }
-        guard !isClosing, case .plain = way, let socket else { return }
+        guard !isClosing, case .plain = mode, let socket else { return }
         messenger.moreArrives({ socket.receive(into: $0) }, id)
     }
 
-    /// The peer speaks another protocol: whoever knows that goes on with the channel.
-    private func giveAway(_ context: ChannelHandlerContext, to guest: ForeignProtocol, _ data: NIOAny) {
+    /// The peer speaks another protocol: hands the channel over to that protocol's handler.
+    private func handOver(_ context: ChannelHandlerContext, to guest: ForeignProtocol, _ data: NIOAny) {
         guard !isClosing else { return }
         isClosing = true
         // This handler and its context keep each other alive until then.
         socket?.stopReading()
         (socket, self.context) = (nil, nil)
-        messenger.givenAway(id)
+        messenger.handedOver(id)
         do { try guest.accept(context.channel) } catch { return context.close(promise: nil) }
         context.fireChannelRead(data)
         context.pipeline.syncOperations.removeHandler(context: context, promise: nil)
@@ -95,10 +95,10 @@ final class ConnectionHandler<Handler: MessengerHandler>: ChannelInboundHandler,
 
     private func handleInput(_ bytes: UnsafeRawBufferPointer) {
         guard !isClosing else { return }
-        switch way {
+        switch mode {
         case .plain: messenger.bytesArrived(bytes, id)
         case .encrypted(let session): decrypt(bytes, session)
-        case .proof(let proof): prove(bytes, proof)
+        case .proof(let proof): authenticate(bytes, proof)
         }
     }
 
@@ -111,31 +111,31 @@ final class ConnectionHandler<Handler: MessengerHandler>: ChannelInboundHandler,
                 messenger.moreArrives({ session.receive(into: $0) }, id)
             }
         } catch {
-            session.takeOutput(sendAsItIs)
+            session.takeOutput(sendRaw)
             fail(.violation("\(error)"))
         }
     }
 
-    private func prove(_ bytes: UnsafeRawBufferPointer, _ proof: AuthHandshake) {
+    private func authenticate(_ bytes: UnsafeRawBufferPointer, _ proof: AuthHandshake) {
         let outcome = proof.receive(bytes)
-        proof.takeOutput(sendAsItIs)
+        proof.takeOutput(sendRaw)
         switch outcome {
         case .pending: break
         case .failed(let why): fail(why)
         case .done(let peer, let session, let unread):
-            way = session.map { .encrypted($0) } ?? .plain
-            messenger.proofDone(id, peer)
+            mode = session.map { .encrypted($0) } ?? .plain
+            messenger.handshakeDone(id, peer)
             if unread > 0 { handleInput(UnsafeRawBufferPointer(rebasing: bytes.suffix(unread))) }
         }
     }
 
     /// Sends the first bytes of an initiator.
     func begin() {
-        if case .proof(let proof) = way { proof.takeOutput(sendAsItIs) }
+        if case .proof(let proof) = mode { proof.takeOutput(sendRaw) }
     }
 
     /// Sends bytes of the authentication, or encrypted ones.
-    private func sendAsItIs(_ bytes: UnsafeRawBufferPointer) {
+    private func sendRaw(_ bytes: UnsafeRawBufferPointer) {
         guard let context, let socket else { return }
         withUnsafeTemporaryAllocation(of: iovec.self, capacity: 1) { pieces in
             pieces.initializeElement(at: 0, to: iovec(bytes))
@@ -160,7 +160,7 @@ final class ConnectionHandler<Handler: MessengerHandler>: ChannelInboundHandler,
     }
 
     func channelInactive(context: ChannelHandlerContext) {
-        // The messenger has counted a connection that was given away.
+        // The messenger has already counted a connection that was handed over as closed.
         guard self.context != nil else { return }
         self.context = nil
         socket?.stopReading()
@@ -185,11 +185,11 @@ final class ConnectionHandler<Handler: MessengerHandler>: ChannelInboundHandler,
     /// Sends the collected frames.
     func flush() {
         guard !gathered.isEmpty, let context, let socket else { return }
-        switch way {
+        switch mode {
         case .plain: messenger.sender.send(gathered, to: socket, on: context)
         case .encrypted(let session):
             messenger.sender.encrypt(gathered, by: session)
-            session.takeOutput(sendAsItIs)
+            session.takeOutput(sendRaw)
         case .proof: preconditionFailure("frames before the peer has proven who it is")
         }
         gathered.removeAll(keepingCapacity: true)

@@ -43,7 +43,7 @@ public final class Messenger<Handler: MessengerHandler> {
     /// Passes a connection's bytes to the core. Created where the handler's type is known, so that the core behind it
     /// is specialized. Methods of a channel handler are looked up at run time, and never are.
     private(set) var bytesArrived: (UnsafeRawBufferPointer, ConnectionID) -> Void = { _, _ in }
-    /// Lets the core receive the rest of a long payload directly into its final place in memory.
+    /// Lets the core receive the rest of a long payload directly into its destination buffer.
     private(set) var moreArrives: ((UnsafeMutableRawBufferPointer) -> Int, ConnectionID) -> Void = { _, _ in }
 
     /// A messenger that listens nowhere and has no connections. It keeps `handler`, and itself, alive until `shutdown`.
@@ -220,7 +220,7 @@ public final class Messenger<Handler: MessengerHandler> {
             ?? (isLocal ? "this host" : "unknown")
         let id = isShutDown ? nil : core.accepted(from: text, isLocal: isLocal)
         guard let id else { throw MessengerError("too many connections") }
-        try add(channel, id, after: core.proofOfAccepted(isSameHost: SocketOptions.isSameHost(address)))
+        try add(channel, id, after: core.acceptorHandshake(isSameHost: SocketOptions.isSameHost(address)))
     }
 
     private func add(_ channel: any Channel, _ id: ConnectionID, after proof: AuthHandshake?) throws {
@@ -236,15 +236,15 @@ public final class Messenger<Handler: MessengerHandler> {
         return channel
     }
 
-    /// Authentication is complete, and frames may follow. The peer accepted the credential of this end as initiator, or
-    /// an accepted peer has proven its identity, or was let in without.
-    func proofDone(_ id: ConnectionID, _ peer: AuthenticatedPeer?) {
+    /// The handshake is complete, and frames may follow. Either the peer accepted this initiator's credential, or an
+    /// accepted peer has authenticated or was admitted without authentication.
+    func handshakeDone(_ id: ConnectionID, _ peer: AuthenticatedPeer?) {
         if core.isDialing(id) { return core.dialed(id, isProven: true) }
         if let peer { core.proved(id, peer) }
     }
 
-    /// Somebody else has the connection now.
-    func givenAway(_ id: ConnectionID) {
+    /// Another protocol's handler has taken over the connection.
+    func handedOver(_ id: ConnectionID) {
         channels[id.index] = nil
         core.disconnected(id, why: .closedByPeer)
         socketClosed()
@@ -370,18 +370,18 @@ extension Messenger: MessengerEnvironment {
     public func turnSent() { handler?.turnSent() }
 }
 
-/// A protocol that is told from ours by its first byte: its peers find a daemon where all others do.
+/// A protocol that shares a daemon's ports with ours, and is recognized by its first byte.
 public struct ForeignProtocol {
     let firstByte: UInt8
     let accept: (any Channel) throws -> Void
 
-    /// `accept` adds a handler to a channel on which such a peer has begun to speak, or throws when it cannot be served.
+    /// `accept` adds a handler to the channel of such a peer, or throws if the peer cannot be served.
     public init(firstByte: UInt8, accept: @escaping (any Channel) throws -> Void) {
         (self.firstByte, self.accept) = (firstByte, accept)
     }
 }
 
-/// Why a messenger cannot do what it was asked for; the text is one line and says what to do.
+/// Why a messenger operation failed. The text is one line and says what to do.
 public struct MessengerError: Error, Hashable, CustomStringConvertible {
     public let description: String
     /// Another process has the port.

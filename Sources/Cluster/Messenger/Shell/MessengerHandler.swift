@@ -20,7 +20,7 @@ public protocol MessengerHandler: AnyObject, SendableMetatype {
     /// may or may not have been received. The owner sends them again if they must arrive.
     func reset(_ session: SessionID)
     /// A session opened by a peer has ended, as with `reset`, and its id is invalid: its initiator closed it, was
-    /// replaced by a new run of its process, or did not reconnect in time. Not called for `Messenger.close`.
+    /// replaced by a new incarnation of its process, or did not reconnect in time. Not called for `Messenger.close`.
     func closed(_ session: SessionID)
     /// The session holds more unacknowledged messages than it should (`true`), or fewer than half of that again
     /// (`false`). If the owner continues to send, the session is given up at `MessengerLimits.overflowFactor` times
