@@ -6,7 +6,7 @@ import Protocol
 import Testing
 import Wire
 
-/// An owner that writes down what the client asks of it.
+/// An owner that records the client's calls.
 private final class Recorder: MonitorClientEnvironment {
     var client: MonitorClient<Recorder>!
     var connected: [Endpoint] = []
@@ -51,7 +51,7 @@ private final class Recorder: MonitorClientEnvironment {
         client.opened(other ?? session, peer: PeerIdentity(identity, address: "127.0.0.1:1"), resumed: resumed)
     }
 
-    /// The epochs of the subscriptions sent, and forgets them.
+    /// Returns the epochs of the subscriptions sent, and clears the sent messages.
     func subscriptions() -> [UInt32] {
         defer { sent = [] }
         return sent.compactMap { if case .subscribe(let have) = $0 { have.rawValue } else { nil } }
@@ -87,7 +87,7 @@ private final class Recorder: MonitorClientEnvironment {
         .maps(MapUpdate(cluster: cluster, full: full?.encoded, increments: Array(increments)))
     }
 
-    @Test func everyEpochIsToldOnceAndInOrder() {
+    @Test func everyEpochIsDeliveredOnceAndInOrder() {
         let (all, increments) = history(6)
         let owner = Recorder()
         owner.open()
@@ -117,7 +117,7 @@ private final class Recorder: MonitorClientEnvironment {
                 owner.client.received(maps(nil, [wrong.encoded]), from: owner.session)
             }
             #expect(owner.subscriptions() == [0] && owner.epochs.map(\.0) == [1])
-            // Asked once; what comes before the answer does not help.
+            // The client asks only once, and cannot use increments that arrive before the reply.
             owner.client.received(maps(nil, increments[2..<3]), from: owner.session)
             #expect(owner.subscriptions() == [])
             owner.client.received(maps(all[3], increments[3..<5]), from: owner.session)
@@ -125,8 +125,8 @@ private final class Recorder: MonitorClientEnvironment {
         }
     }
 
-    /// A session that was given up without an interruption reaches nobody until it is open again.
-    @Test func aSessionGivenUpIsNotReachable() {
+    /// A session that is reset without an interruption is unreachable until it opens again.
+    @Test func resetSessionIsUnreachable() {
         let owner = Recorder()
         owner.open()
         _ = owner.subscriptions()
@@ -136,7 +136,7 @@ private final class Recorder: MonitorClientEnvironment {
         #expect(owner.sent.isEmpty)
         owner.open()
         #expect(owner.client.isReachable && owner.subscriptions() == [0])
-        // One that does not come back is left.
+        // The client abandons a session that does not reopen.
         owner.client.reset(owner.session)
         owner.client.timerFired(owner.timers.last!)
         #expect(owner.connected.count == 2)
@@ -152,13 +152,13 @@ private final class Recorder: MonitorClientEnvironment {
         #expect(owner.connected.map(\.port) == [1, 2])
     }
 
-    @Test func theNextMonitorIsTriedAndAfterARoundComesAPause() {
+    @Test func monitorsAreTriedInOrderWithPauseBetweenRounds() {
         let owner = Recorder(monitors: 3)
         for _ in 0..<3 { owner.client.interrupted(owner.session, why: .connectionRefused) }
         #expect(owner.connected.map(\.port) == [1, 2, 3])
         owner.client.timerFired(owner.timers.last!)
         #expect(owner.connected.map(\.port) == [1, 2, 3, 1])
-        // One that says nothing at all is left after its time.
+        // The client abandons a silent monitor after the timeout.
         owner.client.timerFired(owner.timers.last!)
         #expect(owner.connected.map(\.port) == [1, 2, 3, 1, 2])
         let single = Recorder()
@@ -166,8 +166,8 @@ private final class Recorder: MonitorClientEnvironment {
         #expect(single.connected.count == 1 && single.closed.isEmpty)
     }
 
-    /// The host of one may be gone without a word, and connecting to it takes for ever.
-    @Test func othersAreTriedBesideOneThatIsSlow() {
+    /// A monitor's host may have disappeared silently, so that connecting to it hangs.
+    @Test func otherMonitorsAreTriedWhileOneIsSlow() {
         let owner = Recorder(monitors: 3, host: "192.0.2.1")
         #expect(owner.milliseconds == [200])
         for _ in 0..<2 { owner.client.timerFired(owner.timers.last!) }
@@ -178,15 +178,15 @@ private final class Recorder: MonitorClientEnvironment {
         owner.open(SessionID(2))
         #expect(
             owner.client.isReachable && owner.session == SessionID(2) && owner.closed == [SessionID(3), SessionID(1)])
-        // Once all had their time they are tried one after the other.
+        // After all attempts have timed out, the monitors are tried one at a time.
         let patient = Recorder(monitors: 2, host: "192.0.2.1")
         for _ in 0..<2 { patient.client.timerFired(patient.timers.last!) }
         #expect(patient.closed.count == 2 && patient.connected.map(\.port) == [1, 2, 1])
         #expect(patient.milliseconds == [200, 3000, 3000])
     }
 
-    /// Whoever waits for an answer has it within a second, also where the others are gone without a word.
-    @Test func whoHasNoQuorumSaysSoSoon() throws {
+    /// A waiting command gets a result within a second, even if the other monitors have disappeared silently.
+    @Test func missingQuorumIsReportedQuickly() throws {
         let owner = Recorder(monitors: 3, host: "192.0.2.1")
         let status = owner.client.command(words: ["status"], timeoutMilliseconds: 30_000)
         owner.open()
@@ -196,14 +196,14 @@ private final class Recorder: MonitorClientEnvironment {
         #expect(owner.connected.map(\.port) == [1, 2, 3])
         owner.client.timerFired(.quorum)
         #expect(owner.lacks == ["no quorum"] && owner.ended[status] != nil)
-        // Who has time hears of those who come back, and nobody is sent away then.
+        // A client that keeps waiting reaches a monitor that returns, and gets no further report.
         owner.open(SessionID(2))
         owner.client.received(.commandReply(CommandReply(number: 9, errno: 0, message: "")), from: owner.session)
         owner.client.timerFired(.quorum)
         #expect(owner.lacks.count == 1 && owner.client.isReachable)
     }
 
-    @Test func whoIsGivenOneMonitorLearnsAll() {
+    @Test func clientLearnsAllMonitorsFromMap() {
         var map = history(2).maps[0]
         map.monitors = (1...3).map {
             MonitorRecord(number: $0, name: "m\($0)", endpoint: Endpoint(host: "127.0.0.1", port: UInt16($0)))
@@ -215,8 +215,8 @@ private final class Recorder: MonitorClientEnvironment {
         #expect(owner.connected.map(\.port) == [1, 2, 3])
     }
 
-    /// The host of a monitor may be gone without a word; another one knows the maps.
-    @Test func aMonitorThatSaysNothingMoreIsLeft() {
+    /// A monitor's host may have disappeared silently. Another monitor has the maps.
+    @Test func silentMonitorIsAbandoned() {
         let owner = Recorder(monitors: 2)
         owner.open()
         for _ in 0..<2 {
@@ -227,14 +227,14 @@ private final class Recorder: MonitorClientEnvironment {
         }
         for _ in 0..<3 { owner.client.timerFired(owner.timers.last!) }
         #expect(owner.connected.count == 2 && owner.reachable == [true, false])
-        // One that is alone is waited for.
+        // With a single monitor, the client keeps waiting.
         let single = Recorder()
         single.open()
         #expect(single.timers.count == 1)
     }
 
-    /// Who waits for a monitor is told when none will ever answer, and not while one still may.
-    @Test func whatStaysRefusedIsToldAtOnce() {
+    /// The owner is notified when no monitor will ever answer, but not while one still might.
+    @Test func refusalByAllMonitorsIsReportedAtOnce() {
         let refusal = Interruption.handshakeRefused("of another cluster")
         let owner = Recorder(monitors: 2)
         owner.client.interrupted(owner.session, why: refusal)
@@ -249,8 +249,8 @@ private final class Recorder: MonitorClientEnvironment {
         #expect(lost.refusals.first?.contains("osd.1, not a monitor") == true)
     }
 
-    /// A session that is resumed has all that was sent before it was interrupted, and nothing that was asked since.
-    @Test func whatIsAskedDuringAnInterruptionIsSentAfterIt() {
+    /// A resumed session has everything that was sent before the interruption, but no command issued since.
+    @Test func commandsIssuedDuringInterruptionAreSentAfterIt() {
         let owner = Recorder()
         owner.open()
         let before = owner.client.command(words: ["status"])
@@ -263,7 +263,7 @@ private final class Recorder: MonitorClientEnvironment {
         owner.client.interrupted(owner.session, why: .timedOut)
         owner.open(resumed: true)
         #expect(owner.commands() == [])
-        // What was sent is lost with its session.
+        // A reset loses the commands that were sent.
         owner.client.reset(owner.session)
         owner.open()
         #expect(owner.commands() == [before] + meanwhile)

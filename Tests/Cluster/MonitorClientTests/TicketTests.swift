@@ -6,16 +6,16 @@ import Protocol
 import Testing
 import Wire
 
-/// How a client comes to its tickets.
+/// How a client obtains its tickets.
 @Suite struct TicketTests {
-    /// An owner that writes down what the client asks of it.
+    /// An owner that records the client's calls.
     private final class Owner: MonitorClientEnvironment {
         private(set) var client: MonitorClient<Owner>!
         private(set) var sent: [MonitorMessage] = []
         private(set) var timers: [(timer: MonitorClientTimer, milliseconds: Int)] = []
         private(set) var lines: [String] = []
         private(set) var kept: [String] = []
-        /// What the file has by now.
+        /// The current entry in the keyring file.
         var present: Keyring.Entry?
         let session = SessionID(1)
 
@@ -31,9 +31,9 @@ import Wire
             client.opened(session, peer: PeerIdentity(identity, address: "127.0.0.1:1"), resumed: false)
         }
 
-        /// How often tickets were asked for.
-        var questions: Int { sent.count { if case .wantTickets = $0 { true } else { false } } }
-        /// The timer that is to renew them.
+        /// The number of ticket requests.
+        var ticketRequests: Int { sent.count { if case .wantTickets = $0 { true } else { false } } }
+        /// The timer for ticket renewal.
         var renewal: (timer: MonitorClientTimer, milliseconds: Int)? {
             timers.last { if case .tickets = $0.timer { true } else { false } }
         }
@@ -65,47 +65,47 @@ import Wire
         let owner = Owner(gatekeeper)
         #expect(gatekeeper.credential(for: .monitor)?.label == Bytes("osd.3"))
         owner.open()
-        #expect(owner.questions == 1 && owner.renewal?.milliseconds == 30_000)
+        #expect(owner.ticketRequests == 1 && owner.renewal?.milliseconds == 30_000)
         let early = try #require(owner.renewal).timer
         owner.client.received(.tickets(grant), from: owner.session)
         #expect(gatekeeper.credential(for: .osd)?.label == Bytes("ticket"))
         #expect(owner.renewal?.milliseconds == 1_800_000)
-        // The timer for tickets that do not come has no meaning any more.
+        // The timeout of the answered request no longer has any effect.
         owner.client.timerFired(early)
-        #expect(owner.questions == 1)
+        #expect(owner.ticketRequests == 1)
         owner.client.timerFired(try #require(owner.renewal).timer)
-        #expect(owner.questions == 2)
+        #expect(owner.ticketRequests == 2)
     }
 
     /// OSDs of earlier releases would end the connection.
-    @Test func aTicketIsShownOnceItIsNeeded() throws {
+    @Test func ticketIsPresentedOnlyWhenRequired() throws {
         let gatekeeper = TicketGatekeeper(try entry())
         for isRequired in [false, true, false] {
-            var said = grant
-            said.isRequired = isRequired
-            try gatekeeper.adopt(said)
+            var issued = grant
+            issued.isRequired = isRequired
+            try gatekeeper.adopt(issued)
             #expect((gatekeeper.credential(for: .osd) != nil) == isRequired)
         }
     }
 
-    @Test func whoHasNoKeyAsksForNothing() {
+    @Test func clientWithoutKeyRequestsNoTickets() {
         let owner = Owner(TicketGatekeeper())
         owner.open()
-        #expect(owner.questions == 0 && owner.renewal == nil)
+        #expect(owner.ticketRequests == 0 && owner.renewal == nil)
     }
 
-    @Test func anOSDKeepsTheKeyThatItIsGiven() throws {
+    @Test func osdStoresKeyFromMonitor() throws {
         let gatekeeper = TicketGatekeeper()
         let owner = Owner(gatekeeper)
         owner.open()
         owner.client.received(.keyring(Self.text), from: owner.session)
         owner.client.received(.keyring(Self.text), from: owner.session)
-        #expect(owner.kept == [Self.text] && owner.questions == 1)
+        #expect(owner.kept == [Self.text] && owner.ticketRequests == 1)
         #expect(gatekeeper.credential(for: .monitor) != nil && gatekeeper.admitsUnproven)
     }
 
-    /// Otherwise it would not be let in with its next connection.
-    @Test func anOSDTakesAnotherKeyFromWhoKnowsItsOwn() throws {
+    /// Otherwise its next connection would be rejected.
+    @Test func osdAcceptsReplacementOfItsOwnKey() throws {
         let gatekeeper = TicketGatekeeper(try entry())
         let owner = Owner(gatekeeper)
         owner.open()
@@ -118,8 +118,8 @@ import Wire
         #expect(gatekeeper.credential(for: .monitor)?.secret == (try Keyring(other).entries.first?.secret))
     }
 
-    /// It was changed in its file, too.
-    @Test func aKeyThatIsRefusedIsReadAgain() throws {
+    /// The key may have been changed in its file too.
+    @Test func rejectedKeyIsReloaded() throws {
         let gatekeeper = TicketGatekeeper(try entry())
         let owner = Owner(gatekeeper, host: "192.0.2.1")
         owner.present = try entry()
@@ -132,9 +132,10 @@ import Wire
         #expect(owner.lines.last?.hasSuffix("There is another key of osd.3 by now") == true)
     }
 
-    /// Scripts name keyrings of other clusters, and one that needs no keys knows none. Other hosts are not even tried without a key.
+    /// Scripts may name keyrings of other clusters, and a cluster without authentication knows no keys. Other hosts are
+    /// never tried without a key.
     @Test(arguments: [Interruption.handshakeRefused("nobody without a key"), .forbidden("no key to show")])
-    func aKeyThatIsNotKnownIsNotShownAgainAtOnce(again: Interruption) throws {
+    func unknownKeyIsOmittedOnNextLocalAttempt(again: Interruption) throws {
         let gatekeeper = TicketGatekeeper(try entry())
         let owner = Owner(gatekeeper)
         owner.client.interrupted(owner.session, why: .handshakeRefused("another key"))
@@ -142,15 +143,15 @@ import Wire
         owner.client.interrupted(owner.session, why: again)
         #expect(gatekeeper.credential(for: .monitor) != nil)
         #expect(owner.lines == ["monitor at 127.0.0.1:1: another key"])
-        // On another host it is the key or nothing.
+        // The client always presents its key to another host.
         let shown = TicketGatekeeper(try entry())
         let far = Owner(shown, host: "192.0.2.1")
         far.client.interrupted(far.session, why: .handshakeRefused("another key"))
         #expect(shown.credential(for: .monitor) != nil && far.lines == ["monitor at 192.0.2.1:1: another key"])
     }
 
-    /// Whoever has the monitor's port while it is away would otherwise be taken for it.
-    @Test func whoNeedsAKeyGoesOnShowingIt() throws {
+    /// Otherwise any process that binds the port while the monitor is down could pose as the monitor.
+    @Test func requiredKeyIsAlwaysPresented() throws {
         let gatekeeper = TicketGatekeeper(try entry())
         let owner = Owner(gatekeeper)
         owner.open()
@@ -160,22 +161,22 @@ import Wire
         #expect(gatekeeper.credential(for: .monitor) != nil && !gatekeeper.admitsUnproven)
     }
 
-    /// Monitors of earlier releases close when they are shown a key, and end a session in which tickets are asked for.
-    @Test func aMonitorThatKnowsNoKeysIsShownNone() throws {
+    /// Monitors of earlier releases close the connection when they get a key, and end a session that requests tickets.
+    @Test func monitorWithoutKeySupportGetsNoKey() throws {
         let text = Self.text.replacing("osd.3", with: "client.admin")
         let gatekeeper = TicketGatekeeper(try Keyring(text).entries.first)
         let owner = Owner(gatekeeper)
         owner.client.interrupted(owner.session, why: .closedByPeer)
         #expect(gatekeeper.credential(for: .monitor) == nil)
-        // One that was only about to end does know keys.
+        // A monitor that closed only because it was shutting down does support keys.
         owner.client.interrupted(owner.session, why: .handshakeRefused("nobody without a key"))
         #expect(gatekeeper.credential(for: .monitor) != nil && owner.lines.isEmpty)
         owner.client.interrupted(owner.session, why: .closedByPeer)
         owner.open()
-        #expect(gatekeeper.credential(for: .monitor) == nil && owner.questions == 0)
+        #expect(gatekeeper.credential(for: .monitor) == nil && owner.ticketRequests == 0)
     }
 
-    @Test func whatCannotBeReadChangesNothing() throws {
+    @Test func undecodableGrantChangesNothing() throws {
         let gatekeeper = TicketGatekeeper(try entry())
         let owner = Owner(gatekeeper)
         owner.open()

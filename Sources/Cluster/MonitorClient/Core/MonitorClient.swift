@@ -13,14 +13,14 @@ import Wire
 public final class MonitorClient<Environment: MonitorClientEnvironment> {
     /// The newest map; nil before the first.
     public private(set) var map: OSDMap?
-    /// The session with the present monitor, connected or not; nil before `start` and after `stop`.
+    /// The session with the current monitor, connected or not; nil before `start` and after `stop`.
     public private(set) var session: SessionID?
     /// True while a monitor is connected.
     public private(set) var isReachable = false
     /// The cluster it belongs to; if it was not given, learned from the first map.
     public private(set) var cluster: UniqueID?
 
-    /// Has this end's credentials, and is told of new tickets here. Nil without authentication.
+    /// Holds this end's credentials, and receives new tickets from this client. Nil without authentication.
     private let gatekeeper: TicketGatekeeper?
     private unowned let owner: Environment
     /// The monitors that the map names, once there is a map, followed by those that it was given.
@@ -29,18 +29,18 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
     private var current = 0
     /// The last monitor that was tried.
     private var newest = 0
-    /// Monitors that were tried before the present one and may still answer: their addresses, by session.
+    /// Monitors that were tried before the current one and may still answer: their addresses, by session.
     private var slower: [SessionID: Endpoint] = [:]
-    /// True while the next monitor may be tried in parallel with the present one.
+    /// True while the next monitor may be tried in parallel with the current one.
     private var mayOverlap = false
     /// Attempts to reach a monitor so far; identifies their timers.
     private var attempt: UInt64 = 0
     /// Attempts since a monitor was last reached.
-    private var attemptsInVain = 0
-    /// Whether the present monitor is alive, watched only if there are others. Its host may be gone without any sign on
+    private var failedAttempts = 0
+    /// Whether the current monitor is alive, watched only if there are others. Its host may be gone without any sign on
     /// the connection.
-    private var life = Life.unwatched
-    private var lifeRound: UInt64 = 0
+    private var life = Liveness.unwatched
+    private var livenessRound: UInt64 = 0
     /// Consecutive monitors that failed.
     private var failures = 0
     /// Consecutive monitors that would refuse again if they were asked again.
@@ -62,15 +62,15 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
     private var isAwaitingFullMap = false
     private var commands: [UInt64: CommandRequest] = [:]
     /// Commands that have a time limit.
-    private var hasty: Set<UInt64> = []
+    private var timedCommands: Set<UInt64> = []
     private var lastCommand: UInt64 = 0
     /// The last command that was sent while a monitor was connected: later ones are in no session yet.
     private var lastSent: UInt64 = 0
 
-    private enum Life { case unwatched, isHeard, isQuiet, isAsked }
+    private enum Liveness { case unwatched, isHeard, isQuiet, isAsked }
 
     /// A client that knows the addresses of monitors (at least one), and perhaps a cluster, and a map from an earlier
-    /// run. It does not keep `environment` alive.
+    /// start. It does not keep `environment` alive.
     public init(
         monitors: [Endpoint], cluster: UniqueID?, map: OSDMap? = nil, gatekeeper: TicketGatekeeper? = nil,
         environment: Environment
@@ -121,11 +121,11 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
         lastCommand += 1
         let request = CommandRequest(number: lastCommand, words: words, arguments: arguments, input: input)
         commands[lastCommand] = request
-        if objection(to: request) != nil || commands.count > MonitorClientLimits.commands {
+        if rejectionReason(to: request) != nil || commands.count > MonitorClientLimits.commands {
             owner.setTimer(.command(lastCommand), milliseconds: 0)
         } else {
             if let timeoutMilliseconds {
-                hasty.insert(lastCommand)
+                timedCommands.insert(lastCommand)
                 owner.setTimer(.command(lastCommand), milliseconds: timeoutMilliseconds)
             }
             send(.command(request))
@@ -141,7 +141,7 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
     }
 
     /// Why a monitor would not even read the command; nil when it would.
-    private func objection(to request: CommandRequest) -> String? {
+    private func rejectionReason(to request: CommandRequest) -> String? {
         guard request.words.count <= MonitorLimits.words, request.arguments.count <= MonitorLimits.words else {
             return "a command has at most \(MonitorLimits.words) words and as many options"
         }
@@ -157,7 +157,7 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
 
     private func end(_ number: UInt64, _ result: Result<CommandReply, MonitorClientError>) {
         guard commands.removeValue(forKey: number) != nil else { return }
-        hasty.remove(number)
+        timedCommands.remove(number)
         owner.commandEnded(number, result)
     }
 
@@ -175,14 +175,14 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
         if lackOfQuorum == nil { failures = 0 }
         lastReport = ""
         isReachable = true
-        attemptsInVain = 0
+        failedAttempts = 0
         life = .unwatched
-        watchLife()
+        scheduleLivenessCheck()
         isAwaitingFullMap = map == nil
-        askForTickets()
+        requestTickets()
         owner.send(.subscribe(have: map?.epoch ?? .none), to: session)
         for number in commands.keys.sorted() where !resumed || number > lastSent {
-            guard let request = commands[number], objection(to: request) == nil else { continue }
+            guard let request = commands[number], rejectionReason(to: request) == nil else { continue }
             owner.send(.command(request), to: session)
         }
         lastSent = lastCommand
@@ -193,18 +193,18 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
         guard owns(session) else { return }
         turn(to: session)
         if why.isRefusal, let gatekeeper, let entry = owner.keyOfNow(), gatekeeper.adopt(entry) {
-            // The messenger reconnects by itself, and shows the new key.
+            // The messenger reconnects by itself, with the new key.
             return owner.report(
                 "monitor at \(monitors[current]): \(why). There is another key of \(entry.name) by now")
         }
         // Other hosts admit no client without a key.
         if !isReachable, monitors[current].isLoopback, let gatekeeper {
-            // Monitors of earlier releases know no keys, and close the connection without a reason when they are shown
+            // Monitors of earlier releases do not support keys, and close the connection without a reason when they get
             // one.
             let isSilent = why == .closedByPeer && gatekeeper.isClient
             if why.isRefusal || isSilent {
                 // The messenger reconnects by itself, and reaches the same monitor.
-                guard !gatekeeper.tryOtherwise() else {
+                guard !gatekeeper.tryWithoutKey() else {
                     keyRefusal = isSilent ? nil : "\(why)"
                     return
                 }
@@ -212,8 +212,8 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
                     if let keyRefusal {
                         return failed("monitor at \(monitors[current]): \(keyRefusal)", isFinal: true, isForKey: true)
                     }
-                    // The monitor knows keys, and did not refuse this one: it is shown again.
-                    if gatekeeper.hasKey, !gatekeeper.isInsisting { return }
+                    // The monitor supports keys and did not refuse this one, so it is presented again.
+                    if gatekeeper.hasKey, !gatekeeper.insistsOnKey { return }
                 }
             }
         }
@@ -246,7 +246,7 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
         case .settings(let settings): owner.settingsChanged(settings)
         case .noQuorum(let reason):
             if lackOfQuorum == nil {
-                owner.setTimer(.quorum, milliseconds: MonitorClientLimits.othersMilliseconds)
+                owner.setTimer(.quorum, milliseconds: MonitorClientLimits.quorumMilliseconds)
             }
             lackOfQuorum = reason
             failed("monitor at \(monitors[current]): \(reason)")
@@ -269,15 +269,15 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
         case .quorum:
             guard let lackOfQuorum else { return }
             isLackCertain = true
-            if !isReachable { endHasty(lackOfQuorum) }
-        case .life(let round): if round == lifeRound, isReachable { checkLife() }
+            if !isReachable { failTimedCommands(lackOfQuorum) }
+        case .life(let round): if round == livenessRound, isReachable { checkLiveness() }
         case .tickets(let round):
             // Without a monitor, the request goes to the next one that is found.
-            if round == ticketRound, isReachable { askForTickets() }
+            if round == ticketRound, isReachable { requestTickets() }
         case .command(let number):
             guard let request = commands[number] else { return }
             let words = request.words.prefix(4).map { $0.prefix(64) }.joined(separator: " ")
-            let why = objection(to: request).map { "the command is refused: \($0)" }
+            let why = rejectionReason(to: request).map { "the command is refused: \($0)" }
             end(
                 number,
                 .failure(
@@ -289,7 +289,7 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
 
     // MARK: Tickets
 
-    private func askForTickets() {
+    private func requestTickets() {
         guard gatekeeper?.wantsTickets == true else { return }
         send(.wantTickets)
         waitForTickets(seconds: MonitorClientLimits.ticketSeconds)
@@ -307,39 +307,39 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
         waitForTickets(seconds: max(1, Int(grant.renewal)))
     }
 
-    /// A key for this OSD. Once it is stored, the request for tickets tells the monitor.
+    /// Stores a key for this OSD. The following request for tickets confirms that to the monitor.
     private func keep(_ text: String) {
         guard let gatekeeper, let entry = (try? Keyring(text))?.entries.first, gatekeeper.takes(entry) else { return }
         guard owner.keep(keyring: text) else { return }
         gatekeeper.adopt(entry)
-        askForTickets()
+        requestTickets()
     }
 
     // MARK: Monitors
 
     private func attemptCurrent() {
         newest = current
-        attemptsInVain += 1
+        failedAttempts += 1
         session = owner.connect(toMonitor: monitors[current])
-        mayOverlap = attemptsInVain < monitors.count
+        mayOverlap = failedAttempts < monitors.count
         wait(
             milliseconds: !mayOverlap
                 ? MonitorClientLimits.attemptMilliseconds
                 : monitors[current].isLoopback
-                    ? MonitorClientLimits.localMilliseconds : MonitorClientLimits.besideMilliseconds)
+                    ? MonitorClientLimits.localMilliseconds : MonitorClientLimits.parallelMilliseconds)
     }
 
-    /// Gives the present monitor this much time.
+    /// Gives the current monitor this much time.
     private func wait(milliseconds: Int) {
         attempt += 1
         owner.setTimer(.attempt(attempt), milliseconds: milliseconds)
     }
 
-    /// A monitor that has responded becomes the present one.
+    /// A monitor that has responded becomes the current one.
     private func turn(to other: SessionID) {
-        guard let place = slower.removeValue(forKey: other), let session else { return }
+        guard let address = slower.removeValue(forKey: other), let session else { return }
         slower[session] = monitors[current]
-        (self.session, current) = (other, monitors.firstIndex(of: place) ?? current)
+        (self.session, current) = (other, monitors.firstIndex(of: address) ?? current)
     }
 
     private func leaveSlower() {
@@ -347,14 +347,14 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
         slower = [:]
     }
 
-    private func watchLife() {
+    private func scheduleLivenessCheck() {
         guard isReachable, life == .unwatched, monitors.count > 1 else { return }
         life = .isHeard
-        lifeRound += 1
-        owner.setTimer(.life(lifeRound), milliseconds: MonitorClientLimits.lifeMilliseconds)
+        livenessRound += 1
+        owner.setTimer(.life(livenessRound), milliseconds: MonitorClientLimits.probeMilliseconds)
     }
 
-    private func checkLife() {
+    private func checkLiveness() {
         switch life {
         case .unwatched: return
         case .isHeard: life = .isQuiet
@@ -364,22 +364,22 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
             send(.command(CommandRequest(number: 0, words: ["ping"])))
         case .isAsked: return failed("monitor at \(monitors[current]) says nothing any more")
         }
-        owner.setTimer(.life(lifeRound), milliseconds: MonitorClientLimits.lifeMilliseconds)
+        owner.setTimer(.life(livenessRound), milliseconds: MonitorClientLimits.probeMilliseconds)
     }
 
-    /// The present monitor is useless now. The next one is tried at once; after all of them have failed, there is a
+    /// The current monitor is useless now. The next one is tried at once; after all of them have failed, there is a
     /// pause. A single monitor is left to the messenger, which reconnects by itself.
     private func failed(_ reason: String, isFinal: Bool = false, isForKey: Bool = false) {
         let wasReachable = isReachable
         isReachable = false
         failures += 1
         if wasReachable { owner.monitorReachable(false) }
-        // The others get their time before this one is asked again.
-        if wasReachable, lackOfQuorum != nil { attemptsInVain = 1 }
+        // The other monitors get their timeouts before this one is tried again.
+        if wasReachable, lackOfQuorum != nil { failedAttempts = 1 }
         refusals = isFinal ? refusals + 1 : 0
         isKeyRefused = isForKey
         if refusals >= monitors.count { owner.refusedByAll(reason) }
-        if failures >= monitors.count || isLackCertain, let lackOfQuorum { endHasty(lackOfQuorum) }
+        if failures >= monitors.count || isLackCertain, let lackOfQuorum { failTimedCommands(lackOfQuorum) }
         // Last, because an owner that ends after a refusal reports it itself.
         if reason != lastReport {
             lastReport = reason
@@ -392,7 +392,7 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
             if monitors.count > 1 { owner.close(session) }
             mayOverlap = false
             wait(milliseconds: MonitorClientLimits.pauseMilliseconds)
-        } else if attemptsInVain >= monitors.count, let other = slower.keys.min() {
+        } else if failedAttempts >= monitors.count, let other = slower.keys.min() {
             // All monitors were tried, and this one may still answer.
             turn(to: other)
             slower[session] = nil
@@ -414,17 +414,17 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
     }
 
     /// Commands with a time limit fail at once, with this reason.
-    private func endHasty(_ reason: String) {
+    private func failTimedCommands(_ reason: String) {
         owner.noQuorum(reason)
-        for number in hasty.sorted() { end(number, .failure(MonitorClientError(reason))) }
+        for number in timedCommands.sorted() { end(number, .failure(MonitorClientError(reason))) }
     }
 
-    /// Continues with the monitors that a map names, beginning with the present one.
+    /// Continues with the monitors that a map names, beginning with the current one.
     private func learnMonitors(_ map: OSDMap) {
-        let told = map.monitors.map(\.endpoint)
-        guard !told.isEmpty else { return }
+        let announced = map.monitors.map(\.endpoint)
+        guard !announced.isEmpty else { return }
         let present = monitors[current]
-        monitors = told + given.filter { !told.contains($0) }
+        monitors = announced + given.filter { !announced.contains($0) }
         if let index = monitors.firstIndex(of: present) {
             current = index
         } else {
@@ -432,7 +432,7 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
             monitors.append(present)
         }
         newest = current
-        watchLife()
+        scheduleLivenessCheck()
     }
 
     // MARK: Maps
@@ -501,7 +501,7 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
         owner.send(.subscribe(have: .none), to: session)
     }
 
-    /// The present monitor is connected, but cannot be used.
+    /// The current monitor is connected, but cannot be used.
     private func leave(_ reason: String) {
         let line = "monitor at \(monitors[current]) \(reason)"
         // If there are other monitors, `failed` closes the session itself.

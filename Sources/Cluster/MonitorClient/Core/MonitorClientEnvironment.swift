@@ -34,9 +34,9 @@ public protocol MonitorClientEnvironment: AnyObject, SendableMetatype {
     func refusedByAll(_ reason: String)
     /// There are too few monitors for any to answer. Repeated while this is so.
     func noQuorum(_ reason: String)
-    /// Stores the keyring of this OSD for its next run. False when that is not possible.
+    /// Stores the keyring of this OSD for its next start. False when that is not possible.
     func keep(keyring: String) -> Bool
-    /// The key of this program that is in its file now; nil without one. Called when the present key is refused.
+    /// The key of this program that is in its file now; nil without one. Called when the current key is refused.
     func keyOfNow() -> Keyring.Entry?
     /// One line for the log: a monitor that cannot be used, and why.
     func report(_ line: String)
@@ -47,7 +47,7 @@ extension MonitorClientEnvironment {
     public func refusedByAll(_ reason: String) {}
     /// A program without a deadline waits for them.
     public func noQuorum(_ reason: String) {}
-    /// Clients get their keys from people.
+    /// Clients get their keys from administrators.
     public func keep(keyring: String) -> Bool { false }
     /// The key of a command does not change while it runs.
     public func keyOfNow() -> Keyring.Entry? { nil }
@@ -63,7 +63,7 @@ extension MonitorClientEnvironment {
 
 /// A timer of a `MonitorClient`.
 public enum MonitorClientTimer: Hashable, Sendable {
-    /// The time to find a monitor at the current address is over.
+    /// The attempt to reach a monitor at the current address has timed out.
     case attempt(UInt64)
     /// The other monitors had time to answer since one reported that it has no quorum.
     case quorum
@@ -71,7 +71,7 @@ public enum MonitorClientTimer: Hashable, Sendable {
     case life(UInt64)
     /// Tickets have to be renewed.
     case tickets(UInt64)
-    /// The time of a command is over.
+    /// A command has timed out.
     case command(UInt64)
 }
 

@@ -3,9 +3,9 @@ import Protocol
 import SecureTransport
 import Wire
 
-/// The gatekeeper of clients and OSDs. This end shows its own key to monitors, and to OSDs the ticket that a monitor
-/// gave it. An OSD opens the tickets of its peers with the keys that monitors give to OSDs. `MonitorClient` keeps all
-/// this up to date.
+/// The gatekeeper of clients and OSDs. This end authenticates to monitors with its own key, and to OSDs with a ticket
+/// from a monitor. An OSD opens the tickets of its peers with the keys that monitors give to OSDs. `MonitorClient`
+/// keeps all this up to date.
 ///
 /// It has no clock: a ticket is valid while its key is among those that a monitor last reported. While no monitor
 /// answers, nothing expires.
@@ -16,12 +16,12 @@ public final class TicketGatekeeper: Gatekeeper {
     private var isRequired: Bool
     /// False while this end tries to connect without its key.
     private var isShown = true
-    /// True once a monitor that knows the key has said that every peer needs one: a monitor that wants none afterwards
-    /// is an impostor.
-    private(set) var isInsisting = false
+    /// True once a monitor that knows the key has reported that every peer needs one. A monitor that wants none
+    /// afterwards is an impostor.
+    private(set) var insistsOnKey = false
 
-    /// A gatekeeper that shows this key; nil for an end without one. An end with a key assumes that keys are required,
-    /// until a monitor says otherwise.
+    /// A gatekeeper with this key, or without a key for nil. An end with a key assumes that keys are required, until a
+    /// monitor reports otherwise.
     public init(_ entry: Keyring.Entry? = nil) {
         own = entry.flatMap { Self.credential($0) }
         isRequired = own != nil
@@ -31,10 +31,10 @@ public final class TicketGatekeeper: Gatekeeper {
         entry.secret.map { Credential(label: Bytes(entry.name.text), secret: $0) }
     }
 
-    /// Whether this end has a key to show to monitors.
+    /// Whether this end has a key for monitors.
     public var hasKey: Bool { own != nil }
 
-    /// True for a client with a key. People gave it that key; an OSD gets its own from the monitor.
+    /// True for a client with a key. An administrator provided that key; an OSD gets its own from the monitor.
     var isClient: Bool { own.map { !String($0.label).hasPrefix("osd.") } ?? false }
 
     /// Whether to request tickets. A client whose key was not accepted would get none, and a monitor that knows no keys
@@ -43,20 +43,20 @@ public final class TicketGatekeeper: Gatekeeper {
 
     /// Makes the next connection to a monitor try without the key, unless the last one just did. A cluster on this host
     /// that needs no keys knows none either, and scripts may name keyrings of other clusters.
-    func tryOtherwise() -> Bool {
-        guard own != nil, !isInsisting else { return false }
+    func tryWithoutKey() -> Bool {
+        guard own != nil, !insistsOnKey else { return false }
         isShown.toggle()
         return !isShown
     }
 
-    /// Whether the present monitor may give this end the key: its first one, or a replacement for the one it has shown
-    /// there.
+    /// Whether the current monitor may give this end the key: its first one, or a replacement for the one that it
+    /// authenticated with.
     func takes(_ entry: Keyring.Entry) -> Bool {
         guard let own else { return true }
         return isShown && own.label == Bytes(entry.name.text) && own.secret != entry.secret
     }
 
-    /// Shows this key from now on. False when it is the same as before.
+    /// Uses this key from now on. False if it is unchanged.
     @discardableResult
     package func adopt(_ entry: Keyring.Entry) -> Bool {
         let new = Self.credential(entry)
@@ -65,7 +65,7 @@ public final class TicketGatekeeper: Gatekeeper {
         return true
     }
 
-    /// Replaces the present ticket and keys with those from a monitor. Refuses all of them if a part cannot be read.
+    /// Replaces the current ticket and keys with those from a monitor. Refuses all of them if a part cannot be read.
     package func adopt(_ grant: TicketGrant) throws(WireError) {
         let keys = grant.serviceKeys.isEmpty ? nil : try ServiceKeys(decoding: grant.serviceKeys)
         let secret = Secret(grant.secret.compacted())
@@ -73,7 +73,7 @@ public final class TicketGatekeeper: Gatekeeper {
         ticket = grant.label.isEmpty ? nil : secret.map { Credential(label: grant.label.compacted(), secret: $0) }
         self.keys = keys
         isRequired = grant.isRequired
-        isInsisting = isRequired && isShown && own != nil
+        insistsOnKey = isRequired && isShown && own != nil
     }
 
     // MARK: Gatekeeper
