@@ -1,16 +1,16 @@
-/// The cluster's answers when something was not done: errno values of Linux, so that cores need no system header.
+/// The cluster's error codes. They are Linux errno values, defined here so that cores need no system header.
 public enum Errno {
     /// Not allowed, even if the caller asks again.
     public static let notPermitted: Int32 = 1
     /// No such pool, object or image.
     public static let noEntry: Int32 = 2
-    /// ENOEXEC: nothing of the kind is there.
+    /// ENOEXEC: what is there is not of the expected kind.
     public static let notExecutable: Int32 = 8
-    /// EBADF: the id is another's.
+    /// EBADF: the id belongs to something else.
     public static let badDescriptor: Int32 = 9
     /// The data could not be read or stored.
     public static let inputOutput: Int32 = 5
-    /// Too much is waiting already.
+    /// Too many requests are waiting.
     public static let tryAgain: Int32 = 11
     /// No access with that key, or without one.
     public static let accessDenied: Int32 = 13
@@ -18,7 +18,7 @@ public enum Errno {
     public static let busy: Int32 = 16
     /// Exists already.
     public static let exists: Int32 = 17
-    /// Makes no sense.
+    /// Invalid argument.
     public static let invalid: Int32 = 22
     /// EFBIG: more than an object or a reply may have.
     public static let tooLarge: Int32 = 27
@@ -26,29 +26,29 @@ public enum Errno {
     public static let noSpace: Int32 = 28
     /// Read-only.
     public static let readOnly: Int32 = 30
-    /// EMLINK: other things refer to it.
+    /// EMLINK: it is still referenced.
     public static let tooManyLinks: Int32 = 31
-    /// Beyond a limit of numbers.
+    /// A number is out of range.
     public static let range: Int32 = 34
     /// The name has too many bytes.
     public static let nameTooLong: Int32 = 36
     /// ENOSYS: not known here.
     public static let notImplemented: Int32 = 38
-    /// There is something in it still.
+    /// Not empty.
     public static let notEmpty: Int32 = 39
     /// No attribute or lock of this name.
     public static let noData: Int32 = 61
-    /// Older than was asked for.
+    /// The object is older than the requested version.
     public static let overflow: Int32 = 75
-    /// Not built.
+    /// Not supported.
     public static let notSupported: Int32 = 95
     /// ERESTART: the writer's snapshots are older than the object's.
     package static let oldSnapshots: Int32 = 85
-    /// ENOBUFS: see `RequestDialect.waitsForSpace`. No client is told this.
+    /// ENOBUFS: see `RequestDialect.waitsForSpace`. Never sent to a client.
     package static let awaitsSpace: Int32 = 105
     /// No such watch.
     public static let notConnected: Int32 = 107
-    /// ESHUTDOWN: this run of the client is blocklisted.
+    /// ESHUTDOWN: this client instance is blocklisted.
     public static let blocklisted: Int32 = 108
     /// No answer in time.
     public static let timedOut: Int32 = 110

@@ -1,9 +1,9 @@
 import Protocol
 import Testing
 
-/// The table of what administrators set.
+/// The table of options that administrators set.
 @Suite struct DaemonOptionTests {
-    @Test func everyOptionTakesItsStandardValue() {
+    @Test func everyOptionAcceptsItsDefault() {
         #expect(Set(DaemonOption.all.map(\.name)).count == DaemonOption.all.count)
         for option in DaemonOption.all {
             #expect(option.takes(option.standard), "\(option.name)")
@@ -13,7 +13,7 @@ import Testing
         }
     }
 
-    @Test func optionsOfCephsClientsTakeTheirStandardValues() {
+    @Test func cephClientOptionsAcceptTheirDefaults() {
         for option in DaemonOption.ofCeph.values {
             #expect(option.takes(option.standard) && DaemonOption.named(option.name) == option, "\(option.name)")
         }
@@ -29,13 +29,13 @@ import Testing
         #expect(option.takes(text) == isTaken)
     }
 
-    @Test func whatIsOutOfRangeCountsAsNotSet() {
+    @Test func outOfRangeValueCountsAsUnset() {
         let settings = DaemonSettings(["osd_max_backfills": "1000", "osd_max_scrubs": "3"])
         #expect(settings.number(.fills) == 8 && settings.number(.scrubs) == 3 && settings.number(.recoveries) == 16)
     }
 
     @Test(arguments: [("10k", true), ("3G", true), ("99999999T", false), ("K", false), ("1.5M", false), ("7", true)])
-    func amountsMayEndInALetter(_ text: String, _ isTaken: Bool) throws {
+    func amountsAcceptSizeSuffixes(_ text: String, _ isTaken: Bool) throws {
         #expect(try #require(DaemonOption.named("rbd_qos_bps_limit")).takes(text) == isTaken)
     }
 }

@@ -11,7 +11,7 @@ import Wire
     let clone = ObjectID(pool: PoolID(3), hash: 7, name: ObjectName("rbd_data.1.0"), snap: SnapID(4))
     func v(_ counter: UInt64) -> Version { Version(epoch: Epoch(4), counter: counter) }
 
-    /// One of everything that can be said.
+    /// One sample of every message.
     var samples: [Message] {
         let entry = LogEntry(
             kind: .modify, object: object, version: v(2), prior: v(1), request: RequestID(client: 1, number: 2))
@@ -148,14 +148,14 @@ import Wire
         return reply
     }
 
-    /// Programs that know nothing of it get it only where they are told that all others do.
-    @Test func timesOfRequestsAreToldOfSlowOnesAlone() throws {
-        guard case .operationReply(let told) = try Message(decoding: Message.operationReply(slowReply).encoded.joined)
+    /// Older programs cannot decode the times, so they are sent only when all programs are known to support them.
+    @Test func requestTimesAreSentOnlyForSlowRequests() throws {
+        guard case .operationReply(let back) = try Message(decoding: Message.operationReply(slowReply).encoded.joined)
         else {
             Issue.record("it is another message")
             return
         }
-        #expect(told.times == slowReply.times)
+        #expect(back.times == slowReply.times)
         var quick = slowReply
         quick.times = RequestTimes()
         let (short, long) = (Message.operationReply(quick).encoded, Message.operationReply(slowReply).encoded)
@@ -188,8 +188,8 @@ import Wire
         return messages.map { .scrub($0) }
     }
 
-    /// What the reply, or the primary's word to the members, could not hold is refused when it is read.
-    @Test func requestsWhoseAnswerFitsNoMessageAreRefused() {
+    /// Decoding rejects a request whose reply, or whose message from the primary to the replicas, would be too large.
+    @Test func requestWithOversizedReplyIsRejected() {
         let half = Bytes(repeating: 1, count: 20 << 20)
         let long = Bytes(repeating: 1, count: StorageLimits.omapKey)
         let call = ObjectOperation.call(ClassCall("a", "b", input: .empty, changes: false))
@@ -211,15 +211,15 @@ import Wire
     }
 
     /// The largest objects of clones are read and written like those of other images.
-    @Test func aWholeObjectFitsBesideACall() {
+    @Test func wholeObjectAndClassCallFitInOneRequest() {
         let whole = Bytes(repeating: 1, count: StorageLimits.writeSize)
         let taking = BlockOwnership.take(0..<UInt64(whole.count))
         #expect(OperationRequest.excess(of: [taking, .write(offset: 0, data: whole)]) == nil)
         #expect(OperationRequest.excess(of: [BlockOwnership.get, .read(offset: 0, length: 32 << 20)]) == nil)
     }
 
-    /// They give what has any version.
-    @Test func onlyListingsAreAtNoSnapshot() throws {
+    /// Such a listing returns the objects that have any version.
+    @Test func onlyListingsAcceptSnapNone() throws {
         func received(_ step: ObjectOperation) throws -> Message {
             let request = OperationRequest(
                 id: RequestID(client: 1, number: 2), epoch: Epoch(4), group: group, object: object, steps: [step],
@@ -242,7 +242,7 @@ import Wire
         }
     }
 
-    /// What stands inside outputs of requests is decoded by clients: it is bounded like any message.
+    /// Clients decode the outputs of requests, so these are bounded like any message.
     @Test func damagedOutputsAreErrorsOrOtherOutputs() throws {
         let seed = ProcessInfo.processInfo.environment["NACRE_SEED"].flatMap { UInt64($0) } ?? 1
         var random = SplitMix(state: seed)
@@ -313,7 +313,7 @@ import Wire
         #expect(errors > 1000, "seed \(seed): damage hardly ever noticed")
     }
 
-    @Test func reversedHashOrderMakesGroupsRanges() {
+    @Test func reversedHashOrderMakesPGsContiguous() {
         for bits in [0, 1, 5, 32] {
             let seed: UInt32 = bits == 0 ? 0 : bits == 32 ? 0xdead_beef : 1
             let range = ObjectRange(pool: PoolID(1), seed: seed, bits: bits)

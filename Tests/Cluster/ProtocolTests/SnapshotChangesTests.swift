@@ -2,7 +2,7 @@ import Protocol
 import Testing
 import Wire
 
-/// What changed between two versions of an object, by what the versions know of each other.
+/// Computes the changes between two versions of an object from the recorded overlaps.
 @Suite struct SnapshotChangesTests {
     private func clone(_ id: UInt64, _ snaps: [UInt64], size: UInt64, _ overlap: [Range<UInt64>])
         -> ObjectSnapshots.Clone
@@ -10,7 +10,7 @@ import Wire
         ObjectSnapshots.Clone(id: SnapID(id), snaps: snaps.map { SnapID($0) }, size: size, overlap: overlap)
     }
 
-    @Test func whatIsTheSameThroughoutHasNotChanged() {
+    @Test func rangeSharedByAllVersionsIsUnchanged() {
         let object = ObjectSnapshots(
             sequence: SnapID(9),
             clones: [

@@ -38,13 +38,13 @@ extension DaemonOption {
         return option
     }
 
-    /// A stored value as Ceph's clients read it: they know no small letters for thousands.
+    /// A stored value in the form that Ceph's clients parse. They do not accept lowercase suffixes for thousands.
     package func valueForCeph(_ value: String) -> String {
         guard kind == .amount, let number = Self.amount(value) else { return value }
         return "\(number)"
     }
 
-    /// The options that earlier releases have stored, too.
+    /// The options that earlier releases also stored.
     private static let known: Set<String> = [
         "rbd_cache", "rbd_cache_max_dirty", "rbd_cache_policy", "rbd_cache_size", "rbd_cache_writethrough_until_flush",
         "rbd_concurrent_management_ops", "rbd_default_features", "rbd_default_format", "rbd_default_map_options",

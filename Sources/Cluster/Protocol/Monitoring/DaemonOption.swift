@@ -29,7 +29,6 @@ public struct DaemonOption: Hashable, Sendable {
         case text
     }
 
-    /// Its name.
     public let name: String
     /// Who uses it.
     public let owner: Owner
@@ -124,7 +123,7 @@ extension DaemonOption {
 
     // MARK: OSDs
 
-    /// How many groups are backfilled at a time.
+    /// How many PGs are backfilled at a time.
     public static let fills = DaemonOption(
         .osds, "osd_max_backfills", .number(1...256), standard: "8",
         "How many groups an OSD backfills at a time, and how many backfills it receives at a time.")
@@ -140,15 +139,15 @@ extension DaemonOption {
     public static let recoveryPause = DaemonOption(
         .osds, "osd_recovery_pause", .number(0...1000), standard: "7",
         "While clients are busy, recovery pauses after each part for this many times as long as the part took.")
-    /// How many groups are scrubbed at a time.
+    /// How many PGs are scrubbed at a time.
     public static let scrubs = DaemonOption(
         .osds, "osd_max_scrubs", .number(1...64), standard: "1",
         "How many groups an OSD scrubs at a time, and how many scrubs of other OSDs it takes part in.")
-    /// How often groups are scrubbed.
+    /// How often PGs are scrubbed.
     public static let scrubInterval = DaemonOption(
         .osds, "osd_scrub_min_interval", .seconds(10...longest), standard: "86400",
         "After how long a group is scrubbed again; up to half as much is added.")
-    /// How often groups are scrubbed deeply.
+    /// How often PGs are scrubbed deeply.
     public static let deepScrubInterval = DaemonOption(
         .osds, "osd_deep_scrub_interval", .seconds(10...longest), standard: "604800",
         "After how long a group is scrubbed deeply again; up to half as much is added.")
@@ -189,7 +188,7 @@ extension DaemonOption {
     public static let levelDelay = DaemonOption(
         .monitors, "mon_level_delay", .seconds(0...longest), standard: "86400",
         "How long you can go back to the older release after all daemons and clients were upgraded.")
-    /// How many copies of groups an OSD may get.
+    /// How many copies of PGs an OSD may get.
     public static let groupsPerOSD = DaemonOption(
         .monitors, "mon_max_pg_per_osd", .number(1...65536), standard: "1000",
         "A new pool, or a higher pg_num, is refused if OSDs would get more copies of groups than this.")

@@ -6,7 +6,6 @@ public struct DaemonSettings: Hashable, Sendable {
     /// The values as they were typed.
     public var values: [String: String]
 
-    /// Settings with these values.
     public init(_ values: [String: String] = [:]) { self.values = values }
 
     /// The value that is set; nil for none, and for one that this release does not accept.

@@ -1,16 +1,16 @@
 import Wire
 
-/// Why the disk of an OSD does not serve.
+/// Why an OSD's disk is out of service.
 public struct DiskFault: Hashable, Sendable {
     public enum Kind: String, Sendable {
         /// An operation has failed, and the OSD has stopped.
         case failed
-        /// An operation does not end. The OSD comes back when it does.
+        /// An operation hangs. The OSD comes back when it completes.
         case hangs
     }
 
     public var kind: Kind
-    /// For people.
+    /// A human-readable reason.
     public var cause: String
 
     /// Characters of a cause.
@@ -19,7 +19,7 @@ public struct DiskFault: Hashable, Sendable {
     /// A fault of this kind. A long cause is cut.
     public init(_ kind: Kind, _ cause: String) { (self.kind, self.cause) = (kind, String(cause.prefix(Self.limit))) }
 
-    /// Reads `text`; nil if it is none.
+    /// Parses `text`; nil if it is not in that form.
     public init?(text: String) {
         let words = text.split(separator: ": ", maxSplits: 1, omittingEmptySubsequences: false)
         guard words.count == 2, let kind = Kind(rawValue: String(words[0])) else { return nil }

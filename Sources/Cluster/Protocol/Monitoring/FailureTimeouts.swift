@@ -1,10 +1,9 @@
-/// When an OSD is marked down: the times for OSDs and monitors, in milliseconds of their monotonic clocks. OSDs use the
-/// first ones to watch each other, the monitors decide by the others.
+/// The timeouts for marking an OSD down, in milliseconds of monotonic clocks. OSDs use the first ones to watch each
+/// other, and monitors use the others.
 public struct FailureTimeouts: Hashable, Sendable {
-    /// Between two heartbeats of OSDs that share groups.
+    /// Between two heartbeats of OSDs that share PGs.
     public var heartbeat: UInt64 = 1000
-    /// How long the answer to a heartbeat lets the asking OSD serve reads: less than `silence`, more than a few
-    /// heartbeats.
+    /// How long a heartbeat reply lets the requesting OSD serve reads: less than `silence`, more than a few heartbeats.
     public var lease: UInt64 = 5000
     /// A peer that answers no heartbeat for this long is reported.
     public var silence: UInt64 = 6000
@@ -18,10 +17,10 @@ public struct FailureTimeouts: Hashable, Sendable {
     /// If one OSD has reported another for this long, and too few others do, one of the two is marked down. This is
     /// more than `grace`, after which OSDs are marked down that are silent to the monitor too.
     public var estrangement: UInt64 = 25_000
-    /// A monitor whose tick was late by this much was held up, perhaps together with the OSDs. That it heard nothing
-    /// then says nothing about them.
+    /// A monitor whose tick was this late was stalled, perhaps together with the OSDs. Their silence during that time
+    /// is no evidence of failure.
     public var heldUp: UInt64 = 2000
 
-    /// The times of production.
+    /// The production values.
     public init() {}
 }

@@ -1,7 +1,7 @@
 import Wire
 
-/// A gateway's report to the monitors, as the file of the command `gateway report`. Monitors of release 0.1 refuse that
-/// command, which changes nothing for the gateway.
+/// A gateway's report to the monitors, sent as the input file of the command `gateway report`. Monitors of release 0.1
+/// refuse that command, which does not affect the gateway.
 public struct GatewayReport: Hashable, Sendable {
     /// Its name: its host, and where it listens if there may be several on that host.
     public var name: String
@@ -16,29 +16,29 @@ public struct GatewayReport: Hashable, Sendable {
     public var takeovers: [Takeover] = []
     /// True for a gateway that is stopping, so that it is not reported as missing.
     public var isLeaving = false
-    /// True for a gateway that asks what Ceph's clients do with images (`osd images`). Those of earlier releases do not.
+    /// True for a gateway that queries how Ceph's clients use images (`osd images`). Gateways of earlier releases do
+    /// not.
     public var followsCephClients = true
-    /// What is done with the images that clients use: the busiest.
+    /// The load on the busiest images.
     public private(set) var loads: [Load] = []
 
-    /// What is done with an image, over the last seconds.
+    /// The load on an image over the last seconds.
     public struct Load: Hashable, Sendable {
-        /// Its name.
         public var image: String
-        /// Requests in a second, and the microseconds that each took.
+        /// Requests per second, and their latency in microseconds.
         public var writes: UInt32 = 0
         public var reads: UInt32 = 0
         public var writeTime: UInt32 = 0
         public var readTime: UInt32 = 0
-        /// Microseconds of the slowest request in the last minutes, and where most of that went.
+        /// The latency of the slowest request in the last minutes, in microseconds, and its main cause.
         public var slowest: UInt32 = 0
         public var cause = ""
 
-        /// One with which nothing is done.
+        /// An idle image.
         public init(image: String) { self.image = image }
     }
 
-    /// Says what is done with images.
+    /// Sets the loads, keeping only the busiest images.
     public mutating func bear(_ loads: [Load]) {
         let busiest = loads.sorted {
             ($1.writes &+ $1.reads, $0.image) < ($0.writes &+ $0.reads, $1.image)
@@ -48,9 +48,8 @@ public struct GatewayReport: Hashable, Sendable {
 
     /// An image that clients use.
     public struct Export: Hashable, Sendable {
-        /// Its name.
         public var image: String
-        /// The clients that use it, in words that people recognise: only the first ones.
+        /// Readable names of the clients that use it: only the first ones.
         public var clients: [String]
         /// How many there are.
         public var clientCount: UInt32
@@ -65,12 +64,10 @@ public struct GatewayReport: Hashable, Sendable {
 
     /// An image that has a new writer.
     public struct Takeover: Hashable, Sendable {
-        /// Its name.
         public var image: String
         /// The previous writer.
         public var former: String
 
-        /// A takeover with these values.
         public init(image: String, former: String) { (self.image, self.former) = (image, former) }
     }
 
@@ -86,7 +83,6 @@ public struct GatewayReport: Hashable, Sendable {
         (self.name, self.addresses) = (name, Array(addresses.prefix(MonitorLimits.gatewayAddresses)))
     }
 
-    /// Reads what `encoded` wrote.
     public init(decoding bytes: Bytes) throws(WireError) {
         var reader = ByteReader(bytes)
         self = try reader.versioned("report of a gateway", supported: 1) { r, version throws(WireError) in
@@ -123,10 +119,9 @@ public struct GatewayReport: Hashable, Sendable {
         }
     }
 
-    /// The report as bytes.
     public var encoded: Bytes {
         .encoding { writer in
-            // Monitors that know version 1 pass over what is new.
+            // Monitors that only know version 1 skip the new fields.
             writer.versioned(followsCephClients ? 3 : 2) { w in
                 w.writeString(name)
                 w.writeArray(addresses) { $0.writeString($1) }

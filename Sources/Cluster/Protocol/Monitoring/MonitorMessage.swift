@@ -17,11 +17,11 @@ public enum MonitorMessage: Sendable {
     case failure(OSDFailure)
     /// OSD → monitor: the peer that was reported answers again.
     case failureWithdrawn(OSDFailure)
-    /// OSD → monitor: this run of me is alive in this epoch. Its groups wait for a map that says so (`up_thru`) before
-    /// they serve. Before its boot, an OSD names the newest epoch that its disk knows, if this run has not received
-    /// that map yet.
+    /// OSD → monitor: this incarnation is alive in this epoch. Its PGs do not serve until a map records that
+    /// (`up_thru`). Before its boot, an OSD sends the newest epoch that its disk knows, if this incarnation has not
+    /// received that map yet.
     case alive(OSDID, incarnation: UInt64, epoch: Epoch)
-    /// OSD → monitor: these OSDs are to serve groups that this run of me leads (none: the up set again).
+    /// OSD → monitor: use these acting sets for PGs whose primary is this incarnation (empty: the up set again).
     case acting(OSDID, incarnation: UInt64, [ActingRequest])
     /// OSD → monitor, every few seconds: I am alive, with these statistics.
     case statistics(OSDStatistics)
@@ -90,14 +90,15 @@ public struct OSDBoot: Hashable, Sendable {
     public var id: OSDID
     /// The disk's identity; the monitor refuses a number that belongs to another disk.
     public var uuid: UniqueID
-    /// This run of the daemon.
     public var incarnation: UInt64
     public var endpoint: Endpoint
     /// Where peers reach it, if that is another address. Monitors that do not know this field refuse the boot.
     public var clusterEndpoint: Endpoint?
-    /// The newest epoch that an earlier run of this OSD was told. Only sent if all monitors read the second level.
+    /// The newest epoch that an earlier incarnation of this OSD received. Only sent if all monitors read the second
+    /// level.
     public var known: KnownEpoch?
-    /// The newest record in the journal of its store, which says how old that is; only with `known`, and 0 where it is not said.
+    /// The newest record in its store's journal, which shows how old the store is. Only sent with `known`; 0 if not
+    /// sent.
     public var journalEnd: UInt64 = 0
 
     public init(
@@ -135,14 +136,12 @@ public struct OSDBoot: Hashable, Sendable {
     }
 }
 
-/// The OSDs that a group's primary wants to serve it; see `MonitorMessage.acting`.
+/// The OSDs that a PG's primary wants to serve it; see `MonitorMessage.acting`.
 public struct ActingRequest: Hashable, Sendable {
-    /// Which group.
     public var group: PGID
     /// The acting set, primary first; empty for the up set.
     public var osds: [OSDID]
 
-    /// A request with these values.
     public init(group: PGID, osds: [OSDID]) {
         self.group = group
         self.osds = osds
@@ -159,7 +158,7 @@ public struct ActingRequest: Hashable, Sendable {
     }
 }
 
-/// What an OSD tells the monitor about itself and the groups it leads.
+/// An OSD's report to the monitor about itself and the PGs whose primary it is.
 public struct OSDStatistics: Sendable {
     public var id: OSDID
     public var incarnation: UInt64
@@ -168,9 +167,9 @@ public struct OSDStatistics: Sendable {
     public var capacity: UInt64
     public var used: UInt64
     public var groups: [PGStatistics]
-    /// True when these are all groups that it leads; false when the others have not changed.
+    /// True when these are all PGs that it leads; false when the others have not changed.
     public var isWhole = true
-    /// Copies of objects that groups of this run have recovered, and their bytes.
+    /// Copies of objects that PGs of this incarnation have recovered, and their bytes.
     public var recoveredObjects: UInt64 = 0
     public var recoveredBytes: UInt64 = 0
     /// Peers that answer heartbeats late, the slowest first.
@@ -201,18 +200,18 @@ public struct OSDStatistics: Sendable {
     /// How long clients' requests took since the OSD started; monitors of earlier releases skip it.
     public var reads = OperationTimes()
     public var writes = OperationTimes()
-    /// The newest record in the journal of its store that is on disk; 0 where it is not said.
+    /// The newest durable record in its store's journal; 0 if not sent.
     public var journalEnd: UInt64 = 0
-    /// What Ceph's clients do with images, for other clients (`ImageUseReport`); empty where the OSD does not know, since it
-    /// lets none in or is of an earlier release. Monitors of earlier releases skip it.
+    /// How Ceph's clients use images, for other clients (`ImageUseReport`). Empty if the OSD admits no Ceph clients or
+    /// is of an earlier release. Monitors of earlier releases skip it.
     public var images = Bytes.empty
-    /// The time of day on its machine, in seconds since 1970; 0 where it is not said.
+    /// The time of day on its machine, in seconds since 1970; 0 if not sent.
     public var wallSeconds: UInt64 = 0
-    /// Damaged copies on its disk that were found in this run, and are replaced from other OSDs.
+    /// Damaged copies on its disk that this incarnation has found, and that are replaced from other OSDs.
     public var repairs: UInt64 = 0
-    /// With a fault, the message says nothing else and is no sign of life. It is sent from the third level on.
+    /// With a fault, the rest of the message is meaningless, and it is no sign of life. Sent from the third level on.
     public var diskFault: DiskFault?
-    /// How far its store is converted to the newest format; nil where it is not said.
+    /// How far its store is converted to the newest format; nil if not sent.
     public var conversion: ConversionState?
 
     /// The traffic of clients in a pool.
@@ -431,7 +430,7 @@ public enum MonitorLimits {
     public static let slowWrites = 32
     /// Pools whose traffic one OSD reports.
     public static let pools = MapLimits.pools
-    /// Bytes of what one OSD says about images that Ceph's clients use.
+    /// Bytes of one OSD's report on the images that Ceph's clients use.
     public static let images = 1 << 20
     /// Options that can be set for one daemon.
     public static let settings = 1024
@@ -443,9 +442,10 @@ public enum MonitorLimits {
     public static let gatewayExports = 256
     public static let gatewayClients = 8
     public static let gatewayTakeovers = 64
-    /// Images of which it says what is done with them, the busiest.
+    /// Images whose load a gateway reports: the busiest.
     public static let gatewayLoads = 64
-    /// Runs of trimmed snapshots that an OSD names of each group, the oldest: those of all its groups fit a message.
+    /// Ranges of trimmed snapshots that an OSD reports for each PG: the oldest. The ranges of all its PGs fit
+    /// into one message.
     public static let trimmedRuns = 256
     public static let words = 64
     public static let word = 4096

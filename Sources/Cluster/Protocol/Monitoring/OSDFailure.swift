@@ -2,7 +2,7 @@ import Wire
 
 /// An OSD's report that another one is gone, or (in `failureWithdrawn`) that it is not gone after all.
 public struct OSDFailure: Hashable, Sendable {
-    /// Why the reporter thinks so.
+    /// The reporter's reason.
     public enum Evidence: Hashable, Sendable {
         /// The process no longer exists: its endpoint refuses connections. This proves that the OSD is down.
         case refused
@@ -15,12 +15,10 @@ public struct OSDFailure: Hashable, Sendable {
     public var reporter: OSDID
     /// The OSD that is gone.
     public var target: OSDID
-    /// The run of the target that was lost. The report does not apply to a later run.
+    /// The incarnation of the target that was lost. The report does not apply to a later one.
     public var incarnation: UInt64
-    /// Why.
     public var evidence: Evidence
 
-    /// A report with these values.
     public init(reporter: OSDID, target: OSDID, incarnation: UInt64, evidence: Evidence = .refused) {
         self.reporter = reporter
         self.target = target
@@ -28,7 +26,6 @@ public struct OSDFailure: Hashable, Sendable {
         self.evidence = evidence
     }
 
-    /// Decodes what `encode` wrote.
     public init(from reader: inout ByteReader) throws(WireError) {
         reporter = OSDID(try reader.readI32())
         target = OSDID(try reader.readI32())
@@ -37,7 +34,6 @@ public struct OSDFailure: Hashable, Sendable {
         evidence = silence == 0 ? .refused : .silent(milliseconds: silence)
     }
 
-    /// The report as bytes.
     public func encode(into writer: inout ByteWriter) {
         writer.writeI32(reporter.rawValue)
         writer.writeI32(target.rawValue)

@@ -5,11 +5,11 @@ import Wire
 public struct OSDPerformance: Hashable, Sendable {
     /// Milliseconds until a write was safe on its disk in the last seconds; 0 without writes.
     public var commitMilliseconds: UInt32 = 0
-    /// For what percentage of the last seconds its process stood still.
+    /// For what percentage of the last seconds its process was stalled.
     public var standstill: UInt8 = 0
-    /// The traffic of clients in its groups since it started.
+    /// The traffic of clients in its PGs since it started.
     public var traffic = ClientTraffic()
-    /// The oldest slow write of each group that has any.
+    /// The oldest slow write of each PG that has any.
     public var slowWrites: [SlowWrite] = []
 
     /// Requests of clients and their bytes.
@@ -19,10 +19,8 @@ public struct OSDPerformance: Hashable, Sendable {
         public var writes: UInt64 = 0
         public var writtenBytes: UInt64 = 0
 
-        /// Nothing.
         public init() {}
 
-        /// Adds what was done elsewhere.
         public mutating func add(_ other: ClientTraffic) {
             reads &+= other.reads
             readBytes &+= other.readBytes
@@ -42,14 +40,13 @@ public struct OSDPerformance: Hashable, Sendable {
 
     /// A slow write, and why it is slow.
     public struct SlowWrite: Hashable, Sendable {
-        /// Its group.
+        /// Its PG.
         public var group: PGID
         /// How long it has waited.
         public var seconds: UInt32
         /// The members that do not have it on disk.
         public var waitingFor: [OSDID]
 
-        /// A write with these values.
         public init(group: PGID, seconds: UInt32, waitingFor: [OSDID]) {
             (self.group, self.seconds, self.waitingFor) = (group, seconds, waitingFor)
         }

@@ -2,8 +2,7 @@ import Wire
 
 /// How long requests of one kind took, as counters that only grow.
 public struct OperationTimes: Hashable, Sendable {
-    /// The upper ends of the histogram's buckets, in microseconds. What takes longer than the last is in a bucket of
-    /// its own.
+    /// The upper bounds of the histogram's buckets, in microseconds. Longer requests go into one further bucket.
     public static let edges: [UInt64] = [
         100, 250, 500, 1000, 2500, 5000, 10_000, 25_000, 50_000, 100_000, 250_000, 1_000_000, 5_000_000,
     ]
@@ -29,9 +28,9 @@ public struct OperationTimes: Hashable, Sendable {
 
     init(from reader: inout ByteReader) throws(WireError) {
         sum = try reader.readU64()
-        let told = try reader.readArray(atMost: MonitorLimits.word) { r throws(WireError) in try r.readU64() }
+        let decoded = try reader.readArray(atMost: MonitorLimits.word) { r throws(WireError) in try r.readU64() }
         // Another release may use other buckets.
-        if told.count == counts.count { counts = told }
+        if decoded.count == counts.count { counts = decoded }
     }
 
     func encode(into writer: inout ByteWriter) {

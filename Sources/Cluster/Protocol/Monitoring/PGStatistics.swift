@@ -3,7 +3,7 @@ import Wire
 
 /// The state of a placement group, as its primary sees it.
 public struct PGStatistics: Hashable, Sendable {
-    /// The states that administrators know; a group is in several at once.
+    /// The states that administrators know; a PG is in several at once.
     public struct State: OptionSet, Hashable, Sendable {
         /// The bits, as on the wire.
         public let rawValue: UInt32
@@ -29,7 +29,7 @@ public struct PGStatistics: Hashable, Sendable {
         public static let remapped = State(rawValue: 1 << 7)
         /// Finding out what the members have.
         public static let peering = State(rawValue: 1 << 8)
-        /// Waits for its turn to backfill a member.
+        /// Waits for a reservation to backfill a member.
         public static let backfillWait = State(rawValue: 1 << 9)
         /// A member is being backfilled.
         public static let backfilling = State(rawValue: 1 << 10)
@@ -62,10 +62,10 @@ public struct PGStatistics: Hashable, Sendable {
         /// Bad copies are being replaced.
         public static let repair = State(rawValue: 1 << 23)
 
-        /// The state of a healthy group.
+        /// The state of a healthy PG.
         public static let activeClean: State = [.active, .clean]
 
-        /// True of a healthy group, also while it is scrubbed.
+        /// True of a healthy PG, also while it is scrubbed.
         public var isActiveClean: Bool { subtracting([.scrubbing, .deep]) == .activeClean }
 
         /// All states that have a name, in the order of `text`.
@@ -89,15 +89,14 @@ public struct PGStatistics: Hashable, Sendable {
         }
     }
 
-    /// Which group.
     public var group: PGID
     /// Its state.
     public var state: State
-    /// The OSDs that the group waits for.
+    /// The OSDs that the PG waits for.
     public var waitingFor: [OSDID]
     /// Its newest write.
     public var lastUpdate: Version
-    /// Snapshots that the pool is trimming, and of which the group has nothing left: the oldest
+    /// Snapshots that the pool is trimming, and of which the PG has nothing left: the oldest
     /// `MonitorLimits.trimmedRuns` runs.
     public var trimmed: SnapIntervals
 
@@ -130,11 +129,9 @@ public struct PGStatistics: Hashable, Sendable {
         /// Objects of which no reachable OSD has the newest version.
         public var unfound: UInt64 = 0
 
-        /// Nothing.
         public init() {}
     }
 
-    /// Statistics with these values.
     public init(
         group: PGID, state: State, waitingFor: [OSDID], lastUpdate: Version, trimmed: SnapIntervals = SnapIntervals()
     ) {
@@ -145,7 +142,6 @@ public struct PGStatistics: Hashable, Sendable {
         self.lastUpdate = lastUpdate
     }
 
-    /// Decodes what `encode` wrote.
     public init(from reader: inout ByteReader) throws(WireError) {
         group = try PGID(from: &reader)
         state = State(rawValue: try reader.readU32())
@@ -165,7 +161,6 @@ public struct PGStatistics: Hashable, Sendable {
         trimmed = try SnapIntervals(from: &reader)
     }
 
-    /// The statistics as bytes.
     public func encode(into writer: inout ByteWriter) {
         group.encode(into: &writer)
         writer.writeU32(state.rawValue)

@@ -1,6 +1,6 @@
 import Wire
 
-/// How far the schedules of a pool are, as the file of the command `schedule report`.
+/// The progress of a pool's schedules, sent as the input file of the command `schedule report`.
 package struct ScheduleReport: Hashable, Sendable {
     package static let words = ["schedule", "report"]
 
@@ -8,11 +8,11 @@ package struct ScheduleReport: Hashable, Sendable {
 
     package struct State: Hashable, Sendable {
         package var kind: Kind
-        /// What it is for, as people name it.
+        /// The readable name of what the schedule applies to.
         package var name: String
-        /// The moment of the last complete run, in seconds since 1970; 0 before the first.
+        /// The time of the last complete run, in seconds since 1970; 0 before the first.
         package var done: UInt64
-        /// The oldest moment whose run is not complete.
+        /// The oldest scheduled time whose run is not complete.
         package var due: UInt64
         /// Why the last try failed; empty if it did not.
         package var problem: String

@@ -1,6 +1,6 @@
 import Wire
 
-/// Where an OSD has its store, for people who look for a disk.
+/// Where an OSD's store is, so that administrators can find the disk.
 public struct StoreLocation: Hashable, Sendable {
     /// The directory on its machine.
     public var directory: String
@@ -10,7 +10,6 @@ public struct StoreLocation: Hashable, Sendable {
     /// The longest name of either, in bytes. Longer ones are not sent.
     public static let limit = 1024
 
-    /// A place with these names.
     public init(directory: String, device: String) { (self.directory, self.device) = (directory, device) }
 
     init(from reader: inout ByteReader) throws(WireError) {

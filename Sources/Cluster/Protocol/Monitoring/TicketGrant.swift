@@ -1,9 +1,9 @@
 import Wire
 
-/// A monitor's answer to a request for tickets: how the receiver proves its identity to OSDs and, if it is an OSD, how
-/// others prove theirs to it. The values behind the bytes are those of `Authentication`.
+/// A monitor's answer to a request for tickets. It lets the receiver authenticate to OSDs and, if it is an OSD,
+/// authenticate its peers. The module `Authentication` defines the contents of the bytes.
 public struct TicketGrant: Hashable, Sendable {
-    /// True once everyone must prove their identity.
+    /// True once every peer must authenticate.
     public var isRequired: Bool
     /// A sealed ticket for OSDs; empty for a receiver that has no key.
     public var label: Bytes
@@ -14,7 +14,6 @@ public struct TicketGrant: Hashable, Sendable {
     /// Seconds after which to ask again.
     public var renewal: UInt32
 
-    /// A grant with these values.
     public init(isRequired: Bool, label: Bytes, secret: Bytes, serviceKeys: Bytes, renewal: UInt32) {
         self.isRequired = isRequired
         self.label = label

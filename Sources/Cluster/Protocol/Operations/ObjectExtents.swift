@@ -42,7 +42,6 @@ public enum ObjectExtents {
         }
     }
 
-    /// Decodes what `encode` gave.
     public static func decode(_ output: Bytes) throws(WireError) -> [Range<UInt64>] {
         var reader = ByteReader(output)
         var end: UInt64 = 0

@@ -2,36 +2,36 @@ import ClusterMap
 import Storage
 import Wire
 
-/// Where a listing of a pool is: pools are gone through in the order of storage, whatever groups there are meanwhile. So a group
-/// that is split or merged on the way leaves nothing out.
+/// The cursor of a pool listing. Pools are listed in storage order, independently of their PGs, so a split or merge
+/// during the listing skips nothing.
 public struct ListingPosition: Hashable, Sendable {
-    /// The objects of this reversed hash and of greater ones are to come.
+    /// The listing continues with the objects of this reversed hash and greater ones.
     public var reversedHash: UInt32
     /// Of these, the objects after this one.
     public var after: ObjectID?
 
-    /// The first object of a reversed hash.
+    /// The position of the first object with a reversed hash.
     public init(_ reversedHash: UInt32) { self.reversedHash = reversedHash }
 
-    /// What comes after an object.
+    /// The position after an object.
     public init(after object: ObjectID) {
         reversedHash = object.reversedHash
         after = object
     }
 
-    /// The group that has the objects of the position, of so many.
+    /// The seed of the PG that contains the position, in a pool of `count` PGs.
     public func seed(of count: UInt32) -> UInt32 { Pool.stableModulo(reversedHash.bitReversed, count) }
 
-    /// The request to that group for what comes next.
+    /// The step that asks that PG for the next objects.
     public func step(_ seed: UInt32, of count: UInt32, in pool: PoolID, prefix: Bytes, limit: UInt32) -> ObjectOperation
     {
         step(in: PGID(pool: pool, seed: seed), prefix: prefix, limit: limit)
     }
 
-    /// The same to the group that has the objects of the position.
+    /// The same, given the PG that contains the position.
     public func step(in group: PGID, prefix: Bytes, limit: UInt32) -> ObjectOperation {
         var after = after
-        // The seed has the lowest hash of the group.
+        // The seed has the lowest hash of the PG.
         if after == nil, group.seed.bitReversed != reversedHash {
             // Before every object of the hash: no object has this snapshot.
             after = ObjectID(pool: group.pool, hash: reversedHash.bitReversed, name: ObjectName("\0"), snap: .none)
@@ -44,10 +44,10 @@ public struct ListingPosition: Hashable, Sendable {
 public struct ObjectListing: Sendable {
     /// The names found.
     public var names: [ObjectName]
-    /// Where to go on; nil at the end of the pool.
+    /// Where to continue; nil at the end of the pool.
     public var next: ListingPosition?
 
-    /// What a group has answered to `ListingPosition.step`. Nil when the position is another group's by now.
+    /// Decodes a PG's reply to `ListingPosition.step`. Nil if the position now belongs to another PG.
     public init?(decoding output: Bytes, of seed: UInt32, in pool: PoolID, from position: ListingPosition)
         throws(WireError)
     {

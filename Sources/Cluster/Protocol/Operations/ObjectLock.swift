@@ -27,7 +27,7 @@ public enum ObjectLock {
     public struct Holder: Hashable, Sendable {
         /// The client instance.
         public var client: UInt64
-        /// By this the client tells its locks apart.
+        /// Distinguishes the locks of one client.
         public var cookie: Name
         /// Nanoseconds since 1970; 0 for a lock that does not expire.
         public var expires: UInt64
@@ -48,7 +48,7 @@ public enum ObjectLock {
         public var tag: Name = ""
         public var holders: [Holder] = []
 
-        /// A lock that nobody holds.
+        /// A lock without holders.
         public init() {}
     }
 

@@ -75,8 +75,8 @@ public enum ObjectOperation: Sendable, Equatable {
     /// has some.
     case listSnaps
 
-    /// Runs a method of an object class at the primary, as part of the request. EOPNOTSUPP when there is no such method,
-    /// EINVAL when it changes objects and the call does not say so. Output: the method's.
+    /// Runs a method of an object class at the primary, as part of the request. EOPNOTSUPP when there is no such
+    /// method, EINVAL when it changes objects and the call does not declare that. Output: the method's.
     case call(ClassCall)
 
     // Each of these is on its own in a request.
@@ -88,7 +88,7 @@ public enum ObjectOperation: Sendable, Equatable {
     /// An operation on a placement group, not on an object: lists its objects after `after` in storage order. Output:
     /// array of names, then an optional object to continue from.
     case listObjects(after: ObjectID?, prefix: Bytes, limit: UInt32)
-    /// An administrator's command to a placement group, alone in its request; answered in every state of the group.
+    /// An administrator's command to a placement group, alone in its request; answered in every state of the PG.
     case administer(PGCommand)
 
     /// True when it changes the object, so that it must be ordered, logged and replicated.

@@ -38,7 +38,7 @@ public struct OperationRequest: Sendable {
     /// The client's map when it chose the primary.
     public var epoch: Epoch
     public var group: PGID
-    /// The object; for operations on the group itself, any object of it.
+    /// The object; for operations on the PG itself, any object of it.
     public var object: ObjectID
     /// The version of the object that a reading request refers to: the head, or its state at a snapshot.
     public var snap: SnapID
@@ -68,7 +68,7 @@ public struct OperationRequest: Sendable {
     /// True for a single read of the head. Only these may go to a replica.
     package var isPlainRead: Bool { snap == .head && steps.isSingleRead }
 
-    /// How many bytes are in those steps that can carry much data.
+    /// The bytes in those steps that can carry much data.
     package var carried: Int {
         steps.reduce(0) { sum, step in
             switch step {
@@ -102,8 +102,8 @@ public struct OperationRequest: Sendable {
         if let excess = Self.excess(of: steps) { throw WireError(excess) }
     }
 
-    /// What is too much in these steps together; nil when the request, its reply, and what the primary sends to the
-    /// members all fit into messages.
+    /// Which limit these steps exceed together. Nil if the request, its reply, and the primary's message to the members
+    /// all fit.
     public static func excess(of steps: [ObjectOperation]) -> String? {
         var (data, asked, keys) = (0, 0, 0)
         // One call may use space in addition to the data: clones read and write whole objects together with a call.
@@ -155,17 +155,17 @@ public struct OperationReply: Sendable {
         /// 0, or the positive errno that failed it.
         case done(errno: Int32)
         /// Not done: according to the map of this epoch, which the client does not have yet, this OSD does not serve
-        /// the group.
+        /// the PG.
         case misdirected(Epoch)
     }
 
     public var number: UInt64
     public var outcome: Outcome
-    /// The version of the object's group that the request made, or saw.
+    /// The version of the object's PG that the request made, or saw.
     public var version: Version
     /// One for each step when successful.
     public var outputs: [Bytes]
-    /// Where its time went, if it took long. Programs before `FormatLevel` 2 cannot read it.
+    /// The timing breakdown of a slow request. Programs before `FormatLevel` 2 cannot read it.
     public var times = RequestTimes()
 
     public init(number: UInt64, outcome: Outcome, version: Version = .zero, outputs: [Bytes] = []) {

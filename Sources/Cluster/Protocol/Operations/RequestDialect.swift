@@ -2,14 +2,15 @@ import Wire
 
 /// How a request of one of Ceph's clients differs from one of ours. It never leaves the OSD that received the request.
 ///
-/// The reply to such a request has the version of the object, not of its group. If the request fails, the reply has the
+/// The reply to such a request has the version of the object, not of its PG. If the request fails, the reply has the
 /// outputs of the steps before the one that failed.
 package struct RequestDialect: Sendable {
     /// If a step needs space that is not there, the request fails with `Errno.awaitsSpace` and gets no log entry.
     package var waitsForSpace = false
     /// A read that must not overtake a postponed write of its client to the same object.
     package var followsWrites = false
-    /// Runs of steps whose failure ends only that run. The output of each of these steps begins with its errno.
+    /// Ranges of steps in which a failure ends only that range. The output of each of these steps begins with its
+    /// errno.
     package var optionalSteps: [Range<Int>] = []
     /// The time that a changed object gets, in nanoseconds since 1970; nil for the time at the primary.
     package var modified: UInt64?
@@ -18,7 +19,7 @@ package struct RequestDialect: Sendable {
 
     package init() {}
 
-    /// The run of optional steps to which a step belongs.
+    /// The range of optional steps that contains a step.
     package func optionalRun(of step: Int) -> Range<Int>? { optionalSteps.first { $0.contains(step) } }
 
     /// The output of an optional step.

@@ -1,15 +1,15 @@
 import Wire
 
-/// Where the time of a request went at its OSDs, which say it in the answers to requests that took long.
+/// The timing breakdown of a request at its OSDs. They include it in the replies to slow requests.
 public struct RequestTimes: Hashable, Sendable {
     /// What a request waited for before it was begun.
     public enum Cause: UInt8, Sendable {
         case nothing = 0
         /// A newer map, or the end of a pause.
         case map
-        /// Its group did not serve.
+        /// Its PG did not serve.
         case group
-        /// Too many writes of its group were under way.
+        /// Too many writes of its PG were under way.
         case writes
         /// Requests on the same object that came before.
         case object
@@ -23,24 +23,24 @@ public struct RequestTimes: Hashable, Sendable {
 
     /// Microseconds before it was begun.
     public var waited: UInt32 = 0
-    /// Why.
+    /// The reason for the wait.
     public var cause = Cause.nothing
     /// Microseconds from then until all members had it on disk, or the data was read.
     public var disks: UInt32 = 0
-    /// Whose disk was the last.
+    /// The OSD whose disk finished last.
     public var last = OSDID(0)
 
-    /// Not known.
+    /// No times are known.
     public init() {}
 
-    /// True where the OSD has said it.
+    /// True if the OSD has reported the times.
     @inlinable public var isKnown: Bool { waited | disks != 0 }
 
     init(from reader: inout ByteReader) throws(WireError) {
         self = try reader.versioned("times of a request", supported: 1) { r, _ throws(WireError) in
             var times = RequestTimes()
             times.waited = try r.readU32()
-            // A later release may know others.
+            // A later release may have other causes.
             times.cause = Cause(rawValue: try r.readU8()) ?? .nothing
             times.disks = try r.readU32()
             times.last = OSDID(try r.readI32())

@@ -18,7 +18,7 @@ public final class FlatWrite: Sendable {
     package let entry: LogEntry
     package let change: Overwrite
 
-    /// The attributes in which a group keeps an object's info and its snap set.
+    /// The attributes in which a PG keeps an object's info and its snap set.
     package static var infoAttribute: Name { "_" }
     package static var snapshotsAttribute: Name { "snapset" }
 

@@ -1,20 +1,19 @@
 import Wire
 
 /// A heartbeat between two OSDs. The answer is also a lease: until it ends, the answering OSD takes part in no newer
-/// interval that serves, unless the asking OSD's reads are over.
+/// interval that serves, unless the requesting OSD's reads are over.
 public struct Heartbeat: Hashable, Sendable {
     /// True for the answer.
     public var isReply: Bool
-    /// The asking OSD's monotonic clock, in milliseconds, when it asked; given back in the answer.
+    /// The requesting OSD's monotonic clock when it sent the request, in milliseconds. The answer echoes it.
     public var stamp: UInt64
     /// The newest map of the sender.
     public var epoch: Epoch
-    /// How long the lease is valid, in milliseconds after the question arrived.
+    /// How long the lease is valid, in milliseconds after the request arrived.
     public var lease: UInt32
     /// True when the answering OSD accepts no more data from clients.
     public var isFull: Bool
 
-    /// A heartbeat with these values.
     public init(isReply: Bool, stamp: UInt64, epoch: Epoch, lease: UInt32, isFull: Bool = false) {
         self.isReply = isReply
         self.stamp = stamp
@@ -23,7 +22,6 @@ public struct Heartbeat: Hashable, Sendable {
         self.isFull = isFull
     }
 
-    /// Decodes what `encode` wrote.
     public init(from reader: inout ByteReader) throws(WireError) {
         isReply = try reader.readBool()
         stamp = try reader.readU64()
@@ -32,7 +30,6 @@ public struct Heartbeat: Hashable, Sendable {
         isFull = reader.remaining > 0 ? try reader.readBool() : false
     }
 
-    /// The heartbeat as bytes.
     public func encode(into writer: inout ByteWriter) {
         writer.writeBool(isReply)
         writer.writeU64(stamp)
@@ -50,7 +47,6 @@ public struct LeasePromise: Hashable, Sendable {
     /// For how much longer, in milliseconds.
     public var remaining: UInt32
 
-    /// A promise with these values.
     public init(primary: OSDID, remaining: UInt32) {
         self.primary = primary
         self.remaining = remaining

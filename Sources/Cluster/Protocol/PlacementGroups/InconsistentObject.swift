@@ -59,7 +59,6 @@ public struct InconsistentObject: Hashable, Sendable {
         /// What the copy contains; nil when it does not have the object.
         public var entry: ScrubEntry?
 
-        /// A copy with these values.
         public init(osd: OSDID, errors: ScrubErrors, entry: ScrubEntry?) {
             self.osd = osd
             self.errors = errors
@@ -67,7 +66,6 @@ public struct InconsistentObject: Hashable, Sendable {
         }
     }
 
-    /// Which object.
     public var object: ObjectID
     /// The version that it should have; nil when this is not known, or when it should not exist.
     public var version: Version?
@@ -80,7 +78,6 @@ public struct InconsistentObject: Hashable, Sendable {
     /// True when it should not exist, so that repair removes it.
     public var isUnexpected: Bool
 
-    /// An inconsistent object with these values.
     public init(
         object: ObjectID, version: Version?, errors: ScrubErrors, shards: [Shard], good: OSDID?,
         isUnexpected: Bool = false
@@ -100,7 +97,6 @@ public struct InconsistentObject: Hashable, Sendable {
     /// True when a repair can fix it.
     public var isRepairable: Bool { good != nil || isUnexpected }
 
-    /// Decodes what `encode` wrote.
     public init(from reader: inout ByteReader) throws(WireError) {
         self = try reader.versioned("inconsistent object", supported: 1) { r, _ throws(WireError) in
             let object = try ObjectID(from: &r)
@@ -118,7 +114,6 @@ public struct InconsistentObject: Hashable, Sendable {
         }
     }
 
-    /// The object as bytes.
     public func encode(into writer: inout ByteWriter) {
         writer.versioned(1) { w in
             object.encode(into: &w)
@@ -135,11 +130,11 @@ public struct InconsistentObject: Hashable, Sendable {
     }
 }
 
-/// When a group was scrubbed, kept durably with the group by all its members.
+/// When a PG was scrubbed, kept durably with the PG by all its members.
 public struct ScrubRecord: Hashable, Sendable {
-    /// A scrub that went through the whole group.
+    /// A scrub that went through the whole PG.
     public struct Stamp: Hashable, Sendable {
-        /// The group's newest write when it began.
+        /// The PG's newest write when it began.
         public var version: Version
         /// When it ended, in seconds since 1970; 0 for never.
         public var seconds: UInt64
@@ -157,15 +152,15 @@ public struct ScrubRecord: Hashable, Sendable {
     public var last = Stamp(version: .zero, seconds: 0)
     /// The newest deep scrub.
     public var lastDeep = Stamp(version: .zero, seconds: 0)
-    /// Copies of objects that were repaired since the group was created.
+    /// Copies of objects that were repaired since the PG was created.
     public var repaired: UInt64 = 0
     /// Inconsistent objects that were found after the list was full.
     public var unlisted: UInt32 = 0
 
-    /// The record of a group that was never scrubbed.
+    /// The record of a PG that was never scrubbed.
     public init() {}
 
-    /// The record of a group that two groups were merged into: it has the older scrub of the two.
+    /// The record of a PG that two PGs were merged into: it has the older scrub of the two.
     public func joined(with other: ScrubRecord) -> ScrubRecord {
         var joined = ScrubRecord()
         joined.serial = max(serial, other.serial)
@@ -176,7 +171,6 @@ public struct ScrubRecord: Hashable, Sendable {
         return joined
     }
 
-    /// Decodes what `encode` wrote.
     public init(from reader: inout ByteReader) throws(WireError) {
         self = try reader.versioned("scrub record", supported: 1) { r, _ throws(WireError) in
             var record = ScrubRecord()
@@ -192,7 +186,6 @@ public struct ScrubRecord: Hashable, Sendable {
         }
     }
 
-    /// The record as bytes.
     public func encode(into writer: inout ByteWriter) {
         writer.versioned(1) { w in
             w.writeU64(serial)

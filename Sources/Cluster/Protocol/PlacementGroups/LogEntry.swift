@@ -22,7 +22,7 @@ public struct LogEntry: Hashable, Sendable, CustomStringConvertible {
     /// The object's version before; zero when it did not exist.
     public var prior: Version
     public var request: RequestID
-    /// The errno the client was told, 0 for success.
+    /// The errno that the client received; 0 for success.
     public var errno: Int32
 
     public init(
@@ -36,7 +36,7 @@ public struct LogEntry: Hashable, Sendable, CustomStringConvertible {
         self.errno = errno
     }
 
-    /// An entry in the same place that changes nothing and answers no request.
+    /// An entry at the same log position that changes nothing and answers no request.
     public var withoutMeaning: LogEntry {
         LogEntry(kind: .error, object: object, version: version, prior: prior, request: .none)
     }

@@ -9,7 +9,7 @@ public enum PGCommand: Hashable, Sendable {
     case deepScrub
     /// Compare their data, too, and replace bad copies from good ones.
     case repair
-    /// Report the state of the group. Output: a `PGReport`.
+    /// Report the state of the PG. Output: a `PGReport`.
     case query
     /// List inconsistent objects after `after` in storage order. Output: an `InconsistencyListing`.
     case listInconsistent(after: ObjectID?)
@@ -59,20 +59,18 @@ public enum PGCommand: Hashable, Sendable {
     }
 }
 
-/// A part of the list of a group's inconsistent objects.
+/// A part of the list of a PG's inconsistent objects.
 public struct InconsistencyListing: Sendable {
     /// The objects, in storage order.
     public var objects: [InconsistentObject]
     /// True when there are more after the last.
     public var hasMore: Bool
 
-    /// A part of the list.
     public init(objects: [InconsistentObject], hasMore: Bool) {
         self.objects = objects
         self.hasMore = hasMore
     }
 
-    /// Decodes what `encoded` gave.
     public init(decoding bytes: Bytes) throws(WireError) {
         var reader = ByteReader(bytes)
         objects = try reader.readArray(atMost: ScrubLimits.inconsistent) { r throws(WireError) in
@@ -82,7 +80,6 @@ public struct InconsistencyListing: Sendable {
         try reader.expectEnd()
     }
 
-    /// The listing as bytes.
     public var encoded: Bytes {
         .encoding(capacity: 512 * objects.count + 16) { writer in
             writer.writeArray(objects) { $1.encode(into: &$0) }
@@ -91,9 +88,9 @@ public struct InconsistencyListing: Sendable {
     }
 }
 
-/// The state of a group, as its primary knows it.
+/// The state of a PG, as its primary knows it.
 public struct PGReport: Sendable {
-    /// A member of the group.
+    /// A member of the PG.
     public struct Member: Hashable, Sendable {
         /// The member's OSD.
         public var osd: OSDID
@@ -104,7 +101,6 @@ public struct PGReport: Sendable {
         /// Objects that it lacks according to its log.
         public var missing: UInt32
 
-        /// A member with these values.
         public init(osd: OSDID, committed: Version, position: BackfillPosition, missing: UInt32) {
             self.osd = osd
             self.committed = committed
@@ -113,7 +109,7 @@ public struct PGReport: Sendable {
         }
     }
 
-    /// What the monitor is told.
+    /// The statistics that the monitor receives.
     public var statistics: PGStatistics
     /// The primary's own info.
     public var info: PGInfo
@@ -121,9 +117,9 @@ public struct PGReport: Sendable {
     public var interval: Epoch
     /// The OSDs that CRUSH chose among those that are up.
     public var up: [OSDID]
-    /// The OSDs that serve the group, primary first.
+    /// The OSDs that serve the PG, primary first.
     public var acting: [OSDID]
-    /// What the primary is doing, for people.
+    /// What the primary is doing, in readable form.
     public var phase: String
     /// The members that take part in writes.
     public var members: [Member]
@@ -132,7 +128,6 @@ public struct PGReport: Sendable {
     /// When it was scrubbed.
     public var scrub: ScrubRecord
 
-    /// A report with these values.
     public init(
         statistics: PGStatistics, info: PGInfo, interval: Epoch, up: [OSDID], acting: [OSDID], phase: String,
         members: [Member], logEntries: UInt32, scrub: ScrubRecord
@@ -148,7 +143,6 @@ public struct PGReport: Sendable {
         self.scrub = scrub
     }
 
-    /// Decodes what `encoded` gave.
     public init(decoding bytes: Bytes) throws(WireError) {
         var reader = ByteReader(bytes)
         func osds(_ reader: inout ByteReader) throws(WireError) -> [OSDID] {
@@ -170,7 +164,6 @@ public struct PGReport: Sendable {
         try reader.expectEnd()
     }
 
-    /// The report as bytes.
     public var encoded: Bytes {
         .encoding(capacity: 1024) { writer in
             statistics.encode(into: &writer)

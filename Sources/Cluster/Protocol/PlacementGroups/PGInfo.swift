@@ -39,7 +39,7 @@ public enum BackfillPosition: Hashable, Sendable {
     }
 }
 
-/// What a member knows of its copy of a placement group, kept durably with the group and compared in peering.
+/// What a member knows of its copy of a placement group, kept durably with the PG and compared in peering.
 public struct PGInfo: Hashable, Sendable {
     public var group: PGID
     /// Version of the newest entry in the log.
@@ -56,7 +56,7 @@ public struct PGInfo: Hashable, Sendable {
     public var historyLastEpochClean: Epoch
     /// Objects that the copy does not have at the version that its log names.
     public var missingCount: UInt32
-    /// The copy has the extent that its group had in this epoch: newer splits and merges were not applied to it yet.
+    /// The copy has the extent that its PG had in this epoch: newer splits and merges were not applied to it yet.
     public var cutAt: Epoch
 
     /// A member that has nothing yet.
@@ -78,7 +78,7 @@ public struct PGInfo: Hashable, Sendable {
         set { lastBackfill = newValue ? .complete : .nothing }
     }
 
-    /// True of a member that never had anything of the group.
+    /// True of a member that never had anything of the PG.
     public var isEmpty: Bool { lastUpdate == .zero && isComplete && lastEpochStarted == .none }
 
     public init(from reader: inout ByteReader) throws(WireError) {
@@ -138,30 +138,26 @@ public struct MissingObject: Hashable, Sendable {
     }
 }
 
-/// A client's request that is no longer in the log. This is kept of it, so that a late resend is not applied again.
+/// The record of a client request that is no longer in the log. It keeps a late resend from being applied again.
 public struct RecordedRequest: Hashable, Sendable {
-    /// Which request.
     public var request: RequestID
     /// The version it made.
     public var version: Version
-    /// What the client was told; 0 for success.
+    /// The errno that the client received; 0 for success.
     public var errno: Int32
 
-    /// A record with these values.
     public init(request: RequestID, version: Version, errno: Int32) {
         self.request = request
         self.version = version
         self.errno = errno
     }
 
-    /// Decodes what `encode` wrote.
     public init(from reader: inout ByteReader) throws(WireError) {
         request = try RequestID(from: &reader)
         version = try Version(from: &reader)
         errno = try reader.readI32()
     }
 
-    /// The record as bytes.
     public func encode(into writer: inout ByteWriter) {
         request.encode(into: &writer)
         version.encode(into: &writer)

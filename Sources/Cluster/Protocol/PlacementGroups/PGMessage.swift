@@ -1,7 +1,7 @@
 import Storage
 import Wire
 
-/// The messages between the members of a placement group. Each message names the group and the interval, by its first
+/// The messages between the members of a placement group. Each message names the PG and the interval, by its first
 /// epoch. A receiver drops messages of older intervals.
 public struct PGMessage: Sendable {
     public var group: PGID
@@ -28,7 +28,7 @@ public struct PGMessage: Sendable {
         case replicated(Version, isFull: Bool)
         /// Replica → primary: which writes are committed on every member?
         case queryCommitted
-        /// The answer, from a group that serves.
+        /// The answer, from a PG that serves.
         indirect case committed(Confirmation)
         /// Replica → primary: a client's read of this object has failed here.
         case readFailed(ObjectID)
@@ -40,7 +40,7 @@ public struct PGMessage: Sendable {
         /// your missing set.
         case queryLog(since: Version)
         indirect case log(PGInfo, entries: [LogEntry], missing: [MissingObject])
-        /// Primary → member: this is the group's history now. Keep your entries up to `rewindTo`, then add these.
+        /// Primary → member: this is the PG's history now. Keep your entries up to `rewindTo`, then add these.
         /// `missing` lists what you lack. Objects in `removals` are divergent creations: remove them.
         indirect case activate(Activation)
         /// Member → primary: the activation is on this member's disk. `isFull` when it has no space for clients'
@@ -68,23 +68,23 @@ public struct PGMessage: Sendable {
         case backfilled(lacking: [MissingObject])
         /// Member → primary: that is on disk.
         case backfillStored
-        /// Primary → member: may I backfill you now? Answered when it is the group's turn. A repeated question means
-        /// the same.
+        /// Primary → member: requests a backfill reservation. Answered when the PG gets it. Repeating the request is
+        /// harmless.
         case reserve
-        /// Member → primary: it is your turn, or (false) there is no space for more.
+        /// Member → primary: the reservation is granted, or (false) there is no space for more.
         case reserved(Bool)
         /// Primary → member: all members have stored the activation of this interval.
         case started(Epoch)
         /// Primary → member: every copy is complete and where it should be, in this interval.
         case clean(Epoch)
-        /// Primary of a clean group → an OSD outside it: remove your copy.
+        /// Primary of a clean PG → an OSD outside it: remove your copy.
         case remove
         /// Messages for comparing the copies.
         indirect case scrub(ScrubMessage)
     }
 }
 
-/// What a primary tells a replica that gets reads.
+/// A primary's report on committed writes, for a replica that serves reads.
 public struct Confirmation: Sendable {
     /// Every member has committed all writes up to this one.
     package var committed: Version
@@ -161,7 +161,7 @@ public struct ObjectVersion: Hashable, Sendable {
     }
 }
 
-/// How much a group keeps and does at a time, where no format fixes that. Production uses the values given here.
+/// How much a PG keeps and does at a time, where no format fixes that. Production uses the values given here.
 /// Simulation uses small ones, so that a short run reaches the limits.
 public struct PGTuning: Hashable, Sendable {
     /// Entries at which the log is trimmed.
@@ -176,14 +176,14 @@ public struct PGTuning: Hashable, Sendable {
     public var part = PGLimits.partSize
     /// Objects of a scrub's window.
     public var scrubObjects = ScrubLimits.objects
-    /// Seconds after which a group is scrubbed again, and deeply. Up to half as much is added, depending on the group's
+    /// Seconds after which a PG is scrubbed again, and deeply. Up to half as much is added, depending on the PG's
     /// name.
     public var scrubInterval: UInt64 = 24 * 3600
     public var deepScrubInterval: UInt64 = 7 * 24 * 3600
     /// Set only by simulations that must then find a wrong read.
     package var omittedRule: ReplicaReadRule?
 
-    /// The values of production.
+    /// The production values.
     public init() {}
 }
 
@@ -229,7 +229,7 @@ public enum PGLimits {
     public static let removals = 64
     /// Remembered requests in one message.
     public static let requests = 2 * requestsKept + 2 * logEntries
-    /// Requests that a group remembers from the groups that were merged into it.
+    /// Requests that a PG remembers from the PGs that were merged into it.
     public static let requestsMerged = 8192
     /// How many of these requests are stored together.
     public static let requestsTogether = 1024
@@ -238,16 +238,16 @@ public enum PGLimits {
     /// A page of omap entries ends when it has this many bytes, as does one part of an object. With the last entry,
     /// which may be of the largest size, it has about as much as one request sets.
     public static let omapPage = 3 << 20
-    /// Requests that wait until a group serves. Clients have to try further ones again.
+    /// Requests that wait until a PG serves. Clients have to try further ones again.
     public static let waitingRequests = 16384
     /// Ranges that one call of an object class may read.
     public static let classReads = 16
-    /// Changes of an object that one request comes to.
+    /// Changes to an object that one request may produce.
     public static let draftOperations = 1024
-    /// Notifications of a group that not everyone has answered.
+    /// Notifications of a PG that not everyone has answered.
     public static let notifications = 1024
-    /// Milliseconds that a notification waits when it does not say how long.
+    /// Milliseconds that a notification waits if it has no timeout of its own.
     public static let notifyMilliseconds: UInt32 = 30_000
-    /// Pushes and pulls that a group has in flight.
+    /// Pushes and pulls that a PG has in flight.
     public static let recoveriesInFlight = 4
 }

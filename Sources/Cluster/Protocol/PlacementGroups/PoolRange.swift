@@ -3,7 +3,7 @@ import Storage
 import Wire
 
 extension ObjectRange {
-    /// The objects of a group of the pool.
+    /// The objects of a PG of the pool.
     public init(of group: PGID, in pool: Pool) {
         self.init(pool: group.pool, seed: group.seed, bits: pool.bits(ofGroup: group.seed))
     }

@@ -12,19 +12,16 @@ public struct MetadataDigests: Hashable, Sendable {
     /// The digests of an object without attributes and omap.
     public static let empty = MetadataDigests(attributes: 0, omap: 0)
 
-    /// Digests with these values.
     public init(attributes: UInt32, omap: UInt32) {
         self.attributes = attributes
         self.omap = omap
     }
 
-    /// Decodes what `encode` wrote.
     public init(from reader: inout ByteReader) throws(WireError) {
         attributes = try reader.readU32()
         omap = try reader.readU32()
     }
 
-    /// The digests as bytes.
     public func encode(into writer: inout ByteWriter) {
         writer.writeU32(attributes)
         writer.writeU32(omap)
@@ -33,7 +30,7 @@ public struct MetadataDigests: Hashable, Sendable {
 
 /// One copy's state of an object.
 public struct ScrubEntry: Hashable, Sendable {
-    /// What the copy's own info of the object says.
+    /// The state of the copy's own object info.
     public enum Info: Hashable, Sendable {
         /// There is none: the object was only partly sent, or nothing has ever written it.
         case none
@@ -43,11 +40,9 @@ public struct ScrubEntry: Hashable, Sendable {
         case known(Version, MetadataDigests)
     }
 
-    /// Which object.
     public var object: ObjectID
     /// Its size in bytes.
     public var size: UInt64
-    /// What its info says.
     public var info: Info
     /// The digests of the metadata that the copy has.
     public var found: MetadataDigests
@@ -56,7 +51,6 @@ public struct ScrubEntry: Hashable, Sendable {
     /// True when the store could not verify the data.
     public var isUnreadable: Bool
 
-    /// An entry with these values.
     public init(
         object: ObjectID, size: UInt64, info: Info, found: MetadataDigests, data: UInt32? = nil,
         isUnreadable: Bool = false
@@ -69,12 +63,11 @@ public struct ScrubEntry: Hashable, Sendable {
         self.isUnreadable = isUnreadable
     }
 
-    /// The version that the copy claims; nil when its info says none.
+    /// The version in the copy's info; nil if it has none.
     public var version: Version? {
         if case .known(let version, _) = info { version } else { nil }
     }
 
-    /// Decodes what `encode` wrote.
     public init(from reader: inout ByteReader) throws(WireError) {
         object = try ObjectID(from: &reader)
         size = try reader.readU64()
@@ -89,7 +82,6 @@ public struct ScrubEntry: Hashable, Sendable {
         isUnreadable = try reader.readBool()
     }
 
-    /// The entry as bytes.
     public func encode(into writer: inout ByteWriter) {
         object.encode(into: &writer)
         writer.writeU64(size)
@@ -109,7 +101,7 @@ public struct ScrubEntry: Hashable, Sendable {
 
 /// Which objects are compared at a time.
 public enum ScrubWindow: Hashable, Sendable {
-    /// Those after `after` up to and including `through`, in storage order; nil for the ends of the group.
+    /// Those after `after` up to and including `through`, in storage order; nil for the ends of the PG.
     case range(after: ObjectID?, through: ObjectID?)
     /// One object.
     case object(ObjectID)
@@ -156,16 +148,16 @@ public enum ScrubWindow: Hashable, Sendable {
 }
 
 extension ObjectID {
-    /// The place after the object and all its snapshots: a window that ends here has all of them or none.
+    /// The position after the object and all its snapshots. A window that ends here has all of them or none.
     public var last: ObjectID { ObjectID(pool: pool, hash: hash, name: name, snap: SnapID(UInt64.max)) }
 }
 
 /// The messages with which members compare their copies.
 public enum ScrubMessage: Sendable {
-    /// Primary → member: may the group be compared now? Answered when it is the group's turn. A repeated question means
-    /// the same.
+    /// Primary → member: requests a scrub reservation. Answered when the PG gets it. Repeating the request is
+    /// harmless.
     case reserve
-    /// Member → primary: yes.
+    /// Member → primary: the reservation is granted.
     case reserved
     /// Primary → member: the comparison is over.
     case release
@@ -175,7 +167,7 @@ public enum ScrubMessage: Sendable {
     case examined(serial: UInt32, [ScrubEntry], through: ObjectID?)
     /// Primary → member: your copy of this object is bad, so count it as missing.
     case spoiled(MissingObject)
-    /// The state of the group's scrubs. A receiver that knows of a later one answers with that.
+    /// The state of the PG's scrubs. A receiver that knows of a later one answers with that.
     case state(ScrubRecord, [InconsistentObject])
 
     private enum Tag: UInt8 { case reserve = 1, reserved, release, examine, examined, spoiled, state }
@@ -250,9 +242,9 @@ public enum ScrubLimits {
     public static let omapEntries = 1024
     /// Windows that a member examines at a time, and objects that are inspected for reads at a time.
     public static let windows = 4
-    /// Inconsistent objects that a group lists. Further ones are only counted.
+    /// Inconsistent objects that a PG lists. Further ones are only counted.
     public static let inconsistent = 256
-    /// Objects of a group that are counted in one turn of the OSD's loop.
+    /// Objects of a PG that are counted in one turn of the OSD's loop.
     public static let counted = 1024
     /// The same where objects have versions at snapshots.
     public static let countedVersions = 64

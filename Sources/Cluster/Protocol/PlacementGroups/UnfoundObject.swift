@@ -1,9 +1,8 @@
 import Storage
 import Wire
 
-/// An object that no reachable OSD has at the version that the group's log names.
+/// An object that no reachable OSD has at the version that the PG's log names.
 public struct UnfoundObject: Hashable, Sendable {
-    /// Which object.
     public var object: ObjectID
     /// The version that is needed.
     public var need: Version
@@ -15,7 +14,6 @@ public struct UnfoundObject: Hashable, Sendable {
     /// OSDs that may still have the object, and cannot be asked now.
     public var holders: [OSDID]
 
-    /// An object with these values.
     public init(object: ObjectID, need: Version, have: Version, keeper: OSDID, holders: [OSDID]) {
         self.object = object
         self.need = need
@@ -24,7 +22,6 @@ public struct UnfoundObject: Hashable, Sendable {
         self.holders = holders
     }
 
-    /// Decodes what `encode` wrote.
     public init(from reader: inout ByteReader) throws(WireError) {
         object = try ObjectID(from: &reader)
         need = try Version(from: &reader)
@@ -33,7 +30,6 @@ public struct UnfoundObject: Hashable, Sendable {
         holders = try OSDID.some(from: &reader)
     }
 
-    /// The object as bytes.
     public func encode(into writer: inout ByteWriter) {
         object.encode(into: &writer)
         need.encode(into: &writer)
@@ -43,20 +39,18 @@ public struct UnfoundObject: Hashable, Sendable {
     }
 }
 
-/// A part of the list of a group's unfound objects.
+/// A part of the list of a PG's unfound objects.
 public struct UnfoundListing: Hashable, Sendable {
     /// The objects, in storage order.
     public var objects: [UnfoundObject]
     /// True when there are more after the last.
     public var hasMore: Bool
 
-    /// A part of the list.
     public init(objects: [UnfoundObject], hasMore: Bool) {
         self.objects = objects
         self.hasMore = hasMore
     }
 
-    /// Decodes what `encoded` gave.
     public init(decoding bytes: Bytes) throws(WireError) {
         var reader = ByteReader(bytes)
         objects = try reader.readArray(atMost: UnfoundLimits.listing) { r throws(WireError) in
@@ -66,7 +60,6 @@ public struct UnfoundListing: Hashable, Sendable {
         try reader.expectEnd()
     }
 
-    /// The listing as bytes.
     public var encoded: Bytes {
         .encoding(capacity: 128 * objects.count + 16) { writer in
             writer.writeArray(objects) { $1.encode(into: &$0) }
@@ -91,10 +84,9 @@ public enum UnfoundAnswer: Hashable, Sendable {
     case done(UnfoundCounts)
     /// Nothing was changed: these OSDs may still have some of the objects, and cannot be asked now.
     case awaits([OSDID])
-    /// Nothing was changed: the group does not serve, and waits for these OSDs.
+    /// Nothing was changed: the PG does not serve, and waits for these OSDs.
     case idle(PGStatistics.State, waitingFor: [OSDID])
 
-    /// Decodes what `encoded` gave.
     public init(decoding bytes: Bytes) throws(WireError) {
         var reader = ByteReader(bytes)
         switch try reader.readU8() {
@@ -112,7 +104,6 @@ public enum UnfoundAnswer: Hashable, Sendable {
         try reader.expectEnd()
     }
 
-    /// The answer as bytes.
     public var encoded: Bytes {
         .encoding(capacity: 160) { writer in
             switch self {
@@ -142,7 +133,6 @@ public struct UnfoundCounts: Hashable, Sendable {
     /// Objects that are in use, or too many for one step: give the command again.
     public var left: UInt32
 
-    /// These numbers.
     public init(removed: UInt32 = 0, reverted: UInt32 = 0, kept: UInt32 = 0, left: UInt32 = 0) {
         self.removed = removed
         self.reverted = reverted

@@ -30,7 +30,6 @@ public struct SnapContext: Hashable, Sendable {
     /// True when the writer knows of no snapshot, past or present.
     @inlinable public var isNone: Bool { sequence == .none }
 
-    /// Decodes what `encode` wrote.
     @inlinable
     public init(from reader: inout ByteReader) throws(WireError) {
         guard try reader.readBool() else {
@@ -79,7 +78,6 @@ public struct ObjectSnapshots: Hashable, Sendable {
         /// Ranges in which it is known to be the same as the next newer version.
         public var overlap: [Range<UInt64>]
 
-        /// A version with these values.
         public init(id: SnapID, snaps: [SnapID], size: UInt64, overlap: [Range<UInt64>]) {
             self.id = id
             self.snaps = snaps
@@ -95,14 +93,12 @@ public struct ObjectSnapshots: Hashable, Sendable {
     /// The size of the head in bytes; nil when there is none now.
     public var headSize: UInt64?
 
-    /// An object with these versions.
     public init(sequence: SnapID, clones: [Clone], headSize: UInt64?) {
         self.sequence = sequence
         self.clones = clones
         self.headSize = headSize
     }
 
-    /// Decodes what `encode` wrote.
     public init(from reader: inout ByteReader) throws(WireError) {
         sequence = SnapID(try reader.readU64())
         clones = try reader.readArray(atMost: SnapLimits.clones) { r throws(WireError) in
@@ -121,7 +117,6 @@ public struct ObjectSnapshots: Hashable, Sendable {
         headSize = try reader.readOptional { r throws(WireError) in try r.readU64() }
     }
 
-    /// The versions as bytes.
     public func encode(into writer: inout ByteWriter) {
         writer.writeU64(sequence.rawValue)
         writer.writeArray(clones) { writer, clone in
@@ -151,8 +146,8 @@ public enum SnapLimits {
     public static let overlapBlock: UInt64 = 4096
     /// Ranges of one overlap: every other block of the largest object.
     public static let overlapRanges = Int(StorageLimits.objectSize / overlapBlock / 2) + 1
-    /// Clones that a group trims at a time.
+    /// Clones that a PG trims at a time.
     public static let trimsInFlight = 2
-    /// Runs of removed snapshots that a group checks at a time, to find out that it has nothing left of them.
+    /// Ranges of removed snapshots that a PG checks at a time, to confirm that nothing is left of them.
     public static let runsPassed = 64
 }
