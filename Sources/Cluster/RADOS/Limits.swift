@@ -7,7 +7,7 @@ public enum ClientLimits {
     /// Bytes of a namespace's name: the longest image names still fit behind it and a separator.
     public static let namespaceBytes = 240
     /// Requests on a pool that are in flight or wait for a primary; next to other pools it may have fewer. Further ones
-    /// are accepted and queued. If their answers are lost all of them are sent again, and a group must still remember
+    /// are accepted and queued. If their answers are lost all of them are sent again, and a PG must still remember
     /// each of those that it has executed.
     public static let requestsInFlight = 2048
     /// Urgent requests allowed in addition to a full window, a few for each open image; one more fails with EAGAIN.
@@ -21,7 +21,7 @@ public enum ClientLimits {
     public static let administrativeRequests = 32
     /// Milliseconds before a request is sent again that an OSD refused for lack of space.
     public static let retryMilliseconds = 500
-    /// Seconds that an awaited request may take before its caller is told that the cluster does not answer.
+    /// Seconds after which an awaited request fails with a timeout.
     public static let administrativeSeconds: Int64 = 60
     /// Milliseconds for which a watch is valid after each renewal.
     public static let watchMilliseconds: UInt32 = 30_000

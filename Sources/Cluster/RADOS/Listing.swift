@@ -3,13 +3,13 @@ import Protocol
 import Storage
 import Wire
 
-/// Where a listing of a pool is, see `Protocol`.
+/// The cursor of a pool listing, see `Protocol`.
 public typealias ListingPosition = Protocol.ListingPosition
 /// A part of a pool's objects, see `Protocol`.
 public typealias ObjectListing = Protocol.ObjectListing
 
 extension ObjectPool {
-    /// For each present group, the range of its objects' reversed hashes, in order: parts of a pool that can be listed
+    /// For each current PG, the range of its objects' reversed hashes, in order: parts of a pool that can be listed
     /// in parallel.
     public func parts() async throws(RADOSError) -> [ClosedRange<UInt32>] {
         let count = try await groupCount()

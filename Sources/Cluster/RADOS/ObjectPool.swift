@@ -19,7 +19,7 @@ public protocol ObjectPool: AnyObject, Sendable {
     func neighbour(_ id: PoolID, namespace: Name) async throws(RADOSError) -> any ObjectPool
     /// The number of the cluster's pool of this name. Throws ENOENT when there is none.
     func number(ofPool name: Name) async throws(RADOSError) -> PoolID
-    /// The present number of placement groups of the pool.
+    /// The current number of placement groups of the pool.
     func groupCount() async throws(RADOSError) -> UInt32
     /// Executes the steps atomically. Returns their outputs. If a change was resent and had already been executed, the
     /// outputs are empty, so do not use outputs of requests that change something.
@@ -29,7 +29,7 @@ public protocol ObjectPool: AnyObject, Sendable {
     ) async throws(RADOSError) -> [Bytes]
     /// Objects from `position` on whose names begin with `prefix`, at most `OperationLimits.listing`; there may be none
     /// although more follow. Only objects that exist at `snap`; for `.none`, those that exist now or at any snapshot,
-    /// which OSDs support from the second format level on. If the pool's groups change meanwhile, some objects may be
+    /// which OSDs support from the second format level on. If the pool's PGs change meanwhile, some objects may be
     /// listed twice.
     func list(
         from position: ListingPosition, prefix: Bytes, at snap: SnapID
@@ -73,7 +73,7 @@ public struct RADOSError: Error, Hashable, Sendable, CustomStringConvertible {
     /// be reached.
     public let isAnswer: Bool
 
-    /// A failure with `errno` and a line for people.
+    /// A failure with `errno` and a one-line message.
     public init(errno: Int32, _ description: String, isAnswer: Bool = false) {
         self.errno = errno
         self.description = description

@@ -11,7 +11,7 @@ public struct SnapshotScope: Hashable, Sendable {
     /// The object as it is, without snapshots.
     public static let head = SnapshotScope()
 
-    /// A scope; the object as it is, without snapshots, unless said otherwise.
+    /// The default is the head, without snapshots.
     public init(snap: SnapID = .head, context: SnapContext = .none) {
         self.snap = snap
         self.context = context

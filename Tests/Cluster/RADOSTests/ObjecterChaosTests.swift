@@ -7,8 +7,8 @@ import Testing
 import Wire
 
 @Suite(.whenOptimised) struct ObjecterChaosTests {
-    /// Requests on few objects while sessions die and maps change: each is answered once, and the first doing of the
-    /// requests on one object is in the order of submission.
+    /// Sends requests to a few objects while sessions die and maps change. Each request is answered once, and the
+    /// requests to one object are first executed in the order of submission.
     @Test func everyRequestIsAnsweredOnceAndInOrder() {
         var misdirections = 0
         for seed in testSeeds(100) {

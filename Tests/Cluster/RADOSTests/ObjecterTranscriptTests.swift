@@ -5,7 +5,7 @@ import RADOS
 import Testing
 import Wire
 
-/// What the objecter says, line by line, for a story told event by event.
+/// Feeds the objecter a sequence of events, and checks its output line by line.
 @Suite struct ObjecterTranscriptTests {
     @Test func sendsToThePrimaryAndCompletesByToken() {
         let story = Story()
@@ -23,14 +23,14 @@ import Wire
         #expect(story.lines == ["1 → osd.2 @3", "2 → osd.2 @3"])
     }
 
-    /// Whoever has waited for them in vain makes room for others.
-    @Test func withdrawnRequestsMakeRoom() {
+    /// Withdrawing a request frees its slot for another.
+    @Test func withdrawnRequestsFreeCapacity() {
         let story = Story()
         let limit = ClientLimits.requestsInFlight
         story.map { $0.acting[0] = [] }
         for number in 0..<limit + 2 { story.submit("\(number)") }
         #expect(story.objecter.inFlight == limit)
-        // The oldest, in whose place another one comes, and the newest, which is still queued.
+        // Withdraws the oldest request, which a queued one replaces, and the newest, which is still queued.
         for number in [1, limit + 2] { story.objecter.withdraw(RequestToken(owner: 0, value: UInt64(number))) }
         #expect(story.objecter.inFlight == limit && !story.objecter.hasRoom(in: story.slot))
         story.objecter.withdraw(RequestToken(owner: 0, value: 2))
@@ -51,7 +51,7 @@ import Wire
             story.lines == ["1 → osd.1 @1", "2 → osd.1 @1", "1 → osd.2 @2", "2 → osd.2 @2", "done 1: 0"])
     }
 
-    @Test func aMapThatLeavesTheGroupAloneResendsNothing() {
+    @Test func mapWithoutPGChangeResendsNothing() {
         let story = Story()
         story.submit("a")
         story.map { $0.pools[PoolID(2)] = nil }
@@ -73,7 +73,7 @@ import Wire
         #expect(story.lines == ["renew 7", "renew 8", "renew 7", "renew 7", "renew 7"])
     }
 
-    @Test func watchersRenewWhenTheGroupsOfAPoolChange() {
+    @Test func watchersRenewWhenPGCountChanges() {
         let story = Story()
         story.objecter.follow(cookie: 7, on: ObjectName("a"), in: story.slot)
         for groups: UInt32 in [2, 1] {
@@ -85,31 +85,31 @@ import Wire
         #expect(story.lines == ["renew 7", "renew 7"], "the same OSDs serve, and know no watcher any more")
     }
 
-    @Test func aReplicasRestartIsANewInterval() {
+    @Test func replicaRestartStartsNewInterval() {
         let story = Story()
         story.submit("a")
         story.map { $0.upFrom[OSDID(2)] = $0.epoch }
         #expect(story.lines == ["1 → osd.1 @1", "1 → osd.1 @2"])
     }
 
-    @Test func aGapInTheMapsResendsEverything() {
+    @Test func gapInMapsResendsEverything() {
         let story = Story()
         story.submit("a")
         story.map(epochs: 3) { _ in }
         #expect(story.lines == ["1 → osd.1 @1", "1 → osd.1 @4"])
     }
 
-    /// A blocklisted client does nothing any more, however it learns it, and also when its entry is over.
-    @Test(arguments: [false, true]) func aFencedClientFailsEverythingForGood(isToldByMap: Bool) {
+    /// A blocklisted client fails all requests, however it learns of the entry, and even after the entry expires.
+    @Test(arguments: [false, true]) func fencedClientFailsAllRequestsPermanently(isFencedByMap: Bool) {
         let story = Story()
         for name in ["a", "b"] { story.submit(name) }
-        if isToldByMap {
+        if isFencedByMap {
             story.map { $0.blocklist = [1] }
         } else {
             story.reply(2, from: 1, errno: 108)
         }
         story.submit("c")
-        // What was under way may still be answered; nobody waits for it.
+        // A request in flight may still get a reply, which is ignored.
         story.reply(1, from: 1)
         story.map { $0.blocklist = [] }
         story.submit("d")
@@ -120,25 +120,26 @@ import Wire
             ])
     }
 
-    /// Of several runs on one connection one is shut out, however it is learned: the others go on, on the same object too.
-    @Test(arguments: [false, true]) func aRunIsFencedAlone(isToldByMap: Bool) {
+    /// One of several client instances on a connection is fenced, by map or by reply. The others continue, even on the
+    /// same object.
+    @Test(arguments: [false, true]) func fencingAffectsOnlyOneInstance(isFencedByMap: Bool) {
         let story = Story()
         story.submit("a", as: 7)
         story.submit("a", as: 8)
         story.submit("a")
-        if isToldByMap { story.map { $0.blocklist = [7] } } else { story.reply(1, from: 1, errno: 108) }
+        if isFencedByMap { story.map { $0.blocklist = [7] } } else { story.reply(1, from: 1, errno: 108) }
         story.submit("b", as: 7)
         story.submit("b", as: 8)
         for number: UInt64 in [2, 3, 4] { story.reply(number, from: 1) }
         #expect(!story.objecter.isFenced)
-        #expect(story.runs == [7, 8, 1, 8])
+        #expect(story.instances == [7, 8, 1, 8])
         #expect(
             story.lines.filter { $0.hasPrefix("done") } == [
                 "done 1: 108", "done 4: 108", "done 2: 0", "done 3: 0", "done 5: 0",
             ])
     }
 
-    @Test func someoneElsesEntryFencesNobody() {
+    @Test func otherClientsBlocklistEntryIsIgnored() {
         let story = Story()
         story.submit("a")
         story.map { $0.blocklist = [2] }
@@ -155,7 +156,7 @@ import Wire
         #expect(story.lines == ["1 → osd.1 @1", "2 → osd.1 @1", "1 → osd.1 @1", "2 → osd.1 @1"])
     }
 
-    @Test func misdirectedWaitsForThatMapAndHoldsBackWhatFollows() {
+    @Test func misdirectedRequestWaitsForMapAndBlocksLaterOnes() {
         let story = Story()
         story.submit("a")
         story.misdirect(1, from: 1, epoch: 3)
@@ -165,17 +166,17 @@ import Wire
         #expect(story.lines == ["1 → osd.1 @1", "want map 3", "1 → osd.3 @3", "2 → osd.3 @3"])
     }
 
-    @Test func misdirectedUnderAMapThatHasComeIsSentAgain() {
+    @Test func misdirectedRequestIsResentIfMapHasArrived() {
         let story = Story()
         story.submit("a")
         story.map { _ in }
         story.misdirect(1, from: 1, epoch: 2)
-        // The answer to the first copy comes after the second was sent: it says nothing new.
+        // The reply to the first copy arrives after the second was sent, and is ignored.
         story.misdirect(1, from: 1, epoch: 2)
         #expect(story.lines == ["1 → osd.1 @1", "1 → osd.1 @2"])
     }
 
-    @Test func anOSDWithoutRoomIsAskedAgainInOrder() {
+    @Test func requestsToBusyOSDAreRetriedInOrder() {
         let story = Story()
         story.submit("a")
         story.submit("a")
@@ -190,8 +191,8 @@ import Wire
             ])
     }
 
-    /// A write may be refused for as long as the cluster is not whole. What others have done meanwhile counts.
-    @Test func whatIsRefusedHoldsUpItsObjectOnly() {
+    /// A write may be refused for as long as the cluster is degraded. Requests to other objects complete meanwhile.
+    @Test func refusedRequestBlocksOnlyItsObject() {
         let story = Story()
         for name in ["a", "b", "a"] { story.submit(name) }
         for _ in 0..<3 {
@@ -206,14 +207,14 @@ import Wire
         story.submit("b")
         story.submit("a")
         #expect(story.lines == ["done 2: 0", "4 → osd.1 @1"])
-        // A new interval has it all sent again, in order.
+        // A new interval resends all requests, in order.
         story.map { $0.acting[0] = [OSDID(2)] }
         #expect(Array(story.lines.suffix(4)) == [1, 3, 4, 5].map { "\($0) → osd.2 @2" })
         story.objecter.retry()
         #expect(story.lines.count == 6)
     }
 
-    @Test func aRemovedPoolFailsForGood() {
+    @Test func removedPoolFailsPermanently() {
         let story = Story()
         story.submit("a")
         story.map { $0.pools[PoolID(1)] = nil }
@@ -223,7 +224,7 @@ import Wire
         #expect(story.objecter.open(PoolID(1)) == nil)
     }
 
-    @Test func splittingDealsRequestsAnewInOrder() {
+    @Test func splitRedistributesRequestsInOrder() {
         let story = Story()
         for name in ["a", "b", "c", "d", "e"] { story.submit(name) }
         story.map { map in
@@ -238,7 +239,7 @@ import Wire
         }
     }
 
-    @Test func groupOperationsNameTheirGroup() {
+    @Test func pgOperationsTargetTheirPG() {
         let story = Story()
         story.objecter.submit(
             .listObjects(after: nil, prefix: .empty, limit: 1), onGroup: 0, in: story.slot,
@@ -249,15 +250,16 @@ import Wire
         #expect(story.lines == ["1 → osd.1 @1", "done 2: 2"])
     }
 
-    /// When answers are lost everything in flight is sent again; what a group no longer knows it would do twice.
-    @Test func noMoreIsInFlightThanAGroupRemembers() {
+    /// When replies are lost, all requests in flight are resent. A PG would execute again those that it no longer
+    /// remembers.
+    @Test func requestsInFlightFitInPGLog() {
         let story = Story()
         for _ in 0..<PGLimits.logEntriesKept { story.submit("a") }
         #expect(story.lines.count < PGLimits.logEntriesKept)
     }
 
-    /// However much is asked of a pool that does not answer, others find room, and share what becomes free.
-    @Test func aPoolThatDoesNotServeStopsNoOther() {
+    /// However many requests wait for a stalled pool, other pools get slots, and share those that become free.
+    @Test func stalledPoolDoesNotBlockOthers() {
         let story = Story()
         let window = ClientLimits.requestsInFlight
         story.map { map in
@@ -279,8 +281,8 @@ import Wire
         #expect(story.lines.last == "\(sent + 2) → osd.1 @2")
     }
 
-    /// What is urgent goes beside a full window, but not without bound either.
-    @Test func urgentRequestsDoNotWaitTheirTurn() {
+    /// Urgent requests bypass a full window, but have their own limit.
+    @Test func urgentRequestsBypassQueue() {
         let story = Story()
         let window = ClientLimits.requestsInFlight
         for _ in 0..<window + 1 { story.submit("a") }
@@ -292,7 +294,7 @@ import Wire
         #expect(story.lines.last == "done \(story.count): \(Errno.tryAgain)")
     }
 
-    @Test func whatIsInFlightIsBoundedAndOrderIsKept() {
+    @Test func requestsInFlightAreBoundedAndOrdered() {
         let story = Story()
         for _ in 0..<ClientLimits.requestsInFlight + 2 { story.submit("a") }
         #expect(story.objecter.inFlight == ClientLimits.requestsInFlight)
@@ -305,7 +307,7 @@ import Wire
             story.lines == ["done 1: 0", "\(last + 1) → osd.1 @1", "done 2: 0", "\(last + 2) → osd.1 @1"])
     }
 
-    @Test func aRequestOverTheBytesInFlightGoesAlone() {
+    @Test func requestOverByteLimitWaitsForReply() {
         let story = Story()
         let big = Bytes(repeating: 1, count: 32 << 20)
         for _ in 0..<9 { story.submit("a", [.writeFull(data: big)]) }

@@ -4,7 +4,7 @@ import Protocol
 import RADOS
 import Wire
 
-/// An objecter with its effects as lines of text, on a pool of one group.
+/// An objecter on a pool of one PG, with its effects recorded as lines of text.
 final class Story: ObjecterEnvironment {
     typealias Map = MemoryMap
     var objecter: Objecter<Story>!
@@ -13,8 +13,8 @@ final class Story: ObjecterEnvironment {
         epoch: Epoch(1), pools: [MemoryMap.pool(groups: 1)], acting: [0: [OSDID(1), OSDID(2), OSDID(3)]])
     var lines: [String] = []
     var count: UInt64 = 0
-    /// The runs that requests were sent for.
-    var runs: [UInt64] = []
+    /// The client instances for which requests were sent.
+    var instances: [UInt64] = []
 
     init() {
         objecter = Objecter(client: 1, environment: self)
@@ -46,7 +46,7 @@ final class Story: ObjecterEnvironment {
     }
 
     func send(_ request: OperationRequest, to osd: OSDID) {
-        runs.append(request.id.client)
+        instances.append(request.id.client)
         lines.append("\(request.id.number) → \(osd) @\(request.epoch)" + (request.isForReplica ? " replica" : ""))
     }
 

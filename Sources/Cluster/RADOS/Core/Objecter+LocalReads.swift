@@ -7,7 +7,7 @@ import Wire
 /// The requests on an object keep their order. A read goes to the replica only if no write is in flight before it, and it
 /// moves to the primary before a later write is sent.
 extension Objecter {
-    /// Only this many of a group's first requests may be at a replica, which bounds the time of each search.
+    /// Only this many of a PG's first requests may be at a replica, which bounds the time of each search.
     private static var mostSearched: Int { 64 }
 
     /// The replica that should get a new request; nil for the primary.
@@ -36,7 +36,7 @@ extension Objecter {
         recallReads(write.pool, Int(write.seed)) { $0.object == write.object }
     }
 
-    /// Moves reads of a group from their replica to the primary. They are all among its first requests.
+    /// Moves reads of a PG from their replica to the primary. They are all among its first requests.
     func recallReads(_ pool: Int, _ seed: Int, where isRecalled: (Request) -> Bool) {
         var slot = pools[pool].groups[seed].first
         for _ in 0..<Self.mostSearched {

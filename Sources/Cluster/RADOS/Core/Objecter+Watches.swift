@@ -9,14 +9,14 @@ extension Objecter {
         var pool: Int
         /// The hash of the watched object.
         var hash: UInt32
-        /// The target of its group when that was last checked; nil when the pool is gone.
+        /// The target of its PG when that was last checked; nil when the pool is gone.
         var target: PGTarget?
-        /// The pool's group count at that time: after a split or merge, the primary of the new group starts without
+        /// The pool's PG count at that time: after a split or merge, the primary of the new PG starts without
         /// knowledge of the watch.
         var groups: UInt32?
     }
 
-    /// From now on, `Environment.watchForgotten` tells when the watch with `cookie` should be renewed at once.
+    /// From now on, `Environment.watchForgotten` reports when the watch with `cookie` should be renewed at once.
     public func follow(cookie: UInt64, on name: ObjectName, in slot: PoolSlot) {
         let hash = Map.hash(of: name)
         followed[cookie] = FollowedWatch(
@@ -28,7 +28,7 @@ extension Objecter {
     public func unfollow(cookie: UInt64) { followed[cookie] = nil }
 
     /// A newer map arrived. Most maps do not move the watched objects, and cost the watchers nothing.
-    func tellWatchers(sawAll: Bool) {
+    func notifyWatchers(sawAll: Bool) {
         var forgotten: [UInt64] = []
         for (cookie, watch) in followed {
             let target = target(ofHash: watch.hash, in: watch.pool)
@@ -42,7 +42,7 @@ extension Objecter {
     }
 
     /// The session with an OSD was restarted.
-    func tellWatchers(of osd: OSDID) {
+    func notifyWatchers(of osd: OSDID) {
         let forgotten = followed.filter { $0.value.target?.primary == osd }.keys
         for cookie in forgotten.sorted() { loop.watchForgotten(cookie: cookie) }
     }

@@ -7,25 +7,25 @@ import Wire
 /// The client's side of every object operation: chooses the OSD that has to execute it, and makes sure that it
 /// completes despite changes of the cluster. RADOS uses the same name for this part of a client.
 ///
-/// A state machine without I/O, confined to the client's event loop. The present map determines a request's target
-/// (name → hash → group → primary). The request is sent, and kept until it is answered. It is sent again, with the same
-/// request id, whenever it may have been forgotten: a new map begins a new interval of the group, the session to the
+/// A state machine without I/O, confined to the client's event loop. The current map determines a request's target
+/// (name → hash → PG → primary). The request is sent, and kept until it is answered. It is sent again, with the same
+/// request id, whenever it may have been forgotten: a new map begins a new interval of the PG, the session to the
 /// OSD was restarted, or the OSD answered that it is the wrong one. An OSD answers a request that it has already
 /// executed with the recorded result. So sending twice is harmless, while not sending again could wait forever.
 ///
 /// Requests on one object are executed in the order of submission, even if they are resent:
-/// - The requests of a group are in one list, oldest first, and are only sent in its order: either a new one at its
+/// - The requests of a PG are in one list, oldest first, and are only sent in its order: either a new one at its
 ///   end, or all of them from the start.
-/// - When one request of a group was misdirected, nothing of the group is sent before the newer map has arrived.
+/// - When one request of a PG was misdirected, nothing of the PG is sent before the newer map has arrived.
 /// - When an OSD cannot execute a request yet (EAGAIN), it is held back until the next `retry`, together with later
 ///   requests on the object. Only requests that were already on their way could overtake it, so OSDs slow down their
 ///   clients' sessions before they refuse.
-/// - OSDs refuse (as misdirected) requests sent under a map older than the group's interval. So a late copy from an
+/// - OSDs refuse (as misdirected) requests sent under a map older than the PG's interval. So a late copy from an
 ///   earlier attempt cannot be executed between requests of a newer one.
 ///
-/// While a group has no primary its requests wait, without a time limit. The requests in flight are limited in number
-/// and bytes; further ones are accepted and queued (`hasRoom` says when to pause). Each pool has its own queue and
-/// limits, so a group that does not serve delays only its own pool. Urgent requests are not queued even there, because
+/// While a PG has no primary its requests wait, without a time limit. The requests in flight are limited in number
+/// and bytes; further ones are accepted and queued (`hasRoom` shows when to pause). Each pool has its own queue and
+/// limits, so a PG that does not serve delays only its own pool. Urgent requests are not queued even there, because
 /// those that keep a watch alive must get through.
 ///
 /// Requests may belong to several client instances, such as one for each open image: the cluster can block one and
@@ -78,7 +78,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
         var pool: Int
         var seed: UInt32
         var cost: Int
-        /// Set for operations on a group itself: the object's name does not determine their group.
+        /// Set for operations on a PG itself: the object's name does not determine their PG.
         var isGroupOperation: Bool
         /// An OSD refused it, or an earlier request on its object, with EAGAIN: it is not sent before the next `retry`.
         var isHeldBack = false
@@ -87,7 +87,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
         var sentEpoch: Epoch
         /// That OSD is not the primary.
         var isAtReplica = false
-        /// Neighbours in the group's list.
+        /// Neighbours in the PG's list.
         var previous: Int32
         var next: Int32
     }
@@ -125,7 +125,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
         var client: UInt64
         var token: RequestToken
         var pool: Int
-        /// The object's name, or the seed of a group for an operation on the group itself.
+        /// The object's name, or the seed of a PG for an operation on the PG itself.
         var name: ObjectName?
         var seed: UInt32
         var scope: SnapshotScope
@@ -142,7 +142,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
         pools[slot.index].backlog.isEmpty && isWithinLimits(0, in: slot.index)
     }
 
-    /// The slot of a pool; nil when the present map has no such pool. Only after the first map has arrived.
+    /// The slot of a pool; nil when the current map has no such pool. Only after the first map has arrived.
     public func open(_ id: PoolID) -> PoolSlot? {
         guard let map else { preconditionFailure("pool \(id) opened before the first map") }
         if let index = pools.firstIndex(where: { $0.id == id }) {
@@ -154,26 +154,26 @@ public final class Objecter<Environment: ObjecterEnvironment> {
         return PoolSlot(index: pools.count - 1)
     }
 
-    /// The pool in the present map; nil when it was removed.
+    /// The pool in the current map; nil when it was removed.
     public func pool(_ slot: PoolSlot) -> Pool? { pools[slot.index].pool }
 
     /// Submits a compound request on an object. Ends in `Environment.completed` with the token, perhaps before this
     /// returns. An urgent request overtakes queued ones, even on its own object: if the order on an object matters,
-    /// make all requests on it urgent, or none. `run` is the client instance that sends the request, if it is not this
-    /// one.
+    /// make all requests on it urgent, or none. `instance` is the client instance that sends the request, if it is not
+    /// this one.
     public func submit(
         _ steps: [ObjectOperation], on name: ObjectName, in slot: PoolSlot, scope: SnapshotScope = .head,
-        token: RequestToken, isUrgent: Bool = false, as run: UInt64? = nil
+        token: RequestToken, isUrgent: Bool = false, as instance: UInt64? = nil
     ) {
         precondition(!steps.isEmpty && steps.count <= OperationLimits.steps, "a request of \(steps.count) steps")
         assert(OperationRequest.excess(of: steps) == nil, "\(OperationRequest.excess(of: steps) ?? "")")
         accept(
             Submission(
-                client: run ?? client, token: token, pool: slot.index, name: name, seed: 0, scope: scope, steps: steps,
-                cost: Self.cost(of: steps)), isUrgent: isUrgent)
+                client: instance ?? client, token: token, pool: slot.index, name: name, seed: 0, scope: scope,
+                steps: steps, cost: Self.cost(of: steps)), isUrgent: isUrgent)
     }
 
-    /// Submits an operation on a placement group itself, such as a listing; ENOENT if the group does not exist.
+    /// Submits an operation on a placement group itself, such as a listing; ENOENT if the PG does not exist.
     public func submit(
         _ step: ObjectOperation, onGroup seed: UInt32, in slot: PoolSlot, scope: SnapshotScope = .head,
         token: RequestToken
@@ -184,13 +184,13 @@ public final class Objecter<Environment: ObjecterEnvironment> {
                 cost: Self.smallCost))
     }
 
-    /// Gives up a request whose answer nobody awaits any more, so that it takes no room from others. If it was sent, it may
+    /// Abandons a request whose answer is no longer awaited, so that it frees its capacity. If it was sent, it may
     /// still be executed.
     public func withdraw(_ token: RequestToken) {
         if let slot = slots.values.first(where: { requests[Int($0)].token == token }) {
             remove(slot)
         } else {
-            // Mostly one of the oldest.
+            // Usually one of the oldest.
             for pool in pools.indices {
                 guard let index = pools[pool].backlog.firstIndex(where: { $0.token == token }) else { continue }
                 pools[pool].backlog.remove(at: index)
@@ -218,7 +218,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
         for token in failed { loop.completed(token, Self.failure(Errno.noEntry)) }
         for token in ended { loop.completed(token, Self.failure(Errno.blocklisted)) }
         drainBacklogs()
-        tellWatchers(sawAll: sawAll)
+        notifyWatchers(sawAll: sawAll)
     }
 
     /// The session with `osd` was restarted: messages in both directions are lost.
@@ -232,7 +232,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
                 }
             }
         }
-        tellWatchers(of: osd)
+        notifyWatchers(of: osd)
     }
 
     /// The time requested by `wantRetry` has passed.
@@ -255,8 +255,8 @@ public final class Objecter<Environment: ObjecterEnvironment> {
             holdBack(slot)
             loop.wantRetry()
         case .done(Errno.blocklisted):
-            let run = requests[index].client
-            for token in fence({ $0 == run }) { loop.completed(token, Self.failure(Errno.blocklisted)) }
+            let instance = requests[index].client
+            for token in fence({ $0 == instance }) { loop.completed(token, Self.failure(Errno.blocklisted)) }
             drainBacklogs()
         case .done:
             let token = requests[index].token
@@ -282,10 +282,10 @@ public final class Objecter<Environment: ObjecterEnvironment> {
     private func fence(_ isBlocklisted: (UInt64) -> Bool) -> [RequestToken] {
         // Each instance is looked up once: most requests belong to a few.
         var known: [UInt64: Bool] = [client: isBlocklisted(client)]
-        func isOver(_ run: UInt64) -> Bool {
-            if let known = known[run] { return known }
-            let answer = isBlocklisted(run)
-            known[run] = answer
+        func isOver(_ instance: UInt64) -> Bool {
+            if let known = known[instance] { return known }
+            let answer = isBlocklisted(instance)
+            known[instance] = answer
             return answer
         }
         let sent = slots.values.filter { isOver(requests[Int($0)].client) }
@@ -296,7 +296,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
             tokens += pools[pool].backlog.filter { isOver($0.client) }.map(\.token)
             pools[pool].backlog.removeAll { isOver($0.client) }
         }
-        for (run, isOver) in known where isOver { fenced.insert(run) }
+        for (instance, isOver) in known where isOver { fenced.insert(instance) }
         return tokens
     }
 
@@ -350,7 +350,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
             object = ObjectID(pool: id, hash: Map.hash(of: name), name: name)
             seed = Pool.stableModulo(object.hash, groups)
         } else {
-            // The seed, taken as a hash, belongs to its own group, so this object is as good as any other of the group.
+            // The seed, taken as a hash, belongs to its own PG, so this object is as good as any other of the PG.
             object = ObjectID(pool: id, hash: submission.seed, name: ObjectName("group"))
             seed = submission.seed
         }
@@ -386,7 +386,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
 
     // MARK: Targets
 
-    /// Computes the group's target from the present map, if the group had no requests when the map arrived.
+    /// Computes the PG's target from the current map, if the PG had no requests when the map arrived.
     func refreshTarget(_ pool: Int, _ seed: Int) {
         guard pools[pool].groups[seed].targetEpoch != epoch else { return }
         guard let map else { preconditionFailure("a request before the first map") }
@@ -394,7 +394,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
         pools[pool].groups[seed].target = map.target(of: PGID(pool: pools[pool].id, seed: UInt32(seed)))
     }
 
-    /// The OSD that gets the group's requests now; nil when they wait for a primary or a map.
+    /// The OSD that gets the PG's requests now; nil when they wait for a primary or a map.
     private func openTarget(_ pool: Int, _ seed: Int) -> OSDID? {
         guard pools[pool].groups[seed].resumesAt <= epoch else { return nil }
         return pools[pool].groups[seed].target?.primary
@@ -412,7 +412,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
         }
         let wasSplit = pool.groupCount != pools[index].pool?.groupCount
         pools[index].pool = pool
-        if wasSplit { return deal(index, pool, failed: &failed) }
+        if wasSplit { return redistribute(index, pool, failed: &failed) }
         for seed in pools[index].groups.indices where !pools[index].groups[seed].isEmpty {
             let target = newMap.target(of: PGID(pool: pool.id, seed: UInt32(seed)))
             let waited = pools[index].groups[seed].resumesAt
@@ -425,8 +425,8 @@ public final class Objecter<Environment: ObjecterEnvironment> {
         }
     }
 
-    /// Distributes the requests of a pool to its groups again, after the number of groups has changed.
-    private func deal(_ index: Int, _ pool: Pool, failed: inout [RequestToken]) {
+    /// Distributes the requests of a pool to its PGs again, after the number of PGs has changed.
+    private func redistribute(_ index: Int, _ pool: Pool, failed: inout [RequestToken]) {
         let all = requestsInOrder(of: index)
         let resumesAt = pools[index].groups.map(\.resumesAt).max() ?? .none
         pools[index].groups = ContiguousArray(repeating: Group(), count: Int(pool.groupCount))
@@ -472,14 +472,14 @@ public final class Objecter<Environment: ObjecterEnvironment> {
 
     /// Sends a read that is at a replica to the primary.
     func sendToPrimary(_ slot: Int32) {
-        // A read that waits is sent later, with the other waiting requests of its group.
+        // A read that waits is sent later, with the other waiting requests of its PG.
         guard requests[Int(slot)].sentTo != nil,
             let primary = openTarget(requests[Int(slot)].pool, Int(requests[Int(slot)].seed))
         else { return }
         send(slot, to: primary)
     }
 
-    /// Sends all requests of a group, oldest first, or marks them as waiting when there is no OSD to send to. Requests
+    /// Sends all requests of a PG, oldest first, or marks them as waiting when there is no OSD to send to. Requests
     /// are no longer held back, because a different OSD may get them now.
     private func sendAll(_ pool: Int, _ seed: Int) {
         pools[pool].groups[seed].holdsBack = false
@@ -508,7 +508,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
     // MARK: Holding back
 
     /// Holds back a request and the later ones on its object, which would otherwise overtake it. Other requests of the
-    /// group continue: the refusals may last until the cluster is healthy.
+    /// PG continue: the refusals may last until the cluster is healthy.
     private func holdBack(_ refused: Int32) {
         let object = requests[Int(refused)].object
         pools[requests[Int(refused)].pool].groups[Int(requests[Int(refused)].seed)].holdsBack = true

@@ -7,24 +7,22 @@ public protocol TargetMap {
     var epoch: Epoch { get }
     /// The pool, or nil when there is none with this number.
     func pool(_ id: PoolID) -> Pool?
-    /// The OSDs that serve the group. Called once for each epoch and group in use.
+    /// The OSDs that serve the PG. Called once for each epoch and PG in use.
     func target(of group: PGID) -> PGTarget
     /// Whether OSDs refuse all requests of this client instance.
     func isBlocklisted(_ client: UInt64) -> Bool
-    /// The hash that assigns objects to groups; the same for every map.
+    /// The hash that assigns objects to PGs; the same for every map.
     static func hash(of name: ObjectName) -> UInt32
 }
 
-/// The OSDs that serve a placement group, with everything whose change begins a new interval of the group: if two
+/// The OSDs that serve a placement group, with everything whose change begins a new interval of the PG: if two
 /// targets differ, requests sent under the first may have been forgotten.
 public struct PGTarget: Hashable, Sendable {
-    /// One OSD of the acting set, and which run of its daemon.
+    /// One OSD of the acting set, with the incarnation of its daemon.
     public struct Member: Hashable, Sendable {
-        /// The OSD.
         public var osd: OSDID
-        /// The epoch that marked this run up.
+        /// The epoch that marked this incarnation up.
         public var upFrom: Epoch
-        /// The run itself.
         public var incarnation: UInt64
 
         /// A member, as recorded in the map.
@@ -41,9 +39,9 @@ public struct PGTarget: Hashable, Sendable {
     public var acting: [Member]
     /// Copies that the pool keeps.
     public var size: UInt8
-    /// Copies that must be available before the group serves.
+    /// Copies that must be available before the PG serves.
     public var minSize: UInt8
-    /// True while the group is paused for a merge and writes nothing.
+    /// True while the PG is paused for a merge and writes nothing.
     public var isQuiet: Bool
 
     /// A target, as recorded in the map.
@@ -55,6 +53,6 @@ public struct PGTarget: Hashable, Sendable {
         self.isQuiet = isQuiet
     }
 
-    /// The OSD that orders the group's operations; nil while there is none.
+    /// The OSD that orders the PG's operations; nil while there is none.
     public var primary: OSDID? { acting.first?.osd }
 }

@@ -1,15 +1,15 @@
 import Glibc
 import Wire
 
-/// The name that a process gives itself in the cluster: `KIND@HOST:PROCESS.PLACE`. It is shown to people wherever
-/// something is in use.
+/// The name that a process gives itself in the cluster: `KIND@HOST:PROCESS.PLACE`. Commands show it as the user of a
+/// resource.
 public enum ClientName {
     /// The name of this process.
-    public static func own(_ kind: String) -> String { "\(kind)@\(HostName.current):\(getpid())\(place)" }
+    public static func own(_ kind: String) -> String { "\(kind)@\(HostName.current):\(getpid())\(scopeSuffix)" }
 
     /// Identifies the boot and the PID namespace in which process numbers are valid: several hosts may have the same
     /// name, and so may containers. Empty when that cannot be determined.
-    private static let place: String = {
+    private static let scopeSuffix: String = {
         var text = [UInt8](repeating: 0, count: 64)
         let file = open("/proc/sys/kernel/random/boot_id", O_RDONLY | O_CLOEXEC)
         guard file >= 0 else { return "" }
@@ -25,21 +25,21 @@ public enum ClientName {
 
     /// True for a process that is known to have ended.
     public static func hasEnded(_ name: String) -> Bool {
-        guard !place.isEmpty, name.hasSuffix(place), let at = name.firstIndex(of: "@") else { return false }
-        let name = name[name.index(after: at)...].dropLast(place.count)
+        guard !scopeSuffix.isEmpty, name.hasSuffix(scopeSuffix), let at = name.firstIndex(of: "@") else { return false }
+        let name = name[name.index(after: at)...].dropLast(scopeSuffix.count)
         guard let colon = name.lastIndex(of: ":"), let process = pid_t(name[name.index(after: colon)...]), process > 0
         else { return false }
-        return kill(process, 0) != 0 ? errno == ESRCH : isUnburied(process)
+        return kill(process, 0) != 0 ? errno == ESRCH : isZombie(process)
     }
 
-    /// It has ended, but its parent has not collected its exit status yet.
-    private static func isUnburied(_ process: pid_t) -> Bool {
+    /// Whether the process is a zombie: it has ended, but its parent has not collected its exit status yet.
+    private static func isZombie(_ process: pid_t) -> Bool {
         let file = open("/proc/\(process)/stat", O_RDONLY | O_CLOEXEC)
         guard file >= 0 else { return false }
         defer { close(file) }
         var text = [UInt8](repeating: 0, count: 256)
         let count = read(file, &text, text.count)
-        // After the process's name, which may contain any characters.
+        // The state follows the process's name, which may contain any characters.
         guard count > 0, let end = text[..<count].lastIndex(of: UInt8(ascii: ")")), end + 2 < count else {
             return false
         }

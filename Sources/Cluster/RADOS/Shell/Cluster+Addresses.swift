@@ -18,13 +18,13 @@ extension Cluster {
             monitors.append(monitor)
         }
         let entry = try key.map { key throws(RADOSError) in
-            guard let who = EntityName(entity) else {
+            guard let entityName = EntityName(entity) else {
                 throw RADOSError(errno: Errno.invalid, "'\(entity)' is no entity: give one such as client.vms")
             }
             guard let secret = Secret(text: key) else {
                 throw RADOSError(errno: Errno.invalid, "the key of \(entity) is damaged: copy all of it")
             }
-            return Keyring.Entry(name: who, secret: secret)
+            return Keyring.Entry(name: entityName, secret: secret)
         }
         var logger = Logger(label: "nacre.client")
         logger.logLevel = .critical

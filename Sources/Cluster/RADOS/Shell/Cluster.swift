@@ -320,7 +320,7 @@ public final class RADOSPool: ObjectPool {
                 }
                 return part
             } catch let error as RADOSError {
-                // The group was merged into another one meanwhile.
+                // The PG was merged into another one meanwhile.
                 guard error.errno == Errno.noEntry, !error.isAnswer else { throw error }
             } catch {
                 throw RADOSError(errno: Errno.inputOutput, "a listing of pool '\(name)' cannot be read: \(error)")
@@ -340,7 +340,7 @@ public final class RADOSPool: ObjectPool {
         return outputs.first ?? .empty
     }
 
-    /// Has a placement group's primary execute an administrator's command; returns its output. Waits while the group
+    /// Has a placement group's primary execute an administrator's command; returns its output. Waits while the PG
     /// has no primary.
     public func administer(_ command: PGCommand, group seed: UInt32) async throws(RADOSError) -> Bytes {
         let (state, slot) = (state, slot)
@@ -370,8 +370,8 @@ public final class RADOSPool: ObjectPool {
                 throw RADOSError(errno: errno, "pool '\(name)' was removed")
             }
             // The OSD's description of the missing rights.
-            let objection = errno == Errno.notPermitted ? reply.outputs.first.map { String($0) } : nil
-            throw RADOSError(errno: errno, objection ?? RADOSError.text(errno), isAnswer: reply.isAnswer)
+            let reason = errno == Errno.notPermitted ? reply.outputs.first.map { String($0) } : nil
+            throw RADOSError(errno: errno, reason ?? RADOSError.text(errno), isAnswer: reply.isAnswer)
         }
         return reply.outputs
     }

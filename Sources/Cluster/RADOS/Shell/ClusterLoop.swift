@@ -36,7 +36,7 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
     /// How others see this client.
     let name: String
     private let logger: Logger
-    private var hasSaidFenced = false
+    private var hasLoggedFenced = false
     private var messenger: Messenger<ClusterLoop>!
     private var monitors: MonitorClient<ClusterLoop>!
     private(set) var objecter: Objecter<ClusterLoop>!
@@ -54,7 +54,7 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
     private var commands: [UInt64: EventLoopPromise<CommandReply>] = [:]
     /// The settings by administrators for this client; empty until someone follows them.
     private(set) var settings = DaemonSettings()
-    /// The name of this host, once the settings have said that reads prefer its OSDs.
+    /// The name of this host, once the settings make reads prefer its OSDs.
     private var localHost: String?
     /// Called after every change, while their owners exist.
     private var followers: [SettingsFollower] = []
@@ -63,8 +63,8 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
     private var isStopped = false
     /// The last report of the monitor client, for the error message when no monitor was found.
     private(set) var lastReport: String?
-    /// True once the log says that no monitor accepts this client any more.
-    private var hasSaidRefused = false
+    /// True once the refusal by all monitors has been logged.
+    private var hasLoggedRefusal = false
     private let keyAgain: (@Sendable () -> Keyring.Entry?)?
 
     init(
@@ -197,11 +197,11 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
 
     // MARK: Sessions with OSDs
 
-    /// The session with an OSD of the present map, opened if necessary. Nil when the map has no address for the OSD;
+    /// The session with an OSD of the current map, opened if necessary. Nil when the map has no address for the OSD;
     /// then it cannot be a primary.
     private func session(with osd: OSDID) -> SessionID? {
         let index = Int(osd.rawValue)
-        // An existing session belongs to the present map.
+        // An existing session belongs to the current map.
         if sessions.indices.contains(index), let session = sessions[index] { return session.id }
         guard index >= 0, let record = map?.osds[osd], let endpoint = record.endpoint else { return nil }
         while sessions.count <= index { sessions.append(nil) }
@@ -212,8 +212,8 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
         return id
     }
 
-    /// Ends sessions with daemon runs that the new map no longer has. The objecter resends their requests, because the
-    /// groups of such an OSD are in a new interval.
+    /// Ends sessions with daemon incarnations that the new map no longer has. The objecter resends their requests,
+    /// because the PGs of such an OSD are in a new interval.
     private func endSessions(notIn map: OSDMap) {
         for index in sessions.indices {
             guard let session = sessions[index] else { continue }
@@ -293,10 +293,10 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
         }
         // A client that is only opening an image watches under a separate instance, whose id is the cookie. An
         // acknowledgement from the wrong one of the two instances has no effect.
-        for run in [objecter.client, event.cookie] {
+        for instance in [objecter.client, event.cookie] {
             objecter.submit(
                 [.acknowledge(notification: number, cookie: event.cookie, payload: .empty)], on: event.object.name,
-                in: slot, token: RequestToken(owner: 0, value: 0), as: run)
+                in: slot, token: RequestToken(owner: 0, value: 0), as: instance)
         }
     }
 
@@ -320,8 +320,8 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
         endSessions(notIn: newMap)
         findLocalOSDs(in: newMap)
         objecter.mapChanged(to: newMap)
-        if objecter.isFenced, !hasSaidFenced {
-            hasSaidFenced = true
+        if objecter.isFenced, !hasLoggedFenced {
+            hasLoggedFenced = true
             logger.warning("this client was blocklisted: it opens and changes nothing more until it is started again")
         }
         firstMap?.succeed(())
@@ -334,7 +334,7 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
     }
 
     func monitorReachable(_ isReachable: Bool) {
-        if isReachable { hasSaidRefused = false }
+        if isReachable { hasLoggedRefusal = false }
         if isReachable, !followers.isEmpty { monitors.followSettings() }
     }
 
@@ -355,8 +355,8 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
 
     /// Reports the error if the first map is still awaited; a client that has a map continues with it.
     func refusedByAll(_ reason: String) {
-        if firstMap == nil, !hasSaidRefused {
-            hasSaidRefused = true
+        if firstMap == nil, !hasLoggedRefusal {
+            hasLoggedRefusal = true
             logger.warning(
                 "no monitor takes this client any more, and OSDs will not for long. Once its keyring has the right key it goes on: \(reason)"
             )

@@ -45,8 +45,8 @@ public final class ObjectWatch: ReplyReceiver, @unchecked Sendable {
         self.registered = registered
         loop = pool.loop
         channel = pool.channel(for: self)
-        channel.listen(cookie: cookie, on: object) { [weak self] news in
-            switch news {
+        channel.listen(cookie: cookie, on: object) { [weak self] update in
+            switch update {
             case .told(let event): self?.received(event)
             case .forgotten: self?.renew()
             }
