@@ -25,12 +25,12 @@ public struct ObjectClasses: Sendable {
         methods[className, default: [:]][method] = Method(changes: changes, body: body)
     }
 
-    /// Whether a method may change its object; false for one that there is not.
+    /// Whether a method may change its object; false for an unknown method.
     public func mayChange(_ className: String, _ method: String) -> Bool {
         methods[className]?[method]?.changes ?? false
     }
 
-    /// What there is to call, in order.
+    /// All registered methods, in order.
     package var names: [(className: String, method: String)] {
         methods.sorted { $0.key < $1.key }.flatMap { entry in entry.value.keys.sorted().map { (entry.key, $0) } }
     }
@@ -39,7 +39,7 @@ public struct ObjectClasses: Sendable {
 
     package func method(_ call: ClassCall) -> Method? { methods[call.className]?[call.method] }
 
-    /// Runs a method on an object of any kind, for tests without groups.
+    /// Runs a method on an object of any kind, for tests without PGs.
     package func run(_ call: ClassCall, on object: any ObjectContext) throws(ClassFailure) -> Bytes {
         guard let method = method(call) else { throw .errno(Errno.notSupported) }
         guard call.changes || !method.changes else { throw .errno(Errno.invalid) }

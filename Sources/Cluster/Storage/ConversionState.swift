@@ -1,11 +1,11 @@
-/// How far a store has come on its way to the newest format.
+/// The progress of a store's conversion to the newest format.
 public enum ConversionState: Hashable, Sendable {
     /// Programs of earlier releases can still open it.
     case notBegun
     case underway(percent: UInt8)
     case done
 
-    /// The state as one byte: the per cent that are done, or 255 before the beginning.
+    /// The state as one byte: the percentage done, or 255 before the start.
     public var code: UInt8 {
         switch self {
         case .notBegun: .max

@@ -7,6 +7,6 @@ public struct ObjectCount: Hashable, Sendable {
     /// The last of them, to continue after it; nil when the range is done.
     public var last: ObjectID?
 
-    /// Nothing, and nothing left to count.
+    /// An empty count, with nothing left to count.
     public init() {}
 }

@@ -6,7 +6,7 @@ extension ObjectRange {
     /// The name of that key. Its value changes with the transactions that create, split and merge the copy.
     public static let groupKey = Bytes("e")
 
-    /// Decodes the value of the group's key.
+    /// Decodes the value of the PG's key.
     public init(of group: PGID, decoding value: Bytes) throws(WireError) {
         guard value.count == 1, value[0] <= 32, group.seed >> UInt32(value[0]) == 0 else {
             throw WireError("group \(group) does not say which objects are its own")

@@ -38,11 +38,11 @@ public struct Transaction: Sendable {
         /// object, nothing happens. Whole units are shared until either changes, if both ranges begin at the same
         /// offset within a unit.
         case cloneRange(ObjectID, to: ObjectID, offset: UInt64, length: UInt64, at: UInt64)
-        /// Sets keys in the ordered map of a placement group itself (its log and info). The group exists from its first key.
+        /// Sets keys in the ordered map of a PG itself (its log and info). The PG exists from its first key.
         case setGroupKeys(PGID, entries: [KeyValue])
-        /// Removes the group's keys in `from ..< to`.
+        /// Removes the PG's keys in `from ..< to`.
         case removeGroupKeys(PGID, from: Bytes, to: Bytes)
-        /// Removes every key of the group, which is then no longer listed. Its objects are removed before, one by one.
+        /// Removes every key of the PG, which is then no longer listed. Its objects are removed before, one by one.
         case removeGroup(PGID)
     }
 
@@ -91,7 +91,7 @@ public struct KeyValue: Hashable, Sendable {
 }
 
 extension Transaction {
-    /// Bytes of object data that the operations carry in runs shorter than `limit`.
+    /// Bytes of object data that the operations carry in writes shorter than `limit`.
     public func dataSize(inRunsBelow limit: Int) -> Int {
         operations.reduce(0) { sum, operation in
             if case .write(_, _, let data) = operation, data.count < limit { sum + data.count } else { sum }
@@ -295,7 +295,7 @@ extension KeyValue {
 }
 
 extension Transaction.Operation {
-    /// The object that it changes; nil for a group's own keys.
+    /// The object that it changes; nil for a PG's own keys.
     @inlinable
     package var object: ObjectID? {
         switch self {
