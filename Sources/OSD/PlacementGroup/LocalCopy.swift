@@ -2,7 +2,7 @@ import Protocol
 import Storage
 import Wire
 
-/// What this member's disk has of the group: the info, the log, and the missing objects. Only this type changes them,
+/// What this member's disk has of the PG: the info, the log, and the missing objects. Only this type changes them,
 /// so they always agree.
 ///
 /// A method that changes the copy returns the operations that have to be stored with the change, and calls nothing
@@ -26,7 +26,7 @@ struct LocalCopy {
 
     /// The copy as it is stored; nil when there is none.
     ///
-    /// - Parameter keys: the group's keys in a range, in order.
+    /// - Parameter keys: the PG's keys in a range, in order.
     init?(stored keys: (_ from: Bytes, _ to: Bytes) -> [KeyValue]) throws(WireError) {
         guard let first = keys(PGKeys.info, PGKeys.logStart).first else { return nil }
         var reader = ByteReader(first.value)
@@ -236,7 +236,7 @@ struct LocalCopy {
         ]
     }
 
-    /// The part of this copy that belongs to a group that splits off.
+    /// The part of this copy that belongs to a PG that splits off.
     func part(of group: PGID, at epoch: Epoch, where isOwn: (ObjectID) -> Bool) -> LocalCopy {
         var part = self
         part.info.group = group
@@ -244,7 +244,7 @@ struct LocalCopy {
         return part
     }
 
-    /// Drops everything that belongs to other groups since the epoch.
+    /// Drops everything that belongs to other PGs since the epoch.
     mutating func cut(at epoch: Epoch, where isOwn: (ObjectID) -> Bool) {
         log = log.part(where: isOwn)
         info.cutAt = epoch
@@ -252,10 +252,10 @@ struct LocalCopy {
         setMissing(missing.filter { isOwn($0.key) })
     }
 
-    /// Becomes the copy of a group that others are merged into. Its log is empty and begins after a version that is
+    /// Becomes the copy of a PG that others are merged into. Its log is empty and begins after a version that is
     /// newer than all of the parts.
     ///
-    /// - Parameter parts: all copies that make up the merged group; nil when it has to be compared object by object.
+    /// - Parameter parts: all copies that make up the merged PG; nil when it has to be compared object by object.
     mutating func join(_ parts: [LocalCopy]?, at version: Version) {
         log = PGLog(tail: version)
         if info.isEmpty { info = PGInfo(group: group, cutAt: version.epoch) }

@@ -11,10 +11,9 @@ struct Member {
     private(set) var isFull = false
     /// How much of its copy is valid.
     private(set) var position: BackfillPosition
-    /// What it lacks according to its log; for this member, the group has that.
+    /// What it lacks according to its log; for this member, the PG has that.
     private(set) var missing: MissingSet
-    /// The first write that it has not been told of yet: it gets the log entry alone, once other members have the data
-    /// on disk.
+    /// The first write that is withheld from it. It gets only the log entry, once other members have the data on disk.
     private(set) var withheld: Version?
 
     init(_ osd: OSDID, position: BackfillPosition, missing: MissingSet) {
@@ -54,11 +53,11 @@ struct Member {
     /// Its copy is valid up to the position.
     mutating func fill(to position: BackfillPosition) { self.position = position }
 
-    // MARK: What it is not told yet
+    // MARK: Withheld writes
 
     mutating func withhold(from version: Version) { withheld = version }
 
-    /// From now on it is told of writes again.
+    /// Writes are sent to it again from now on.
     mutating func stopWithholding() { withheld = nil }
 }
 

@@ -2,7 +2,7 @@ import Protocol
 import Storage
 import Wire
 
-/// What a group keeps with each object, in the attribute `_` as in RADOS: its version, and digests of its other
+/// What a PG keeps with each object, in the attribute `_` as in RADOS: its version, and digests of its other
 /// metadata. So a copy can verify on its own that it is what was written. The store keeps the checksums of the data.
 ///
 /// | bytes | field |
@@ -92,7 +92,7 @@ struct ObjectInfo: Hashable {
     }
 }
 
-/// What a group knows of an unusual object besides its version.
+/// What a PG knows of an unusual object besides its version.
 struct ObjectFlags: OptionSet, Hashable, Sendable {
     let rawValue: UInt8
 

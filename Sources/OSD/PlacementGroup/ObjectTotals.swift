@@ -23,7 +23,7 @@ struct VersionBytes {
     }
 }
 
-/// How many objects a group has, and their bytes. The primary counts them in the background when it begins to serve,
+/// How many objects a PG has, and their bytes. The primary counts them in the background when it begins to serve,
 /// and updates the count with every write from then on.
 struct ObjectTotals {
     private var objects: UInt64 = 0
@@ -34,7 +34,6 @@ struct ObjectTotals {
     /// The result of the previous count.
     private var last: (objects: UInt64, bytes: VersionBytes)?
 
-    /// Nothing is counted yet.
     init() {}
 
     /// A new count of the same objects.
@@ -44,7 +43,7 @@ struct ObjectTotals {
     }
 
     /// The totals to report. The previous count stays valid until this one is complete. Otherwise a pool would seem to
-    /// have free space each time one of its groups was scrubbed.
+    /// have free space each time one of its PGs was scrubbed.
     var told: (objects: UInt64, bytes: VersionBytes) {
         if !isDone, let last { return last }
         return (objects, bytes)
@@ -93,7 +92,7 @@ extension PlacementGroup {
         if !totals.isDone { host.requestScrubStep(for: slot, isUrgent: false) }
     }
 
-    /// Counts the next objects of a group with snapshots, for which more has to be read.
+    /// Counts the next objects of a PG with snapshots, for which more has to be read.
     private func countVersions() {
         let objects = host.objects(in: range, after: totals.cursor, limit: ScrubLimits.countedVersions)
         var sum = VersionBytes()

@@ -27,7 +27,7 @@ public protocol PGHost: PGStore, PGPeers, PGClients, PGBudget {
 /// The store.
 ///
 /// Metadata reads wait for the disk unless their need was loaded. They see everything committed through `commit`, on
-/// disk or not; data reads and commits complete later, through the group's own methods.
+/// disk or not; data reads and commits complete later, through the PG's own methods.
 public protocol PGStore: AnyObject {
     /// True once the OSD has to stop because the store could not be read: data that seems to be absent may exist.
     var hasStopped: Bool { get }
@@ -38,20 +38,20 @@ public protocol PGStore: AnyObject {
     var takesOverwrites: Bool { get }
     /// False when no more copies should be moved to this store. That happens before the store is full, because clients
     /// need the remaining space.
-    var mayBeFilled: Bool { get }
+    var acceptsBackfill: Bool { get }
     /// True while the store has space for one more object that a complete copy lacks; such an object may use the
     /// reserve. An object without data needs no space of its own.
     func mayRecover(withData: Bool) -> Bool
 
-    /// Hands a transaction to the store. When it is durable, the group's `committed()` is called: once for each call of
+    /// Hands a transaction to the store. When it is durable, the PG's `committed()` is called: once for each call of
     /// this method, in order.
     func commit(_ transaction: Transaction, for group: PGSlot)
     func commit(_ change: Overwrite, for group: PGSlot)
-    /// True if the store has the need in memory. Otherwise it loads this, and the group's `loadCompleted` follows.
+    /// True if the store has the need in memory. Otherwise it loads this, and the PG's `loadCompleted` follows.
     func load(_ need: StoreNeed, number: UInt32, for group: PGSlot) -> Bool
     /// A short write with the stored bytes around it, up to the ends of its blocks; nil if these are not in memory.
     func widened(_ object: ObjectID, offset: UInt64, data: Bytes) -> (offset: UInt64, data: Bytes)?
-    /// Reads data; the result goes to the group's `readCompleted`. It is undefined if the range changes meanwhile.
+    /// Reads data; the result goes to the PG's `readCompleted`. It is undefined if the range changes meanwhile.
     func read(_ object: ObjectID, offset: UInt64, length: Int, number: UInt32, for group: PGSlot)
 
     func size(of object: ObjectID) -> UInt64?
@@ -69,7 +69,7 @@ public protocol PGStore: AnyObject {
     func objects(in range: ObjectRange, after: ObjectID?, limit: Int) -> [ObjectID]
     /// How many objects of the range there are after `after`, counting `limit` at most.
     func count(in range: ObjectRange, after: ObjectID?, limit: Int) -> ObjectCount
-    /// Keys of the group in `from ..< to`, in order, at most `limit`.
+    /// Keys of the PG in `from ..< to`, in order, at most `limit`.
     func groupKeys(_ group: PGID, from: Bytes, to: Bytes, limit: Int) -> [KeyValue]
 }
 
@@ -94,10 +94,10 @@ public protocol PGPeers: AnyObject {
     /// Has the monitors commit that this OSD is alive in `epoch`: `advance` then gets a later map with that `up_thru`.
     /// The host repeats the request until then, so one call for each interval is enough.
     func requestUpThru(_ epoch: Epoch)
-    /// Has the monitors make `osds` the group's acting set, or the up set again if `osds` is empty; nil withdraws the
+    /// Has the monitors make `osds` the PG's acting set, or the up set again if `osds` is empty; nil withdraws the
     /// request. The host repeats the request until an interval with that acting set begins, which `advance` reports.
     func requestActing(_ osds: [OSDID]?, for group: PGID)
-    /// Has the group's state reported to the monitor soon.
+    /// Has the PG's state reported to the monitor soon.
     func reportSoon()
 }
 
@@ -106,11 +106,11 @@ public protocol PGClients: AnyObject {
     /// The object classes that requests can call.
     var classes: ObjectClasses { get }
     func reply(_ reply: OperationReply, to client: SessionID)
-    /// A client's request has to wait, and for what.
+    /// A client's request has to wait, for this cause.
     func waits(_ request: OperationRequest, from client: SessionID, for cause: RequestTimes.Cause)
-    /// A request that has waited is begun.
+    /// A request that has waited starts.
     func begins(_ request: OperationRequest, from client: SessionID)
-    /// Tells a client of a watch; lost when its session is gone.
+    /// Sends a watch event to a client. The event is lost if its session is gone.
     func tell(_ event: WatchEvent, to client: SessionID)
     /// The name that a client gives itself; nil when its session is gone.
     func name(of client: SessionID) -> String?
@@ -127,27 +127,27 @@ public protocol PGClients: AnyObject {
 
 /// The share of the OSD's time that recovery, scrubs and removals get.
 public protocol PGBudget: AnyObject {
-    /// How much a group keeps and does at a time.
+    /// How much a PG keeps and does at a time.
     var tuning: PGTuning { get }
     /// What an administrator has suspended.
     var flags: MapFlags { get }
     /// True while clients ask for so little that recovery need not leave them a share.
-    var areClientsQuiet: Bool { get }
+    var areClientsIdle: Bool { get }
 
-    /// Asks for one of the OSD's turns; the group's `turnGranted` grants it later. Repeated requests count as one.
-    func requestTurn(_ kind: ReservationKind, for group: PGSlot)
-    /// Gives a turn back, or withdraws the request.
-    func releaseTurn(_ kind: ReservationKind, for group: PGSlot)
-    /// Has the group's `scrubMayGoOn` called when the OSD has time for a step: soon, or, if not `isUrgent`, later and
+    /// Requests a reservation, which the PG's `reservationGranted` grants later. Repeated requests count as one.
+    func requestReservation(_ kind: ReservationKind, for group: PGSlot)
+    /// Releases a reservation, or withdraws the request.
+    func releaseReservation(_ kind: ReservationKind, for group: PGSlot)
+    /// Has the PG's `scrubMayResume` called when the OSD has time for a step: soon, or, if not `isUrgent`, later and
     /// alongside clients.
     func requestScrubStep(for group: PGSlot, isUrgent: Bool)
     /// True when the OSD may recover one more object now; `endRecovery` gives this permission back. When it is false, a
-    /// call of the group's `recoveryMayGoOn` follows.
+    /// call of the PG's `recoveryMayResume` follows.
     func beginRecovery(for group: PGSlot) -> Bool
     func endRecovery()
     /// An object's copy was recovered.
     func recovered(bytes: UInt64)
-    /// True when background work must pause, so that clients keep their share. The group's `pauseEnded` is then called
+    /// True when background work must pause, so that clients keep their share. The PG's `pauseEnded` is then called
     /// later, with the same number. `took` is how long the last part of the work took, in milliseconds.
     func pause(_ number: UInt32, after work: SharedWork, for group: PGSlot, took: UInt64) -> Bool
 }
@@ -163,7 +163,7 @@ extension PGBudget {
 }
 
 extension PGStore {
-    /// All keys of the group in `from ..< to`, in order.
+    /// All keys of the PG in `from ..< to`, in order.
     func groupKeys(_ group: PGID, from: Bytes, to: Bytes) -> [KeyValue] {
         groupKeys(group, from: from, to: to, limit: .max)
     }
@@ -187,7 +187,7 @@ public struct OmapPage: Sendable {
     }
 }
 
-/// Where the OSD keeps a group: an index that finds it without a lookup.
+/// Where the OSD keeps a PG: an index that finds it without a lookup.
 public struct PGSlot: Hashable, Sendable {
     public var index: UInt32
 
@@ -204,14 +204,14 @@ public enum ReadOutcome: Sendable {
     case failed(String)
 }
 
-/// The work that an OSD does for a limited number of groups at a time: both sides of backfill and of scrub, and the
+/// The work that an OSD does for a limited number of PGs at a time: both sides of backfill and of scrub, and the
 /// removal of copies.
 public enum ReservationKind: UInt8, CaseIterable, Hashable, Sendable {
-    /// This OSD's group backfills another OSD.
+    /// This OSD's PG backfills another OSD.
     case filling
     /// This OSD's copy is backfilled.
     case beingFilled
-    /// This OSD's group is scrubbed.
+    /// This OSD's PG is scrubbed.
     case scrubbing
     /// This OSD's copy is compared for another OSD's scrub.
     case beingScrubbed

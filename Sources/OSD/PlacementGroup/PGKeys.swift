@@ -2,7 +2,7 @@ import Protocol
 import Storage
 import Wire
 
-/// How a placement group's own state is kept, as keys of the group in the store:
+/// How a placement group's own state is kept, as keys of the PG in the store:
 ///
 /// | key | value |
 /// |---|---|
@@ -133,7 +133,7 @@ enum PGKeys {
         KeyValue(trimmed(run.lowerBound), .encoding(capacity: 8) { $0.writeU64(run.upperBound) })
     }
 
-    /// The run of a pair that `trimmed` made.
+    /// The range of snapshots in a pair that `trimmed` made.
     static func trimmedRun(_ pair: KeyValue) throws(WireError) -> ClosedRange<UInt64> {
         var key = ByteReader(pair.key)
         _ = try key.readU8()

@@ -5,7 +5,7 @@ import Wire
 ///
 /// | phase | ends when | `nacre status` |
 /// |---|---|---|
-/// | `stray` | the group's sets name this OSD | |
+/// | `stray` | the PG's sets name this OSD | |
 /// | `replica` | another interval begins | |
 /// | `settling` | all that this primary has written is durable | `peering` |
 /// | `gettingInfo` | all OSDs that may have a copy, and are up, have reported what they have | `peering` |

@@ -2,7 +2,7 @@ import Protocol
 import Storage
 import Wire
 
-/// How far a group's log had come at some time.
+/// The log's head at a point in time.
 struct WriteMark {
     var at: UInt64
     var through: Version
@@ -12,7 +12,7 @@ extension PlacementGroup {
     /// Whether a version of this interval is on this member's own disk, for tests: an acknowledged version has to be.
     package func hasStored(_ version: Version) -> Bool { version <= copy.committedThrough || version.epoch != interval }
 
-    /// What the primary reports to the monitor about the group.
+    /// What the primary reports to the monitor about the PG.
     public var statistics: PGStatistics {
         var (state, waitingFor) = condition
         if acting.count < Int(intervals.current.size) { state.formUnion([.undersized, .degraded]) }
@@ -35,7 +35,7 @@ extension PlacementGroup {
         return result
     }
 
-    /// The state of the group, and the OSDs that it waits for.
+    /// The state of the PG, and the OSDs that it waits for.
     private var condition: (PGStatistics.State, waitingFor: [OSDID]) {
         var state: PGStatistics.State = []
         switch phase {
@@ -45,7 +45,7 @@ extension PlacementGroup {
             state.insert(phase == .active ? .active : phase == .leasing ? .wait : .peered)
             if !recovery.lacking.isEmpty { state.formUnion([.degraded, .recovering]) }
             if !recovery.unfound.isEmpty { state.insert(.recoveryUnfound) }
-            if recovery.lacksRoom { state.insert(.recoveryTooFull) }
+            if recovery.lacksSpace { state.insert(.recoveryTooFull) }
             if !backfills.full.isEmpty { state.insert(.backfillTooFull) }
             if let backfill = backfills.current, !backfills.full.contains(backfill.target) {
                 state.insert(backfill.stage == .running ? .backfilling : .backfillWait)
@@ -58,7 +58,7 @@ extension PlacementGroup {
         }
     }
 
-    /// Numbers of objects and copies; zeros until the group is activated.
+    /// Numbers of objects and copies; zeros until the PG is activated.
     private var counts: PGStatistics.Counts {
         var counts = PGStatistics.Counts()
         guard isActivated else { return counts }
@@ -94,7 +94,7 @@ extension PlacementGroup {
         return (objects.multipliedFullWidth(by: left).low / whole)
     }
 
-    /// The state of the group on this OSD, in one line for traces and failing tests.
+    /// The state of the PG on this OSD, in one line for traces and failing tests.
     public var summary: String {
         let backfill = backfills.current.map {
             "\($0.stage) \($0.target) after \(String(describing: $0.cursor)) \($0.pending)"
@@ -109,7 +109,7 @@ extension PlacementGroup {
             + "\(recovery.summary), backfill \(backfill ?? "none"), scrub \(scrubbing)"
     }
 
-    /// Records, every second or so, how far the log has come, so that writes need no timestamps of their own.
+    /// Records the log's head every second or so, so that writes need no timestamps of their own.
     func markWrites() {
         guard let oldest = writes.first else { return writeMarks.removeAll() }
         while let mark = writeMarks.first, mark.through < oldest.version { writeMarks.removeFirst() }

@@ -6,24 +6,24 @@ import Wire
 
 /// One member's side of a placement group: primary, replica or stray, as the map says.
 ///
-/// A state machine without I/O, confined to its OSD's event loop. The primary orders the group's operations. Every
+/// A state machine without I/O, confined to its OSD's event loop. The primary orders the PG's operations. Every
 /// member of the acting set, and every member that is being backfilled, applies each operation in one transaction with
 /// its log entry and info. The client gets its reply after all have committed. With every new interval the members
-/// first agree on one history (peering), and every member stores that agreement (activation). Only then does the group
+/// first agree on one history (peering), and every member stores that agreement (activation). Only then does the PG
 /// serve. Members recover what they lack alongside client I/O (recovery, backfill).
 public final class PlacementGroup<Host: PGHost> {
     public let id: PGID
     public let slot: PGSlot
     /// The host owns this object. Unsafe, because a counted reference would cost an atomic operation at every effect.
     unowned(unsafe) let host: Host
-    /// The objects that belong to the group.
+    /// The objects that belong to the PG.
     private(set) var range: ObjectRange
 
     public internal(set) var intervals: IntervalHistory
-    /// What this member's disk has of the group.
+    /// What this member's disk has of the PG.
     var copy: LocalCopy
 
-    /// The group's progress towards service.
+    /// The PG's progress towards service.
     public private(set) var phase = PGPhase.stray
     /// The purpose of each transaction that the store has not committed yet, oldest first.
     var commits: Deque<CommitPurpose> = []
@@ -49,7 +49,7 @@ public final class PlacementGroup<Host: PGHost> {
     var givingUp: UnfoundResolution?
     /// Writes that some member has not committed, in version order.
     var writes: Deque<PendingWrite> = []
-    /// How far the log had come at certain times, to tell the age of those writes.
+    /// The log's head at recent times, from which the age of those writes is estimated.
     var writeMarks: Deque<WriteMark> = []
     /// The members that take part in writes: the acting set in its order, then members that are being backfilled.
     var members: [Member] = []
@@ -67,11 +67,11 @@ public final class PlacementGroup<Host: PGHost> {
     var nextNotification: UInt64 = 0
     /// Until when reads may be answered, according to the last query of the lease.
     var readableUntil: UInt64 = 0
-    /// The size of the group, as far as the primary has counted.
+    /// The size of the PG, as far as the primary has counted.
     var totals = ObjectTotals()
     /// The comparison of the copies.
     var scrub = Scrub()
-    /// What this member reports of its copy for that.
+    /// This member's replies to scrub queries.
     var scrubAnswers = ScrubAnswers()
     /// The damage that was found.
     var damage: KnownDamage
@@ -81,7 +81,7 @@ public final class PlacementGroup<Host: PGHost> {
     /// True while this copy, outside the sets, is being removed.
     var isRemoving = false
 
-    /// Loads the group from the store; everything else begins with the first call of `begin`.
+    /// Loads the PG from the store; everything else begins with the first call of `begin`.
     public init(id: PGID, slot: PGSlot, pool: Pool, intervals: IntervalHistory, host: Host) {
         self.id = id
         self.slot = slot
@@ -94,7 +94,7 @@ public final class PlacementGroup<Host: PGHost> {
         load()
     }
 
-    /// Loads the group from the store. If it cannot be read, the store is broken and the OSD stops.
+    /// Loads the PG from the store. If it cannot be read, the store is broken and the OSD stops.
     private func load() {
         do {
             guard let stored = try LocalCopy(stored: { host.groupKeys(id, from: $0, to: $1) }) else { return }
@@ -112,7 +112,7 @@ public final class PlacementGroup<Host: PGHost> {
         intervals.forget(before: info.historyLastEpochClean)
     }
 
-    /// The newest epoch that the stored copy of a group refers to, which may not be in any map; none without a copy.
+    /// The newest epoch that the stored copy of a PG refers to, which may not be in any map; none without a copy.
     public static func newestEpoch(of group: PGID, in host: Host) -> Epoch {
         let stored = host.groupKeys(group, from: PGKeys.info, to: PGKeys.logStart, limit: 1)
         guard let value = stored.first?.value else { return .none }
@@ -125,7 +125,7 @@ public final class PlacementGroup<Host: PGHost> {
         }
     }
 
-    // MARK: What the group is doing
+    // MARK: What the PG is doing
 
     /// What a transaction was for, which decides what happens when it is durable.
     enum CommitPurpose {
@@ -156,7 +156,7 @@ public final class PlacementGroup<Host: PGHost> {
     var up: [OSDID] { intervals.current.up }
     public var isPrimary: Bool { intervals.current.primary == me }
     var primary: OSDID? { intervals.current.primary }
-    /// True when this OSD has nothing of the group, expects nothing, and waits for no transaction of it.
+    /// True when this OSD has nothing of the PG, expects nothing, and waits for no transaction of it.
     public var isElsewhere: Bool { phase == .stray && !isRemoving && info.isEmpty && commits.isEmpty }
     var isActivated: Bool { phase == .active || phase == .peered || phase == .leasing }
 
@@ -167,7 +167,7 @@ public final class PlacementGroup<Host: PGHost> {
     public func begin(damaged: [ObjectID] = []) {
         precondition(!hasBegun, "group \(id) begins twice")
         hasBegun = true
-        // The OSD has gone through past epochs since the group was loaded. Without this call, every start would wait
+        // The OSD has gone through past epochs since the PG was loaded. Without this call, every start would wait
         // for primaries that were replaced long ago.
         intervals.forget(before: info.historyLastEpochClean)
         noteRange()
@@ -183,7 +183,7 @@ public final class PlacementGroup<Host: PGHost> {
         commit(Transaction([.setGroupKeys(id, entries: [PGKeys.entry(range)])]), .note)
     }
 
-    /// Advances to the next epoch. The caller must give every epoch that moves the group, in order; before `begin`,
+    /// Advances to the next epoch. The caller must give every epoch that moves the PG, in order; before `begin`,
     /// past epochs.
     ///
     /// - Parameter upThru: `up_thru` of the placement's primary in that epoch's map.
@@ -196,8 +196,8 @@ public final class PlacementGroup<Host: PGHost> {
         if hasBegun { isNew ? enterInterval() : mapChanged() }
     }
 
-    /// Advances to an epoch that does not move the group, with the pool's snapshots and the `up_thru` of the group's
-    /// primary in that epoch's map. Before `begin`, epochs in which no group moves may be left out.
+    /// Advances to an epoch that does not move the PG, with the pool's snapshots and the `up_thru` of the PG's
+    /// primary in that epoch's map. Before `begin`, epochs in which no PG moves may be left out.
     public func advance(snapshots: PoolSnapshots?, upThru: Epoch) {
         intervals.stands(upThru: upThru)
         self.snapshots = snapshots
@@ -223,11 +223,11 @@ public final class PlacementGroup<Host: PGHost> {
         peering.noteGone(osd)
     }
 
-    /// An OSD comes up by the map that follows with an older copy of its disk.
+    /// The following map marks an OSD up with an older copy of its disk.
     public func doubt(_ osd: OSDID) { intervals.doubt(osd) }
 
-    /// These epochs are lost, and what was written in them may be on any of these OSDs. False when this copy was split or merged in
-    /// them, so that it is not of the group that the maps know. To be called before `begin`.
+    /// These epochs are lost, and their writes may be on any of these OSDs. Returns false if this copy was split or
+    /// merged in them, and so does not match the PG in the maps. Call this before `begin`.
     public func lose(_ epochs: ClosedRange<Epoch>, among osds: [OSDID]) -> Bool {
         if info.historyLastEpochClean <= epochs.upperBound { intervals.lose(epochs, among: osds) }
         guard !info.isEmpty, epochs.contains(info.cutAt) else { return true }
@@ -235,8 +235,8 @@ public final class PlacementGroup<Host: PGHost> {
         return said.allSatisfy { $0.value == range.encoded }
     }
 
-    /// The pool is deleted, and the group with it. This copy is removed: at once, or, if the epoch is a past one, when
-    /// the group begins.
+    /// The pool is deleted, and the PG with it. This copy is removed: at once, or, if the epoch is a past one, when
+    /// the PG begins.
     public func poolDeleted() {
         intervals.end()
         // Transactions in progress trigger nothing any more, even if they belong to an earlier removal.
@@ -253,7 +253,7 @@ public final class PlacementGroup<Host: PGHost> {
         // Another primary may have changed many objects.
         totals = isPrimary ? ObjectTotals(after: totals) : ObjectTotals()
         host.requestActing(nil, for: id)
-        host.releaseTurn(.beingFilled, for: slot)
+        host.releaseReservation(.beingFilled, for: slot)
         if acting.contains(me) || up.contains(me) { endRemoval() }
         peering = Peering()
         deferred.removeAll()
@@ -301,7 +301,7 @@ public final class PlacementGroup<Host: PGHost> {
                 send(.activated(isFull: host.isFull), to: primary)
             }
         case .partStored(let object, let storedIn, let from):
-            if storedIn == interval { tellStored(object, to: from) }
+            if storedIn == interval { acknowledgePart(object, to: from) }
         case .objectStored(let object, let version, let storedIn, let from):
             guard storedIn == interval else { break }
             isPrimary ? pullStored(object, version) : send(.pushed(object, version), to: from)
@@ -357,21 +357,21 @@ public final class PlacementGroup<Host: PGHost> {
             receivedScrub(message, from: from)
         default:
             if from == primary {
-                receivedOrder(message.body, from: from)
+                receivedFromPrimary(message.body, from: from)
             } else {
-                receivedWord(message.body, from: from)
+                receivedFromMember(message.body, from: from)
             }
         }
         checkInvariants()
     }
 
     /// Requests of a primary to its members.
-    private func receivedOrder(_ body: PGMessage.Body, from: OSDID) {
+    private func receivedFromPrimary(_ body: PGMessage.Body, from: OSDID) {
         switch body {
         case .scan(let after, let limit): answerScan(after: after, limit: limit, to: from)
         case .backfillProgress(let object, let lacking): noteProgress(object, lacking: lacking)
         case .backfilled(let lacking): completeBackfill(lacking: lacking, primary: from)
-        case .reserve: host.requestTurn(.beingFilled, for: slot)
+        case .reserve: host.requestReservation(.beingFilled, for: slot)
         case .started(let epoch): if epoch == interval { noteStarted() }
         case .clean(let epoch): if epoch == interval { noteClean() }
         case .committed(let confirmation): unconfirmed.confirm(confirmation)
@@ -381,7 +381,7 @@ public final class PlacementGroup<Host: PGHost> {
     }
 
     /// Reports of members to the primary.
-    private func receivedWord(_ body: PGMessage.Body, from: OSDID) {
+    private func receivedFromMember(_ body: PGMessage.Body, from: OSDID) {
         guard isPrimary else { return }
         switch body {
         case .scanned(let objects, let more): receivedScan(objects, more: more, from: from)
@@ -393,8 +393,8 @@ public final class PlacementGroup<Host: PGHost> {
         }
     }
 
-    /// The session to a member was started anew. Messages in progress in both directions are lost, so everything
-    /// outstanding is repeated. Members recognize repeated messages.
+    /// The session to a member was reset. Messages in flight in both directions are lost, so everything outstanding is
+    /// resent. Members recognize duplicates.
     public func sessionReset(with osd: OSDID) {
         switch phase {
         case .gettingInfo, .blocked, .awaitingActing, .gettingAuthority, .gettingLogs, .waitingUpThru: startPeering()
@@ -427,7 +427,7 @@ public final class PlacementGroup<Host: PGHost> {
     }
 
     func commit(_ transaction: Transaction, _ purpose: CommitPurpose) {
-        // Nothing orders a replica's reads with the changes that arrive.
+        // A replica's reads are not ordered with incoming changes.
         if !reads.isEmpty, !isPrimary {
             for operation in transaction.operations { operation.object.map(voidReads) }
         }

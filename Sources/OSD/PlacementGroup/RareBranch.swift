@@ -1,4 +1,4 @@
-/// Code paths that a run seldom takes. A simulation that never took one has not tested it.
+/// Code paths that are seldom taken. A simulation that never took one has not tested it.
 public enum RareBranch: String, CaseIterable, Sendable {
     /// A member had entries that are not part of the authoritative history.
     case divergentLog
@@ -10,7 +10,7 @@ public enum RareBranch: String, CaseIterable, Sendable {
     case awaitedHolder
     /// A write or read waited for the recovery of an object.
     case waitedForObject
-    /// An object that the log names was recovered while the group served.
+    /// An object that the log names was recovered while the PG served.
     case recoveredObject
     /// A member's log did not overlap.
     case backfillStarted
@@ -18,15 +18,15 @@ public enum RareBranch: String, CaseIterable, Sendable {
     case backfillResumed
     /// A member became complete by backfill.
     case backfillFinished
-    /// A write of what a member lacks went to it as a log entry alone.
+    /// A member that lacks an object got only the log entry of a write to it.
     case loggedOnly
     /// A write had to wait behind such an entry, which the member must not get before others have the data.
     case withheldInOrder
     /// An object was written to in a range that had already been sent to a member.
     case writtenWhileSent
-    /// Another acting set than the up set was asked for.
+    /// An acting set other than the up set was requested.
     case actingRequested
-    /// A copy outside the sets was removed after the group was clean.
+    /// A copy outside the sets was removed after the PG was clean.
     case strayRemoved
     /// A resend was answered from the log.
     case duplicateAnswered
@@ -50,17 +50,17 @@ public enum RareBranch: String, CaseIterable, Sendable {
     case waitedForLoad
     /// A primary read bad data, and used another copy's.
     case readRepaired
-    /// A group was split into several.
+    /// A PG was split into several.
     case split
-    /// A group was split while members lacked objects.
+    /// A PG was split while members lacked objects.
     case splitWhileRecovering
-    /// Groups were merged into one.
+    /// PGs were merged into one.
     case merged
-    /// Groups were merged, but this OSD did not have all of them in their final state.
+    /// PGs were merged, but this OSD did not have all of them in their final state.
     case mergedOutOfStep
-    /// A scrub went through a group and found nothing.
+    /// A scrub went through a PG and found nothing.
     case scrubbedClean
-    /// A scrub found copies that are not what they should be.
+    /// A scrub found damaged copies.
     case scrubFoundDamage
     /// A scrub was interrupted by a new interval or by recovery.
     case scrubPreempted

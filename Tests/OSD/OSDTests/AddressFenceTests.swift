@@ -10,7 +10,7 @@ import Wire
     private let session = SessionID(2000)
     private let node = NumericAddress(v4: 0x0a00_0909)
 
-    /// Has an OSD do one write for a peer at `node`.
+    /// Has the OSD serve one write from a peer at `node`.
     private func serve(_ osd: LoneOSD, as peer: PeerName = .client("x")) throws -> History {
         var history = try History(pools: [pool])
         history.start()
@@ -26,7 +26,7 @@ import Wire
         osd.settle()
     }
 
-    @Test func anOpenSessionIsRefusedUntilTheEntryIsGone() throws {
+    @Test func openSessionIsRefusedUntilEntryIsRemoved() throws {
         let osd = try LoneOSD(Disk())
         var history = try serve(osd)
         let network = try #require(BlockedAddress(node, prefix: 24))
@@ -41,7 +41,7 @@ import Wire
     }
 
     /// Its requests may still wait, and its watches remain.
-    @Test func aClientThatHasLeftIsBlocklistedToo() throws {
+    @Test func disconnectedClientIsBlocklistedToo() throws {
         let osd = try LoneOSD(Disk())
         var history = try serve(osd)
         osd.leave(session)
@@ -50,7 +50,7 @@ import Wire
         #expect(osd.isClientBlocklisted)
     }
 
-    @Test func clientsElsewhereGoOn() throws {
+    @Test func clientsAtOtherAddressesAreServed() throws {
         let osd = try LoneOSD(Disk())
         var history = try serve(osd)
         history.next { $0.blockedAddresses = [BlockedAddress(NumericAddress(v4: 0x0a00_0908)): 100] }

@@ -3,20 +3,20 @@ import Protocol
 import Testing
 import Wire
 
-/// When an OSD tells the monitor that it is there.
+/// When an OSD sends its boot message to the monitor.
 @Suite struct BootTests {
     private let peer = OSDID(1)
 
     private func boots(_ osd: LoneOSD) -> Int {
-        osd.told.count { if case .boot = $0 { true } else { false } }
+        osd.toMonitor.count { if case .boot = $0 { true } else { false } }
     }
 
-    /// The epochs that it has told the monitor it knows.
+    /// The epochs that the OSD has reported to the monitor as known.
     private func named(_ osd: LoneOSD) -> [Epoch] {
-        osd.told.compactMap { if case .alive(_, _, let epoch) = $0 { epoch } else { nil } }
+        osd.toMonitor.compactMap { if case .alive(_, _, let epoch) = $0 { epoch } else { nil } }
     }
 
-    /// The epochs in which osd.0 and another come up that share a group.
+    /// A history in which osd.0 and a peer come up. They share a PG.
     private func pair() throws -> History {
         var history = try History(osds: 2, pools: [History.pool(1, size: 2)])
         history.start(peer)
@@ -29,7 +29,7 @@ import Wire
         osd.receive(answer, from: peer)
     }
 
-    @Test func anOSDIsNotUpWhileItReadsThePast() throws {
+    @Test func osdDoesNotBootWhileReadingOldMaps() throws {
         var history = try History(pools: [History.pool(1)])
         for _ in 0..<300 { history.next() }
         let osd = try LoneOSD(Disk())
@@ -38,15 +38,15 @@ import Wire
             osd.tick()
             #expect(boots(osd) == 0)
         }
-        // The cluster goes on meanwhile.
+        // The cluster produces more epochs meanwhile.
         for _ in 0..<10 { history.next() }
         osd.take(history)
         osd.tick()
         #expect(boots(osd) == 1)
     }
 
-    /// A monitor whose maps are an older copy would give the numbers of lost epochs and pools to others.
-    @Test func anOSDIsNotUpBeforeTheMapsReachWhatItsDiskKnows() throws {
+    /// A monitor restored from an older copy would reuse the numbers of lost epochs and pools.
+    @Test func osdDoesNotBootUntilMapsReachEpochOnDisk() throws {
         var history = try History(pools: [])
         let copy = history
         let pool = History.pool(1, created: Epoch(2))
@@ -63,15 +63,15 @@ import Wire
         osd.take(copy)
         osd.tick()
         #expect(boots(osd) == 0 && named(osd) == [known])
-        // They were only still to come.
+        // The epochs were not lost, only late.
         history.end()
         osd.take(history)
         let isAnnounced = osd.passes { boots(osd) == 1 }
         #expect(isAnnounced)
     }
 
-    /// Monitors compare it with theirs; those of release 0.1 could not read it.
-    @Test(arguments: [FormatLevel.first, .second]) func anOSDSaysWhatItKnowsByItsContent(level: FormatLevel) throws {
+    /// Monitors compare the epoch with their own. Monitors of release 0.1 cannot decode it.
+    @Test(arguments: [FormatLevel.first, .second]) func bootIdentifiesKnownEpochByContent(level: FormatLevel) throws {
         var history = try History(pools: [History.pool(1)])
         history.next { $0.flags.level = level }
         history.start()
@@ -84,13 +84,13 @@ import Wire
         let osd = try LoneOSD(disk, incarnation: 2)
         osd.take(history)
         osd.tick()
-        let told = osd.told.compactMap { if case .boot(let boot) = $0 { boot } else { nil } }
+        let told = osd.toMonitor.compactMap { if case .boot(let boot) = $0 { boot } else { nil } }
         #expect(told.compactMap(\.known) == (level == .second ? [known] : []))
         #expect(told.map(\.journalEnd) == [level == .second ? osd.store.journalEnd : 0])
     }
 
-    /// The numbers of snapshots that were made in them would be given out again, and one would be trimmed with the other.
-    @Test(arguments: [true, false]) func anOSDKnowsEpochsThatMoveNoGroup(isWriting: Bool) throws {
+    /// If such epochs were lost, their snapshot ids would be reused, and trimming one snapshot would trim the other.
+    @Test(arguments: [true, false]) func osdRemembersEpochsThatMoveNoPG(isWriting: Bool) throws {
         let pool = History.pool(1)
         var history = try History(pools: [pool])
         history.start()
@@ -118,15 +118,15 @@ import Wire
         #expect(boots(osd) == 0 && named(osd) == [history.newest])
     }
 
-    @Test func aShortPastHoldsNobodyUp() throws {
+    @Test func shortMapHistoryDoesNotDelayBoot() throws {
         let osd = try LoneOSD(Disk())
         osd.take(try History(pools: [History.pool(1)]))
         osd.tick()
         #expect(boots(osd) == 1)
     }
 
-    /// Those that hear nothing of it would take it for dead again, and their groups wait for it until then.
-    @Test func whoWasTakenForDeadComesBackWhenOthersAnswer() throws {
+    /// Otherwise peers that cannot reach it would report it again, and their PGs would wait for it until then.
+    @Test func osdMarkedDownRebootsWhenPeersAnswer() throws {
         var history = try pair()
         let osd = try LoneOSD(Disk())
         osd.follow(history)
@@ -139,8 +139,8 @@ import Wire
         #expect(boots(osd) == 1)
     }
 
-    /// One that lost its way to the others may have had them marked down, each by its word alone.
-    @Test func whoIsMissedComesBackWithoutAnAnswer() throws {
+    /// An OSD that was cut off from its peers may have had each of them marked down by its report alone.
+    @Test func neededOSDRebootsWithoutHeartbeatReply() throws {
         let pool = History.pool(1, size: 3)
         var history = try History(osds: 3, pools: [pool])
         history.start()
@@ -160,7 +160,7 @@ import Wire
         #expect(boots(osd) == 1)
     }
 
-    @Test func whenAllWereTakenForDeadNobodyWaits() throws {
+    @Test func osdRebootsAtOnceWhenAllAreMarkedDown() throws {
         var history = try pair()
         let osd = try LoneOSD(Disk())
         osd.follow(history)
@@ -173,8 +173,8 @@ import Wire
         #expect(boots(osd) == 1)
     }
 
-    /// Others may answer it, and find no way to it themselves.
-    @Test func whoIsTakenForDeadAgainAndAgainStaysAwayLonger() throws {
+    /// Peers may answer its heartbeats and still be unable to connect to it.
+    @Test func flappingOSDBacksOff() throws {
         var history = try pair()
         let osd = try LoneOSD(Disk())
         osd.follow(history)

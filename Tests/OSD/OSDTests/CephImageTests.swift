@@ -4,7 +4,7 @@ import Storage
 import Testing
 import Wire
 
-/// What librbd asks of images whose headers do not say all that it wants to know.
+/// Queries of librbd that an image's header does not answer directly.
 @Suite struct CephImageTests {
     private static let header = "rbd_header.1"
     private let peers: CephPeers
@@ -18,8 +18,8 @@ import Wire
         #expect(try peers.call(Self.header, "rbd", method, input).result == 0, "\(method)")
     }
 
-    /// Else librbd would look for it where clones of the first format are listed, and never remove the snapshot.
-    @Test func aFlattenedCloneIsOneAsLongAsASnapshotShowsTheParent() throws {
+    /// Otherwise librbd would look for it in the list of format 1 clones, and never remove the snapshot.
+    @Test func flattenedCloneStaysCloneWhileSnapshotHasParent() throws {
         func isClone() throws -> Bool {
             let features = try peers.call(Self.header, "rbd", "op_features_get")
             var reader = ByteReader(try #require(features.outputs.first))
@@ -63,12 +63,12 @@ import Wire
         }.result
     }
 
-    @Test func aLockOfAUserIsShownAsItIs() throws {
+    @Test func userLockIsReportedUnchanged() throws {
         #expect(try lock("a") == 0)
         let info = try peers.call(Self.header, "lock", "get_info") { w in
             w.versioned(1) { $0.writeString("rbd_lock") }
         }
-        // The kind and the tag stand at the end.
+        // The output ends with the kind and the tag.
         let end = Bytes.encoding { w in
             w.writeU8(Kind.exclusive.rawValue)
             w.writeString("mine")

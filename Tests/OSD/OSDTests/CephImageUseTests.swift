@@ -5,7 +5,7 @@ import Protocol
 import Testing
 import Wire
 
-/// What an OSD tells of images that Ceph's clients use.
+/// The statistics that an OSD reports for images used by Ceph clients.
 @Suite struct CephImageUseTests {
     private func write(_ count: Int, at offset: UInt64 = 0) -> CephOperation {
         CephOperation(.write, (offset, UInt64(count), 0, 0), input: Bytes(repeating: 1, count: count))
@@ -21,9 +21,9 @@ import Wire
         #expect(try peers.uses() == [])
         #expect(try peers.ask("rbd_data.a1.0000000000000002", [write(8192), CephOperation(.stat)]).result == 0)
         #expect(try peers.ask("rbd_data.a1.0000000000000002", [read]).result == 0)
-        // What does not exist reads as zeros.
+        // A missing object reads as zeros.
         #expect(try peers.ask("rbd_data.a1.0000000000000003", [read]).result == -Errno.noEntry)
-        // These are no requests for data, or fail.
+        // These requests either do not access data, or fail.
         #expect(try peers.ask("rbd_data.a1.0000000000000002", [CephOperation(.stat)]).result == 0)
         #expect(try peers.ask("rbd_data.a1.0000000000000003", [CephOperation(.remove)]).result == -Errno.noEntry)
         #expect(try peers.ask("rbd_data.a1.0000000000000002", [CephOperation(.remove)]).result == 0)
@@ -33,9 +33,9 @@ import Wire
         #expect(use.statistics.writes.requests == 2 && use.statistics.writes.bytes == 8192)
     }
 
-    @Test func anImageIsKnownByItsPoolNamespaceAndClient() throws {
+    @Test func imageIsKeyedByPoolNamespaceAndClient() throws {
         let peers = try CephPeers()
-        // The header is in the pool 7, the data is here.
+        // The header is in pool 7, and the data is in this pool.
         _ = try peers.ask("rbd_data.7.a1.0000000000000000", [write(1)])
         var request = peers.request("rbd_data.a1.0000000000000000", [write(1)])
         request.namespace = Bytes("ns")
@@ -56,10 +56,10 @@ import Wire
         #expect(try peers.uses() == [])
     }
 
-    @Test func theSlowestAreToldWithTheirStages() throws {
+    @Test func slowestRequestsAreReportedWithStages() throws {
         let peers = try CephPeers(), name = "rbd_data.a1.0000000000000002"
         try peers.send(peers.request(name, [write(1)]), for: 5)
-        // Where the time of short requests went nobody knows.
+        // Fast requests have no breakdown by stage.
         #expect(try peers.uses().map(\.slowest) == [[]])
         (peers.times.waited, peers.times.disks, peers.times.last) = (1000, 29_000, OSDID(3))
         for (offset, milliseconds) in [(512, 30), (1024, 50), (4096, 40)] as [(UInt64, UInt64)] {
@@ -72,11 +72,11 @@ import Wire
         #expect(use.slowest[0].osds == peers.times && use.slowest[0].total == 50_000 && !use.slowest[0].isUnderWay)
     }
 
-    @Test func whatHasNotEndedIsTold() throws {
+    @Test func unfinishedRequestIsReported() throws {
         let peers = try CephPeers(), name = "rbd_data.a1.0000000000000000"
         peers.beginAnew()
         var request = peers.request(name, [write(512)])
-        // The group has begun anew since, so the client has to send it again.
+        // The PG has started a new interval since, so the client must resend the request.
         request.epoch = Epoch(1)
         try peers.send(request, for: 50)
         #expect(try peers.uses().map(\.slowest) == [])
@@ -86,7 +86,7 @@ import Wire
         #expect(use.slowest.map(\.isUnderWay) == [true] && use.slowest[0].total >= 60_000_000)
     }
 
-    @Test func anImageMakesRoomForAnother() throws {
+    @Test func leastRecentlyUsedImageIsEvicted() throws {
         let peers = try CephPeers()
         for number in 0...FormatLimits.imageUses {
             _ = try peers.ask("rbd_data.\(number).0000000000000000", [read])

@@ -5,7 +5,7 @@ import Storage
 import Testing
 import Wire
 
-/// The results of single operations within the requests of Ceph's clients.
+/// The results of individual operations in requests from Ceph clients.
 @Suite struct CephOperationTests {
     private let hint = CephOperation(.setAllocationHint).failing
     private let stat = CephOperation(.stat)
@@ -18,7 +18,7 @@ import Wire
         String(try #require(try peers.ask(name, [.read()]).outputs.first))
     }
 
-    @Test func aWriteComparesAMissingObjectWithZeros() throws {
+    @Test func writeComparesMissingObjectWithZeros() throws {
         let peers = try CephPeers()
         let mismatch = try peers.ask("a", [hint, compare(Bytes([0, 0, 7])), .write("new")])
         #expect(mismatch.result == -4097 && mismatch.results == [0, -4097, 0])
@@ -31,7 +31,7 @@ import Wire
             try peers.ask("c", [stat, hint, compare(Bytes([0])), .write("x")]).results == [-Errno.noEntry, 0, 0, 0])
     }
 
-    @Test func aRepeatedMismatchIsStillTheComparisons() throws {
+    @Test func resentMismatchIsAttributedToComparison() throws {
         let peers = try CephPeers()
         let request = peers.request("a", [hint, compare(Bytes([1])), .write("new")])
         try peers.send(request)
@@ -39,14 +39,14 @@ import Wire
         #expect(peers.answers[request.tid]?.map(\.results) == [[0, -4095, 0], [0, -4095, 0]])
     }
 
-    @Test func aFailedReadKeepsTheOutputsBeforeIt() throws {
+    @Test func failedReadKeepsEarlierOutputs() throws {
         let peers = try CephPeers()
         _ = try peers.ask("a", [.write("data")])
         let answer = try peers.ask("a", [.read(), CephOperation(.getAttribute, (1, 0, 0, 0), input: Bytes("k")), stat])
         #expect(answer.results == [0, -Errno.noData, 0] && answer.outputs == [Bytes("data"), .empty, .empty])
     }
 
-    @Test func anOptionalOperationFailsAlone() throws {
+    @Test func optionalOperationFailsAlone() throws {
         let peers = try CephPeers()
         let written = try peers.ask("a", [CephOperation(.remove).failing, .write("data")])
         #expect(written.result == 0 && written.results == [-Errno.noEntry, 0])
@@ -55,14 +55,14 @@ import Wire
         #expect(try peers.ask("missing", [stat.failing]).result == -Errno.noEntry)
     }
 
-    @Test func anUnknownOperationRefusesTheWholeRequest() throws {
+    @Test func unknownOperationFailsWholeRequest() throws {
         let peers = try CephPeers()
         let header = CephOperation(.setOmapHeader, input: Bytes("header")).failing
         #expect(try peers.ask("a", [.write("data"), header]).results == [0, -Errno.notSupported])
         #expect(try peers.ask("a", [stat]).result == -Errno.noEntry)
     }
 
-    @Test func aReadGivesTheVersionOfItsObject() throws {
+    @Test func readReturnsObjectVersion() throws {
         let peers = try CephPeers()
         let version = try peers.ask("a", [.write("data")]).version
         _ = try peers.ask("b", [.write("other")])
@@ -80,7 +80,7 @@ import Wire
         #expect(try peers.ask("a", [.write("x", at: 1 << 40)]).result == -Errno.tooLarge)
     }
 
-    @Test func aLongReadIsWholeOrRefused() throws {
+    @Test func longReadIsCompleteOrRefused() throws {
         let peers = try CephPeers()
         _ = try peers.ask("a", [.write("data")])
         #expect(try peers.ask("a", [.read(1 << 30)]).outputs == [Bytes("data")])
@@ -89,7 +89,7 @@ import Wire
     }
 
     @Test(arguments: [(1, "", true), (1, "x", false), (5, "x", true), (3, "x", false)])
-    func aMissingOmapKeyComparesAsEmpty(comparison: Int32, operand: String, holds: Bool) throws {
+    func missingOmapKeyComparesAsEmpty(comparison: Int32, operand: String, holds: Bool) throws {
         let peers = try CephPeers()
         let assertions = Bytes.encoding { w in
             w.writeU32(1)
@@ -104,7 +104,7 @@ import Wire
         #expect(try peers.ask("a", [.read(), compare]).results == [0, holds ? 0 : -Errno.canceled])
     }
 
-    @Test func anOrderedWriteFailsUnderOlderSnapshots() throws {
+    @Test func orderedWriteFailsWithOlderSnapshots() throws {
         let peers = try CephPeers()
         func write(under snap: UInt64) throws -> Int32? {
             var request = peers.request("a", [.write("data")])
@@ -116,7 +116,7 @@ import Wire
         #expect(try [write(under: 2), write(under: 1), write(under: 2)] == [0, -Errno.oldSnapshots, 0])
     }
 
-    @Test func anObjectGetsTheTimeThatItsWriterGives() throws {
+    @Test func objectGetsModificationTimeFromWriter() throws {
         let peers = try CephPeers()
         var request = peers.request("a", [.write("data")])
         request.modified = 1234_000_000_005
@@ -152,7 +152,7 @@ import Wire
         #expect(peers.answers[requests[2].tid]?.last?.outputs == [Bytes("Copied"), Bytes([0, 0, 0, 0])])
     }
 
-    @Test func aCopyThatIsSentAgainKeepsItsResult() throws {
+    @Test func resentCopyKeepsItsResult() throws {
         let peers = try CephPeers()
         let request = peers.request("a", [copy])
         try peers.send(request)

@@ -8,17 +8,17 @@ import Storage
 import Testing
 import Wire
 
-/// Clients of Ceph's at an OSD alone, without the connections between them: what they ask, and what they are answered.
+/// Ceph clients that call a single OSD directly, without connections. Records the replies.
 final class CephPeers {
     let osd: LoneOSD
     private(set) var history: History
     let pool = History.pool(1)
     private var requests = CephRequests()
     private(set) var answers: [UInt64: [CephReadAnswer]] = [:]
-    /// What watchers were told, by kinds.
+    /// The kinds of the events that were sent to watchers.
     private(set) var events: [UInt8] = []
     private var tid: UInt64 = 0
-    /// Where the OSD says that the time of requests went.
+    /// The stage times that the OSD reports in each reply.
     var times = RequestTimes()
 
     static let first = SessionID(1 << 62)
@@ -75,7 +75,7 @@ final class CephPeers {
         answers[message.tid, default: []].append(try CephReadAnswer(message))
     }
 
-    /// A request as clients make it, with a number of its own.
+    /// Builds a request as a client would, with a new transaction id.
     func request(_ name: String, _ operations: [CephOperation]) -> CephObjectRequest {
         tid += 1
         let group = pool.group(ofHash: pool.hash(of: ObjectName(name)))
@@ -85,14 +85,14 @@ final class CephPeers {
             flags: writes ? [.write, .wantsOutputs] : [])
     }
 
-    /// Has a client send a request, and time pass before it is answered.
+    /// Sends a request, and advances the clock before it is answered.
     func send(_ request: CephObjectRequest, from client: SessionID = first, for milliseconds: UInt64 = 0) throws {
         try submit(request, from: client)
-        if milliseconds > 0 { osd.standStill(milliseconds) }
+        if milliseconds > 0 { osd.stall(milliseconds) }
         osd.settle()
     }
 
-    /// Has the first client send requests before the disk has done anything.
+    /// Sends all requests from the first client before the disk completes anything.
     func send(together requests: [CephObjectRequest]) throws {
         for request in requests { try submit(request, from: Self.first) }
         osd.settle()
@@ -109,7 +109,7 @@ final class CephPeers {
         }
     }
 
-    /// Continues what has waited. Returns the sessions whose clients have to send all again.
+    /// Resumes waiting requests. Returns the sessions whose clients must resend everything.
     @discardableResult
     func continueWaiting() -> [SessionID] {
         let hasSpace = history.maps.last?.pools[pool.id]?.quota?.isReached != true
@@ -139,7 +139,7 @@ final class CephPeers {
 
     func boundWaiting(to bytes: Int) { requests.boundWaiting(to: bytes) }
 
-    /// Has a client ask something, and returns what it is answered.
+    /// Sends a request and returns its reply.
     func ask(_ name: String, _ operations: [CephOperation], from client: SessionID = first) throws -> CephReadAnswer {
         let request = request(name, operations)
         try send(request, from: client)
@@ -165,24 +165,24 @@ final class CephPeers {
         #expect(created.result == 0)
     }
 
-    /// The OSD goes on to an epoch in which its groups begin anew.
+    /// Advances the OSD to an epoch in which its PGs start a new interval.
     func beginAnew() {
         history.end()
         history.start(incarnation: 1)
         osd.follow(history)
     }
 
-    /// Those who have not sent again what they should have.
+    /// The sessions whose clients have failed to resend a request in time.
     func overdue(leading: Bool = true) -> [SessionID] {
         requests.overdue(now: osd.nowMicroseconds, epoch: history.newest) { _ in leading ? Epoch(1) : nil }
     }
 
-    /// What the OSD reports of images.
+    /// The OSD's image statistics.
     func uses() throws -> [ImageUse] {
         try ImageUseReport(decoding: requests.imageUse(at: OSDID(0), now: osd.nowMicroseconds)).uses
     }
 
-    /// A client goes.
+    /// Disconnects a client.
     func leave(_ client: SessionID) { requests.closed(client) }
 }
 

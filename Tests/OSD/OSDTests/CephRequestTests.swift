@@ -9,7 +9,7 @@ import Storage
 import Testing
 import Wire
 
-/// What Ceph's clients ask an OSD for, in their own words.
+/// Requests to an OSD in Ceph's protocol.
 @Suite struct CephRequestTests {
     private func write(_ text: String) -> CephOperation { CephOperation(.writeFull, input: Bytes(text)) }
     private func append(_ text: String) -> CephOperation {
@@ -26,7 +26,7 @@ import Wire
         #expect(String(answer.outputs[1]) == "some data")
     }
 
-    @Test func whatIsSentAgainIsDoneOnce() throws {
+    @Test func resentRequestIsAppliedOnce() throws {
         let peers = try CephPeers()
         var request = peers.request("a", [append("x")])
         try peers.send(request)
@@ -34,12 +34,12 @@ import Wire
         try peers.send(request)
         #expect(peers.answers[request.tid]?.map(\.attempt) == [0, 1])
         #expect(try String(peers.ask("a", [read]).outputs[0]) == "x")
-        // Another client counts in the same way.
+        // Another client may use the same transaction id.
         try peers.send(request, from: CephPeers.second)
         #expect(try String(peers.ask("a", [read]).outputs[0]) == "xx")
     }
 
-    @Test func whatAGroupForgotIsNotAnswered() throws {
+    @Test func requestOfOlderIntervalIsNotAnswered() throws {
         let peers = try CephPeers()
         var request = peers.request("a", [append("x")])
         peers.beginAnew()
@@ -52,7 +52,7 @@ import Wire
         #expect(peers.answers[request.tid]?.map(\.result) == [0] && peers.overdue().isEmpty)
     }
 
-    @Test func aRequestThatWaitsLongForItsMapIsAnswered() throws {
+    @Test func requestWaitingLongForItsMapIsAnswered() throws {
         let peers = try CephPeers()
         var request = peers.request("a", [append("x")])
         request.epoch = Epoch(peers.history.newest.rawValue + 1)
@@ -68,7 +68,7 @@ import Wire
 
     private static let header = "rbd_header.1"
 
-    /// Has a client use the lock of an image's writer, as librbd does.
+    /// Calls a method on the image's exclusive lock, as librbd does.
     private func lock(_ method: String, _ client: SessionID, _ peers: CephPeers) throws -> Int32 {
         try peers.call(Self.header, "lock", method, from: client) { w in
             w.versioned(1) { w in
@@ -84,7 +84,7 @@ import Wire
         }.result
     }
 
-    @Test func anImageHasOneWriter() throws {
+    @Test func imageHasOneWriter() throws {
         let peers = try CephPeers()
         try peers.createImage(Self.header)
         let size = try peers.call(Self.header, "rbd", "get_size") { $0.writeU64(SnapID.head.rawValue) }
@@ -102,7 +102,7 @@ import Wire
 
     /// Writes of a gateway that was cut off may still arrive. So its lock has to be broken, which librbd does only
     /// after it has blocklisted the holder.
-    @Test func aWriterThatIsGoneIsShutOutFirst() throws {
+    @Test func lockOfDeadWriterMustBeBrokenFirst() throws {
         let peers = try CephPeers()
         try peers.createImage(Self.header)
         let opener = OpenerRecord(client: 999, mayHaveWritten: true, peers: [])
@@ -125,7 +125,7 @@ import Wire
         #expect(try lock("lock", CephPeers.first, peers) == 0)
     }
 
-    @Test func featuresThatImagesDoWithout() throws {
+    @Test func unsupportedFeaturesAreDroppedOrRefused() throws {
         let peers = try CephPeers()
         func create(_ id: Int, _ features: UInt64) throws -> Int32 {
             try peers.call("rbd_header.\(id)", "rbd", "create") { w in
@@ -172,8 +172,8 @@ import Wire
         #expect(try image("dir_add_image") == -Errno.busy)
     }
 
-    /// Clones of ours have blocks of their own. Whoever does not know that is not to take what is missing for zeros.
-    @Test func halfAnObjectIsNotGiven() throws {
+    /// Nacre's clones own individual blocks. A client that does not know this must not read missing blocks as zeros.
+    @Test func partlyOwnedObjectIsNotReadWhole() throws {
         let peers = try CephPeers(), name = ObjectName("rbd_data.1.0"), pool = peers.pool
         let object = ObjectID(pool: pool.id, hash: pool.hash(of: name), name: name)
         let own = OperationRequest(
@@ -194,7 +194,7 @@ import Wire
         #expect(peers.answers[listing.tid]?.map(\.result) == [-Errno.notSupported])
     }
 
-    @Test func watchersAreTold() throws {
+    @Test func watchersAreNotified() throws {
         let peers = try CephPeers()
         _ = try peers.ask("a", [write("")])
         let watch = CephOperation(.watch, (9, 0, 3 | 30 << 40, 0))
@@ -215,12 +215,12 @@ import Wire
             ])
         try peers.send(notify, from: CephPeers.second)
         #expect(peers.events == [1])
-        // It does not answer.
+        // The watcher does not acknowledge.
         #expect(peers.osd.passes { peers.events == [1, 2] })
     }
 
-    /// Whatever comes is answered, and the OSD goes on.
-    @Test(arguments: 1...4 as ClosedRange<UInt64>) func anythingIsAnswered(seed: UInt64) throws {
+    /// Every request gets a reply, and the OSD keeps running.
+    @Test(arguments: 1...4 as ClosedRange<UInt64>) func randomRequestsAreAnswered(seed: UInt64) throws {
         var random = SeededGenerator(seed: seed)
         let peers = try CephPeers()
         let codes = (0...UInt16.max).compactMap { CephOperation.Code(rawValue: $0) }
@@ -262,7 +262,7 @@ import Wire
             let object = objects.randomElement(using: &random) ?? "x"
             let session = Bool.random(using: &random) ? CephPeers.first : CephPeers.second
             let request = peers.request(object, operations)
-            // What makes no sense at all ends the connection.
+            // A malformed request closes the connection.
             do { try peers.send(request, from: session) } catch is WireError { continue }
             if !peers.lookups.isEmpty { try peers.endLookup(with: .failed(Errno.noEntry)) }
             if peers.answers[request.tid] == nil { #expect(peers.osd.passes { peers.answers[request.tid] != nil }) }

@@ -8,7 +8,7 @@ import Storage
 import Testing
 import Wire
 
-/// What Ceph's clients can do with a key that may not write.
+/// What Ceph clients can do with a key that may not write.
 @Suite struct CephRightsTests {
     static let readers = ["profile rbd-read-only", "profile read-only", "allow r", "allow rx", "allow r class-read"]
     private let header = "rbd_header.1"
@@ -46,7 +46,7 @@ import Wire
         }
     }
 
-    @Test(arguments: readers) func aWatchLeavesNoRecordAndMakesNoVersion(capability: String) throws {
+    @Test(arguments: readers) func watchLeavesNoRecordOrVersion(capability: String) throws {
         let peers = try CephPeers(secondMay: capability)
         try peers.createImage(header)
         var watch = peers.request(header, [.watch])
@@ -65,9 +65,9 @@ import Wire
         }
     }
 
-    /// The owner would do it with its own key.
+    /// The image's owner would run the command with its own key.
     @Test(arguments: [(2, false), (3, true), (7, false), (9, false)])
-    func aReaderGivesTheOwnerNoCommands(notice: UInt32, isAllowed: Bool) throws {
+    func readerCannotSendCommandsToOwner(notice: UInt32, isAllowed: Bool) throws {
         let peers = try CephPeers(secondMay: "profile rbd-read-only")
         try peers.createImage(header)
         let input = Bytes.encoding { w in

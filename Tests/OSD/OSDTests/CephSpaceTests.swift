@@ -5,7 +5,7 @@ import Storage
 import Testing
 import Wire
 
-/// Ceph's clients at a pool's quota.
+/// Ceph clients at a pool's quota.
 @Suite struct CephSpaceTests {
     private let block = String(repeating: "a", count: 4096)
 
@@ -25,11 +25,11 @@ import Wire
         let requests = [append("1"), .write("c"), append("2")].map { peers.request("a", [$0]) }
         for request in requests { try peers.send(request) }
         for _ in 0..<3 {
-            peers.osd.standStill(1100)
+            peers.osd.stall(1100)
             peers.continueWaiting()
         }
         #expect(requests.allSatisfy { peers.answers[$0.tid] == nil })
-        // Its own reads and other clients go on.
+        // The client's own reads and other clients are still served.
         #expect(try peers.ask("a", [.read(1)]).outputs == [Bytes("b")])
         #expect(try peers.ask("a", [.write("d", at: 1)], from: CephPeers.second).version.counter == before.counter + 1)
 
@@ -39,9 +39,9 @@ import Wire
         #expect(try peers.ask("a", [.read(2), .read(at: 4096)]).outputs == [Bytes("cd"), Bytes("12")])
     }
 
-    @Test func aWriteOnItsWayDoesNotOvertakeOneThatWaits() throws {
+    @Test func writeInFlightDoesNotOvertakeWaitingWrite() throws {
         let peers = try atQuota()
-        // The comparison reads from the disk, so both writes are with the group before the first is refused.
+        // The comparison reads from the disk, so both writes reach the PG before the first is refused.
         let compare = CephOperation(.compareExtent, (0, 1, 0, 0), input: Bytes("a"))
         let requests = [peers.request("a", [compare, append("1"), .write("b")]), peers.request("a", [.write("c")])]
         try peers.send(together: requests)
@@ -51,7 +51,7 @@ import Wire
         #expect(try peers.ask("a", [.read(1)]).outputs == [Bytes("c")])
     }
 
-    @Test func anOrderedReadOnItsWayDoesNotOvertakeAWriteThatWaits() throws {
+    @Test func orderedReadInFlightDoesNotOvertakeWaitingWrite() throws {
         let peers = try atQuota()
         let compare = CephOperation(.compareExtent, (0, 1, 0, 0), input: Bytes("a"))
         let write = peers.request("a", [compare, append("1"), .write("b")])
@@ -64,7 +64,7 @@ import Wire
         #expect(peers.answers[read.tid]?.map(\.outputs) == [[Bytes("b")]])
     }
 
-    @Test func aClientThatAsksForItGetsTheError() throws {
+    @Test func fullTryRequestGetsQuotaError() throws {
         let peers = try atQuota()
         var request = peers.request("a", [append(block + block)])
         request.flags.insert(.triesWhenFull)

@@ -4,7 +4,7 @@ import Protocol
 import Testing
 import Wire
 
-/// What an OSD does when the map stops something.
+/// How an OSD obeys the map's flags and quotas.
 @Suite struct FlagTests {
     private let pool = History.pool(1)
 
@@ -17,8 +17,8 @@ import Wire
         return (osd, history)
     }
 
-    /// Longer than a client may wait for an epoch, too.
-    @Test func requestsWaitOutsideWhileThereIsAPause() throws {
+    /// The pause may last longer than a client is allowed to wait for an epoch.
+    @Test func sessionsAreNotReadDuringPause() throws {
         var (osd, history) = try serving()
         history.next { $0.flags = .pause }
         osd.follow(history)
@@ -32,7 +32,7 @@ import Wire
         #expect(osd.acknowledged == 2 && osd.unread.isEmpty)
     }
 
-    @Test func aPoolAtItsQuotaTakesWhatNeedsNoRoom() throws {
+    @Test func poolAtQuotaAcceptsRequestsThatNeedNoSpace() throws {
         var (osd, history) = try serving()
         history.next { map in
             var quota = PoolQuota()

@@ -3,12 +3,12 @@ import Protocol
 import Testing
 import Wire
 
-/// What OSDs tell each other with their signs of life.
+/// The information that heartbeats carry between OSDs.
 @Suite struct HeartbeatTests {
     private let pool = History.pool(1, size: 2)
     private let member = OSDID(1)
 
-    /// osd.0 leads a group of two, and has heard when this one joined that the other is full.
+    /// osd.0 is the primary of a PG with two members. The other member reported at activation that it is full.
     private func withFullMember() throws -> (osd: LoneOSD, epoch: Epoch) {
         var history = try History(osds: 2, pools: [pool])
         history.next { $0.osds[member]?.primaryAffinity = 0 }
@@ -18,13 +18,13 @@ import Wire
         #expect(osd.write(1, to: pool))
         history.start(member)
         osd.follow(history)
-        for message in osd.said {
+        for message in osd.toPeers {
             guard case .queryInfo = message.body else { continue }
             let nothing = PGInfo(group: message.group, cutAt: message.interval)
             osd.receive(.info(nothing, leases: []), answering: message, from: member)
         }
         osd.settle()
-        for message in osd.said {
+        for message in osd.toPeers {
             guard case .activate = message.body else { continue }
             osd.receive(.activated(isFull: true), answering: message, from: member)
         }
@@ -32,15 +32,15 @@ import Wire
         return (osd, history.newest)
     }
 
-    /// How the newest write ended that the other was told of.
+    /// The errno of the newest write that was replicated to the member.
     private func errno(_ osd: LoneOSD) -> Int32? {
-        for message in osd.said.reversed() {
+        for message in osd.toPeers.reversed() {
             if case .replicate(let entry, _, _) = message.body { return entry.errno }
         }
         return nil
     }
 
-    @Test func aMemberThatHasRoomAgainIsWrittenTo() throws {
+    @Test func writesResumeWhenMemberIsNoLongerFull() throws {
         let (osd, epoch) = try withFullMember()
         osd.send(7, to: pool, under: epoch, from: LoneOSD.clients[0])
         #expect(errno(osd) == 28)
@@ -49,28 +49,28 @@ import Wire
         #expect(errno(osd) == 0)
     }
 
-    @Test func anOSDSaysWhetherItHasRoom() throws {
+    @Test func heartbeatReportsWhetherOSDIsFull() throws {
         let (osd, epoch) = try withFullMember()
         for isFull in [false, true, false] {
             osd.disk.device.isTaken = isFull
-            // The store looks once a second.
+            // The store checks once a second.
             for _ in 0..<10 {
                 osd.tick()
                 osd.settle()
             }
             osd.receive(Heartbeat(isReply: false, stamp: 1, epoch: epoch, lease: 0), from: member)
-            #expect(osd.beats.last?.isFull == isFull)
+            #expect(osd.heartbeatReplies.last?.isFull == isFull)
         }
     }
 
-    /// The member answers a heartbeat after so many ticks, five of which are a second.
+    /// The member answers a heartbeat after `ticks` ticks. There are five ticks in a second.
     private func answer(_ osd: LoneOSD, after ticks: Int, under epoch: Epoch) {
         let sent = osd.nowMilliseconds
         for _ in 0..<ticks { osd.tick() }
         osd.receive(Heartbeat(isReply: true, stamp: sent, epoch: epoch, lease: 5000), from: member)
     }
 
-    @Test func aSlowPeerIsNamedUntilItIsClearlyFaster() throws {
+    @Test func slowPeerIsReportedUntilClearlyFaster() throws {
         let (osd, epoch) = try withFullMember()
         osd.tick()
         for _ in 0..<30 { answer(osd, after: 4, under: epoch) }
@@ -84,12 +84,12 @@ import Wire
     }
 
     @Test(arguments: [false, true])
-    func anOSDThatStandsStillDoesNotCallItsPeersSlow(ticksFirst: Bool) throws {
+    func stalledOSDDoesNotReportPeersAsSlow(ticksFirst: Bool) throws {
         let (osd, epoch) = try withFullMember()
         for _ in 0..<30 {
             osd.tick()
             let reply = Heartbeat(isReply: true, stamp: osd.nowMilliseconds, epoch: epoch, lease: 5000)
-            osd.standStill(3800) { if !ticksFirst { osd.receive(reply, from: member) } }
+            osd.stall(3800) { if !ticksFirst { osd.receive(reply, from: member) } }
             if ticksFirst { osd.receive(reply, from: member) }
         }
         #expect(osd.slowPeers.isEmpty)

@@ -4,12 +4,12 @@ import Protocol
 import Testing
 import Wire
 
-/// When an OSD begins to serve after another that may still answer reads.
+/// When an OSD starts to serve after a predecessor that may still answer reads.
 @Suite struct LeaseTests {
     private let pool = History.pool(1, size: 2)
     private let former = OSDID(1)
 
-    /// osd.0 leads the group since the other was marked down, with proof of its end or without.
+    /// osd.0 is primary because the other OSD was marked down. `isDead` means that its process is known to have ended.
     private func successor(isDead: Bool = false) throws -> (osd: LoneOSD, history: History) {
         var history = try History(osds: 2, pools: [pool])
         history.next { $0.osds[OSDID(0)]?.primaryAffinity = 0 }
@@ -58,8 +58,8 @@ import Wire
         #expect((osd.nowMilliseconds - began >= FailureTimeouts().lease) == (level == .fifth))
     }
 
-    /// The former one may know neither that it is down nor that it was removed.
-    @Test func aPrimaryThatWasRemovedMayStillAnswerReads() throws {
+    /// The former primary may know neither that it is down nor that it was removed.
+    @Test func removedPrimaryMayStillAnswerReads() throws {
         let (osd, before) = try successor()
         var history = before
         history.next { $0.osds[former] = nil }
@@ -71,8 +71,8 @@ import Wire
         #expect(osd.nowMilliseconds - removed >= FailureTimeouts().lease)
     }
 
-    /// Nor does anybody wait for it who starts later and is told all epochs.
-    @Test func whoWasProvenDeadBeforeItWasRemovedIsNotWaitedFor() throws {
+    /// An OSD that starts later and replays all epochs does not wait for it either.
+    @Test func osdKnownDeadBeforeRemovalIsNotAwaited() throws {
         let (osd, before) = try successor(isDead: true)
         var history = before
         history.next { $0.osds[former] = nil }
@@ -82,8 +82,8 @@ import Wire
         #expect(osd.acknowledged == 1)
     }
 
-    /// The group was clean without it since, so somebody has waited for it already.
-    @Test func anOlderPrimaryIsNotWaitedForAgainAtEveryStart() throws {
+    /// The PG has been clean without it since, so its lease was already waited out.
+    @Test func olderPrimaryIsNotAwaitedAtEveryStart() throws {
         let (osd, before) = try successor()
         var history = before
         history.next { map in
@@ -108,8 +108,8 @@ import Wire
         #expect(next.acknowledged == 1)
     }
 
-    /// It goes on asking who hears it while it stays away. Nobody has to wait for the end of what it was promised, then.
-    @Test func whoIsDownIsPromisedNothing() throws {
+    /// It keeps sending heartbeats while it is down. They earn no lease, so a new interval has none to wait for.
+    @Test func downOSDGetsNoLease() throws {
         let (osd, before) = try successor()
         let session = SessionID(77)
         osd.open(session, from: former)
@@ -118,7 +118,7 @@ import Wire
             osd.tick()
             osd.settle()
         }
-        #expect(osd.beats.last?.lease == 0)
+        #expect(osd.heartbeatReplies.last?.lease == 0)
         var history = before
         history.next { $0.pools[pool.id]?.size = 3 }
         osd.follow(history)

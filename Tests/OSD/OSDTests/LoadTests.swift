@@ -31,7 +31,7 @@ import Wire
                 let snaps = (1...snapshots).reversed().map { SnapID($0) }
                 request.context = try #require(SnapContext(sequence: SnapID(snapshots), snaps: snaps))
             }
-            // Other objects take the cache.
+            // Other objects fill the cache.
             for other in 0..<16 as Range<UInt32> {
                 _ = try osd.store.stat(ObjectID(pool: pool.id, hash: other, name: ObjectName("other")))
                 osd.settle()

@@ -12,7 +12,7 @@ import Storage
 import Testing
 import Wire
 
-/// The epochs of a cluster, oldest first, as an OSD that starts is told of them.
+/// The epochs of a cluster, oldest first, as a starting OSD receives them.
 struct History {
     private(set) var maps: [OSDMap]
     var newest: Epoch { maps[maps.count - 1].epoch }
@@ -30,12 +30,12 @@ struct History {
         maps = [map]
     }
 
-    /// A pool as it is made in this epoch; it serves from one copy.
+    /// A pool created in the given epoch, with a `min_size` of 1.
     static func pool(_ id: Int64, size: UInt8 = 1, groups: UInt32 = 1, created: Epoch = Epoch(1)) -> Pool {
         Pool(id: PoolID(id), name: "rbd", size: size, minSize: 1, groupCount: groups, rule: 0, created: created)
     }
 
-    /// The next epoch. All who are up in it are known to be alive.
+    /// Appends an epoch, and advances `upThru` of every OSD that is up in it.
     mutating func next(_ change: (inout OSDMap) -> Void = { _ in }) {
         var map = maps[maps.count - 1]
         map.epoch = map.epoch.next
@@ -45,7 +45,7 @@ struct History {
         maps.append(map)
     }
 
-    /// The next epoch, in which an OSD is up in this run.
+    /// Appends an epoch in which an OSD is up with this incarnation.
     mutating func start(_ osd: OSDID = OSDID(0), incarnation: UInt64 = 1) {
         next { map in
             let epoch = map.epoch
@@ -53,7 +53,7 @@ struct History {
         }
     }
 
-    /// The next epoch, in which an OSD is down.
+    /// Appends an epoch in which an OSD is down.
     mutating func end(_ osd: OSDID = OSDID(0)) {
         next { map in
             let epoch = map.epoch
@@ -62,7 +62,7 @@ struct History {
     }
 }
 
-/// What survives a run of an OSD.
+/// The state that survives a restart of an OSD.
 final class Disk {
     let device = SimulatedDevice(capacity: 64 << 20)
     let keys = SimulatedKeys()
@@ -86,8 +86,8 @@ final class Disk {
     }
 }
 
-/// A run of osd.0: the core and store of production over a disk in memory, with nobody around them. A test gives it
-/// maps, time and messages, and sees what it says.
+/// One incarnation of osd.0: the production core and store on a disk in memory, without peers. A test supplies maps,
+/// time and messages, and checks what the OSD sends.
 final class LoneOSD: OSDEnvironment {
     static let cluster = UniqueID(high: 1, low: 2)
     static let endpoint = Endpoint(host: "127.0.0.1", port: 6800)
@@ -98,31 +98,31 @@ final class LoneOSD: OSDEnvironment {
     let store: ObjectStore<SimulatedDevice, SimulatedKeys>
     private var core: OSDCore<LoneOSD>!
     private(set) var nowMilliseconds: UInt64 = 10_000
-    /// What it has said to other OSDs.
-    private(set) var said: [PGMessage] = []
-    /// On which sessions it has said that.
-    private(set) var saidOn: [SessionID] = []
+    /// The messages sent to other OSDs.
+    private(set) var toPeers: [PGMessage] = []
+    /// The session on which each of them was sent.
+    private(set) var sentOn: [SessionID] = []
     /// Its answers to heartbeats.
-    private(set) var beats: [Heartbeat] = []
-    /// What it has told the monitor.
-    var told: [MonitorMessage] = []
-    /// How many messages it has sent to anyone, the monitor too.
+    private(set) var heartbeatReplies: [Heartbeat] = []
+    /// The messages sent to the monitor.
+    var toMonitor: [MonitorMessage] = []
+    /// The number of all messages sent, including those to the monitor.
     private(set) var messages = 0
-    /// Why it has stopped, where a test has it do so.
+    /// The reasons for which the OSD has stopped.
     private(set) var stops: [String] = []
-    /// Pauses that it waits for the end of.
+    /// Pauses that have not ended yet.
     private var pauses: [(end: UInt64, number: UInt32, group: PGSlot)] = []
     private(set) var branches: [RareBranch: Int] = [:]
     private var mayStop = false
     private(set) var requests: UInt64 = 0
     private(set) var acknowledged: UInt64 = 0
-    /// How requests have failed, and what was said of it.
+    /// The errnos of failed requests. `objections` has their messages.
     private(set) var failures: [Int32] = []
     private(set) var objections: [String] = []
-    /// Sessions that it does not read from for now, and those that it has ended.
+    /// The sessions from which reading is suspended. `ended` has those that the OSD has closed.
     private(set) var unread: Set<SessionID> = []
     private(set) var ended: [SessionID] = []
-    /// Told of what is sent to sessions, where a test wants to know.
+    /// If set, is called for each message sent to a session.
     var listener: ((Message, SessionID) -> Void)?
 
     init(_ disk: Disk, incarnation: UInt64 = 1) throws {
@@ -134,29 +134,29 @@ final class LoneOSD: OSDEnvironment {
         for client in Self.clients { core.opened(client, by: .client("test")) }
     }
 
-    // MARK: What tests do
+    // MARK: Test controls
 
-    /// Goes on to the newest epoch, and does what follows from it.
+    /// Advances to the newest epoch and settles.
     func follow(_ history: History) {
         take(history)
         settle()
     }
 
-    /// Goes on to the newest epoch, or so many epochs.
+    /// Advances to the newest epoch, or by at most `count` epochs.
     func take(_ history: History, atMost count: Int = .max) {
         let known = core.map?.epoch ?? .none
         for map in history.maps.filter({ $0.epoch > known }).prefix(count) { core.mapReceived(map) }
     }
 
-    /// Goes on to the next epoch, of which the monitor tells what is new, or the whole map.
+    /// Advances to the next epoch, given as an increment or as a full map.
     func take(_ map: OSDMap, _ increment: OSDMap.Increment? = nil) {
         core.mapsReceived(map, increments: increment.map { [$0] } ?? [])
     }
 
-    /// Turns of the loop until there is nothing to do.
+    /// Runs the event loop until it is idle.
     func settle() { while turn() {} }
 
-    /// One turn of the loop, and a step of the disk. False when that has nothing to do.
+    /// Runs one turn of the loop and one step of the disk. Returns false if the disk is idle.
     @discardableResult
     func turn() -> Bool {
         core.endOfTurn()
@@ -169,7 +169,7 @@ final class LoneOSD: OSDEnvironment {
         return true
     }
 
-    /// Lets time pass until something is so, a minute at most. True when it is.
+    /// Advances the clock until `isDone` holds, by at most a minute. Returns whether it holds.
     func passes(until isDone: () -> Bool) -> Bool {
         for _ in 0..<300 where !isDone() {
             tick()
@@ -178,13 +178,13 @@ final class LoneOSD: OSDEnvironment {
         return isDone()
     }
 
-    /// The time until the next tick passes.
+    /// Advances the clock to the next tick.
     func tick() {
         nowMilliseconds += 200
         core.tick()
     }
 
-    /// A millisecond passes, in which its disk does one thing.
+    /// Advances the clock by a millisecond, in which the disk completes one operation.
     func millisecond() {
         nowMilliseconds += 1
         let ended = pauses.filter { $0.end <= nowMilliseconds }
@@ -194,45 +194,43 @@ final class LoneOSD: OSDEnvironment {
         turn()
     }
 
-    /// Its process stands still, and then comes to its tick. It may receive something `beforeTheTick`.
-    func standStill(_ milliseconds: UInt64, beforeTheTick: () -> Void = {}) {
+    /// Stalls the process and then ticks. `beforeTick` may deliver a message in between.
+    func stall(_ milliseconds: UInt64, beforeTick: () -> Void = {}) {
         nowMilliseconds += milliseconds
-        beforeTheTick()
+        beforeTick()
         core.tick()
     }
 
-    /// It reaches a monitor, after it had reached none.
+    /// Simulates a reconnection to the monitors.
     func findMonitor() { core.monitorFound() }
 
-    /// Goes by what a monitor says is set.
+    /// Applies settings from a monitor.
     func follow(_ settings: DaemonSettings) { core.follow(settings) }
 
-    /// After how many seconds its groups are scrubbed again.
+    /// The interval between scrubs, in seconds.
     var scrubInterval: UInt64 { core.tuning.scrubInterval }
 
-    /// Whether it has begun its service.
     var isServing: Bool { core.isServing }
 
-    /// What it knows of where a group is and was.
+    /// The PG's current and past intervals, as the OSD knows them.
     func intervals(of group: PGID) -> IntervalHistory? { core.intervals(of: group) }
 
-    /// How many groups it hosts.
     var hostedGroups: Int { core.hostedCount }
 
-    /// How many groups it leads.
+    /// The number of PGs for which the OSD is primary.
     var ledGroups: Int { core.statistics.groups.count }
 
     /// The peers that it reports as slow.
     var slowPeers: [OSDID] { core.statistics.slowPeers.map(\.osd) }
 
-    /// Writes so many objects of a pool. True when all are acknowledged.
+    /// Writes `count` objects to a pool. Returns true if all are acknowledged.
     func write(_ count: Int, to pool: Pool) -> Bool {
         for number in 0..<count { send(number, to: pool, under: core.map?.epoch ?? .none, from: Self.clients[0]) }
         settle()
         return acknowledged == requests
     }
 
-    /// Has a client that knows this epoch write an object of this number.
+    /// Sends a write to the object with this number, from a client at this epoch.
     func send(
         _ number: Int, to pool: Pool, under epoch: Epoch, from client: SessionID,
         data: Bytes = Bytes(repeating: 7, count: 8192)
@@ -240,14 +238,14 @@ final class LoneOSD: OSDEnvironment {
         ask([.writeFull(data: data)], of: number, in: pool, under: epoch, from: client)
     }
 
-    /// Has a client that knows this epoch ask something of an object of this number.
+    /// Sends operations for the object with this number, from a client at this epoch.
     func ask(_ steps: [ObjectOperation], of number: Int, in pool: Pool, under epoch: Epoch, from client: SessionID) {
         let name = ObjectName("object \(number)")
         let object = ObjectID(pool: pool.id, hash: pool.hash(of: name), name: name)
         ask(steps, of: object, in: pool.group(ofHash: object.hash), under: epoch, from: client)
     }
 
-    /// Has an administrator who knows this epoch ask something of a group.
+    /// Sends a command to a PG, from an administrator at this epoch.
     func ask(_ command: PGCommand, of group: PGID, under epoch: Epoch) {
         let object = ObjectID(pool: group.pool, hash: group.seed, name: ObjectName("any"))
         ask([.administer(command)], of: object, in: group, under: epoch, from: Self.clients[0])
@@ -262,46 +260,46 @@ final class LoneOSD: OSDEnvironment {
         core.received(.operation(request), from: client)
     }
 
-    /// Has a read of metadata fail, the next or one after so many others. The OSD is to stop at that.
+    /// Makes a metadata read fail after `others` successful ones. The OSD is then expected to stop.
     func failRead(after others: Int = 0) {
         mayStop = true
         disk.keys.readsUntilFailure = others
     }
 
-    /// It is to stop at what comes.
+    /// Allows the OSD to stop without failing the test.
     func expectStop() { mayStop = true }
 
-    /// A client goes for good.
+    /// Closes a client's session for good.
     func leave(_ client: SessionID) { core.closed(client) }
 
-    /// The objects of a pool that the store has.
+    /// The number of the pool's objects in the store.
     func objects(of pool: Pool) throws -> Int {
         try store.list(ObjectRange(pool: pool.id, seed: 0, bits: 0), limit: 10_000).count
     }
 
-    /// Whether the store has anything of a pool.
+    /// Whether the store has any object or PG of a pool.
     func has(_ pool: Pool) throws -> Bool {
         if try objects(of: pool) > 0 { return true }
         return try store.groups().contains { $0.pool == pool.id }
     }
 
-    /// Has a client ask for this.
+    /// Delivers a client's request.
     func receive(_ request: OperationRequest, from client: SessionID) {
         core.received(.operation(request), from: client)
     }
 
-    /// Has another OSD, to which this one has opened a session, answer a message.
+    /// Delivers a peer's reply to a message, on the outgoing session to that peer.
     func receive(_ body: PGMessage.Body, answering message: PGMessage, from osd: OSDID) {
         let answer = PGMessage(group: message.group, interval: message.interval, body: body)
         core.received(.group(answer), from: SessionID(UInt64(osd.rawValue)))
     }
 
-    /// Has another OSD, to which this one has opened a session, give a sign of life.
+    /// Delivers a peer's heartbeat on the outgoing session to that peer.
     func receive(_ heartbeat: Heartbeat, from osd: OSDID) {
         core.received(.heartbeat(heartbeat), from: SessionID(UInt64(osd.rawValue)))
     }
 
-    /// Has another OSD give a sign of life on a session that it has opened to this one.
+    /// Delivers a peer's heartbeat on an incoming session.
     func receive(_ heartbeat: Heartbeat, on session: SessionID) {
         core.received(.heartbeat(heartbeat), from: session)
     }
@@ -314,10 +312,10 @@ final class LoneOSD: OSDEnvironment {
         core.opened(session, by: peer, at: [address])
     }
 
-    /// Whether groups refuse the client whose requests this OSD is sent.
+    /// Whether the test's client instance is blocklisted.
     var isClientBlocklisted: Bool { core.hasBlocklist && core.isBlocklisted(5) }
 
-    /// A client opens a session and proves who it is.
+    /// An authenticated client opens a session.
     func open(_ session: SessionID, provenAs entity: String, _ capability: String, by peer: PeerName = .client("x")) {
         let proven = AuthenticatedPeer(entity: entity, capabilities: Capabilities([.osd: capability]))
         core.opened(session, by: peer, proven: proven)
@@ -326,7 +324,7 @@ final class LoneOSD: OSDEnvironment {
     /// Another OSD opens a session to this one.
     func open(_ session: SessionID, from osd: OSDID) { core.opened(session, by: .osd(osd, incarnation: 1)) }
 
-    /// Has another OSD say something on a session that it has opened.
+    /// Delivers a peer's PG message on an incoming session.
     func receive(_ message: PGMessage, on session: SessionID) { core.received(.group(message), from: session) }
 
     // MARK: OSDEnvironment
@@ -347,9 +345,9 @@ final class LoneOSD: OSDEnvironment {
             if errno == 0 { acknowledged += 1 } else { failures.append(errno) }
             if errno != 0, let objection = reply.outputs.first { objections.append(String(objection)) }
         case .group(let message):
-            said.append(message)
-            saidOn.append(session)
-        case .heartbeat(let heartbeat): if heartbeat.isReply { beats.append(heartbeat) }
+            toPeers.append(message)
+            sentOn.append(session)
+        case .heartbeat(let heartbeat): if heartbeat.isReply { heartbeatReplies.append(heartbeat) }
         default: break
         }
     }
@@ -367,7 +365,7 @@ final class LoneOSD: OSDEnvironment {
     func requestTurn() {}
     func tellMonitor(_ message: MonitorMessage) {
         messages += 1
-        told.append(message)
+        toMonitor.append(message)
     }
     func stop(because reason: String) {
         stops.append(reason)

@@ -2,16 +2,16 @@ import ClusterMap
 import Testing
 import Wire
 
-/// The monitor has gone on from an older copy of its maps: epochs in which nothing changes are in the place of those that are lost.
+/// The monitor was restored from an older copy of its maps. Empty epochs replace the lost ones.
 @Suite struct LostEpochTests {
     private let pool = History.pool(1, size: 2)
 
-    /// An OSD that is told what is new in each epoch.
+    /// An OSD that receives each epoch as an increment.
     private struct Follower {
         let osd: LoneOSD
         private(set) var map: OSDMap
 
-        /// One that has gone through these epochs.
+        /// Advances the OSD through these epochs first.
         init(_ osd: LoneOSD, _ history: History) {
             self.osd = osd
             map = history.maps[history.maps.count - 1]
@@ -25,7 +25,7 @@ import Wire
             osd.take(map, increment)
         }
 
-        /// The next epoch, in which the record of an OSD is another.
+        /// Advances to an epoch that changes the record of an OSD.
         mutating func change(_ id: OSDID, _ change: (inout OSDRecord, Epoch) -> Void) throws {
             var record = try #require(map.osds[id])
             change(&record, map.epoch.next)
@@ -38,8 +38,8 @@ import Wire
         }
     }
 
-    /// Another may have led the group alone meanwhile.
-    @Test(arguments: [true, false]) func aGroupHearsEveryoneBeforeItServes(isLost: Bool) throws {
+    /// Another OSD may have served the PG alone during the lost epochs.
+    @Test(arguments: [true, false]) func pgQueriesAllOSDsBeforeServing(isLost: Bool) throws {
         let osd = try LoneOSD(Disk())
         var monitor = Follower(osd, try History(osds: 2, pools: [pool]))
         if isLost { monitor.loseEpochs() }
@@ -53,8 +53,8 @@ import Wire
         #expect(osd.acknowledged == 1)
     }
 
-    /// It may be another's turn by what is lost.
-    @Test func anOSDThatServesBeginsAnew() throws {
+    /// The lost epochs may have made another OSD primary.
+    @Test func servingOSDStopsForRestart() throws {
         let osd = try LoneOSD(Disk())
         var history = try History(pools: [History.pool(1)])
         history.start()
@@ -65,8 +65,8 @@ import Wire
         #expect(osd.stops.count == 1 && osd.stops.first?.contains("start it again") == true)
     }
 
-    /// The maps would give its objects to groups whose logs know nothing of them.
-    @Test(arguments: [1, 2] as [UInt32]) func aCopyThatWasSplitMeanwhileEndsTheOSD(groups: UInt32) throws {
+    /// The maps would assign its objects to PGs whose logs do not contain them.
+    @Test(arguments: [1, 2] as [UInt32]) func copySplitInLostEpochsStopsOSD(groups: UInt32) throws {
         let alone = History.pool(1)
         let copy = try History(pools: [alone])
         var history = copy

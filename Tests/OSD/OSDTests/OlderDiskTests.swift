@@ -2,10 +2,10 @@ import ClusterMap
 import Testing
 import Wire
 
-/// The disk of an OSD was set back to an older copy.
+/// The disk of an OSD was restored from an older copy.
 @Suite struct OlderDiskTests {
-    /// It may lack what both have acknowledged.
-    @Test(arguments: [true, false]) func itDoesNotServeWithoutAnotherCopy(isOlder: Bool) throws {
+    /// The disk may lack writes that both OSDs have acknowledged.
+    @Test(arguments: [true, false]) func restoredOSDDoesNotServeWithoutAnotherCopy(isOlder: Bool) throws {
         let pool = History.pool(1, size: 2)
         var history = try History(osds: 2, pools: [pool])
         history.start()
@@ -32,8 +32,9 @@ import Wire
         #expect(osd.acknowledged == 1)
     }
 
-    /// Its machine may have been set back with its memory, so that monitors have heard more from it than it knows.
-    @Test func whoFindsAMonitorAgainRepeatsWhatItSaidLast() throws {
+    /// The machine may have been rolled back with its memory. The monitors then have newer reports than the OSD
+    /// remembers.
+    @Test func osdRepeatsLastReportAfterReconnectingToMonitor() throws {
         let pool = History.pool(1)
         var history = try History(pools: [pool])
         history.next { $0.flags.level = .second }
@@ -41,10 +42,10 @@ import Wire
         let osd = try LoneOSD(Disk())
         let opened = osd.store.journalEnd
         func said() -> [UInt64] {
-            osd.told.compactMap { if case .statistics(let statistics) = $0 { statistics.journalEnd } else { nil } }
+            osd.toMonitor.compactMap { if case .statistics(let statistics) = $0 { statistics.journalEnd } else { nil } }
         }
         func asked() -> [UInt64] {
-            osd.told.compactMap { if case .boot(let boot) = $0 { boot.journalEnd } else { nil } }
+            osd.toMonitor.compactMap { if case .boot(let boot) = $0 { boot.journalEnd } else { nil } }
         }
         osd.follow(history)
         #expect(osd.write(1, to: pool))
@@ -56,10 +57,10 @@ import Wire
         osd.findMonitor()
         osd.settle()
         #expect(said() == reports + [last])
-        // The monitors had it down already.
+        // The monitors had already marked it down.
         history.end()
         osd.follow(history)
-        osd.told.removeAll()
+        osd.toMonitor.removeAll()
         #expect(osd.passes { !asked().isEmpty })
         #expect(asked() == [last] && last < osd.store.journalEnd)
         history.start()

@@ -3,7 +3,7 @@ import Protocol
 import Testing
 import Wire
 
-/// What an OSD says of its own speed, and what is set for it.
+/// The performance that an OSD reports, and its settings.
 @Suite struct PaceTests {
     private let pool = History.pool(1)
 
@@ -16,20 +16,20 @@ import Wire
     }
 
     private func performance(_ osd: LoneOSD) -> OSDPerformance? {
-        for message in osd.told.reversed() {
+        for message in osd.toMonitor.reversed() {
             if case .statistics(let statistics) = message { return statistics.performance }
         }
         return nil
     }
 
-    @Test func anOSDThatHardlyRunsSaysSo() throws {
+    @Test func stalledOSDReportsItsStalls() throws {
         let osd = try serving()
         for _ in 0..<20 { osd.tick() }
         #expect(performance(osd)?.standstill == 0)
         // Stopped for nine tenths of the time.
         for _ in 0..<30 {
-            osd.standStill(900)
-            osd.standStill(100)
+            osd.stall(900)
+            osd.stall(100)
         }
         #expect((performance(osd)?.standstill ?? 0) >= 50)
         for _ in 0..<300 { osd.tick() }
@@ -47,7 +47,7 @@ import Wire
         #expect(traffic.reads == 1 && traffic.readBytes == 512)
     }
 
-    /// Time passes in which the disk does what it is given.
+    /// Advances the clock while the disk completes its work.
     private func pass(_ ticks: Int, _ osd: LoneOSD) {
         for _ in 0..<ticks {
             osd.tick()
@@ -55,8 +55,8 @@ import Wire
         }
     }
 
-    /// A write that the disk does not finish is seen before it is.
-    @Test func theTimeOfWritesIsMeasured() throws {
+    /// A stuck write shows in the latency before it completes.
+    @Test func writeLatencyIsMeasured() throws {
         let osd = try serving()
         #expect(osd.write(1, to: pool))
         pass(10, osd)
@@ -69,8 +69,8 @@ import Wire
         #expect(performance(osd)?.commitMilliseconds == 0)
     }
 
-    /// In a turn that is long over, or that has just begun.
-    @Test func theTimeOfRequestsIsSorted() throws {
+    /// A request may have begun in a much earlier turn of the loop, or in the current one.
+    @Test func requestLatenciesAreBucketed() throws {
         let osd = try serving()
         #expect(osd.write(3, to: pool))
         osd.ask([.read(offset: 0, length: 512)], of: 0, in: pool, under: Epoch(2), from: LoneOSD.clients[0])
@@ -79,7 +79,7 @@ import Wire
         for _ in 0..<50 { osd.tick() }
         osd.settle()
         pass(10, osd)
-        let last = osd.told.reversed().lazy.compactMap { message -> OSDStatistics? in
+        let last = osd.toMonitor.reversed().lazy.compactMap { message -> OSDStatistics? in
             if case .statistics(let statistics) = message { statistics } else { nil }
         }.first
         let said = try #require(last)
@@ -89,7 +89,7 @@ import Wire
         #expect(said.reads.counts.last == 0)
     }
 
-    @Test func settingsHoldFromThenOn() throws {
+    @Test func changedSettingsTakeEffect() throws {
         let osd = try serving()
         let usual = osd.scrubInterval
         osd.follow(DaemonSettings(["osd_scrub_min_interval": "60"]))

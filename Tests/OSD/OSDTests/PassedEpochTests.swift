@@ -6,12 +6,12 @@ import Simulation
 import Testing
 import Wire
 
-/// Epochs that move no group, most of them of snapshots: an OSD passes over them, and is where it would be otherwise.
+/// Epochs that move no PG, mostly for snapshots. An OSD skips them and reaches the same state.
 @Suite struct PassedEpochTests {
     static let seeds: [UInt64] = Array(1...10)
 
-    @Test(arguments: seeds) func intervalsAreTheSameWithoutThem(seed: UInt64) throws {
-        var past = try RandomPast(seed: seed)
+    @Test(arguments: seeds) func skippedEpochsDoNotChangeIntervals(seed: UInt64) throws {
+        var past = try RandomHistory(seed: seed)
         for _ in 0..<300 { past.next() }
         var (passed, intervals) = (0, 0)
         for number in 0..<8 as Range<UInt32> {
@@ -37,10 +37,10 @@ import Wire
         #expect(passed > 800 && intervals > 0)
     }
 
-    /// One OSD is told what is new in each epoch, another the whole map, of which it looks at everything, and a third leaps over runs
-    /// of epochs that move no group.
-    @Test(arguments: seeds) func anOSDSaysTheSame(seed: UInt64) throws {
-        var past = try RandomPast(seed: seed)
+    /// One OSD gets increments. Another gets full maps and examines all of each. A third skips sequences of epochs that
+    /// move no PG.
+    @Test(arguments: seeds) func skippedEpochsDoNotChangeMessages(seed: UInt64) throws {
+        var past = try RandomHistory(seed: seed)
         for _ in 0..<200 { past.next() }
         past.start()
         for _ in 0..<100 { past.next() }
@@ -53,7 +53,7 @@ import Wire
             let map = past.maps[index + 1]
             quick.take(map, increment)
             thorough.take(map)
-            // From when it serves on it is told of each as it comes.
+            // Once it serves, it receives every epoch.
             if index < 200, !moves[index] {
                 if moves[index + 1] { leaping.take(map) } else { left += 1 }
             } else {
@@ -63,23 +63,24 @@ import Wire
         }
         #expect(left > 50)
         func words(_ osd: LoneOSD) -> [Bytes] {
-            osd.said.map { Message.group($0).encoded.joined } + osd.told.map { Message.monitor($0).encoded.joined }
+            osd.toPeers.map { Message.group($0).encoded.joined }
+                + osd.toMonitor.map { Message.monitor($0).encoded.joined }
         }
         for osd in [thorough, leaping] {
-            #expect(words(quick) == words(osd) && quick.saidOn == osd.saidOn)
+            #expect(words(quick) == words(osd) && quick.sentOn == osd.sentOn)
         }
-        #expect(quick.isServing && !quick.said.isEmpty)
+        #expect(quick.isServing && !quick.toPeers.isEmpty)
     }
 
-    /// It hosts some of the groups, and knows of all where they were, as if it had placed each of them in every epoch.
-    @Test(arguments: seeds) func anOSDKnowsWhereAllGroupsWere(seed: UInt64) throws {
-        var past = try RandomPast(seed: seed, osds: 9)
+    /// The OSD hosts only some PGs, but knows the intervals of all, as if it had placed each in every epoch.
+    @Test(arguments: seeds) func osdKnowsIntervalsOfAllPGs(seed: UInt64) throws {
+        var past = try RandomHistory(seed: seed, osds: 9)
         for _ in 0..<100 { past.next() }
         past.start()
         for _ in 0..<200 { past.next() }
         let osd = try LoneOSD(Disk())
         osd.take(past.maps[0])
-        var everything = Everything(past.maps[0])
+        var everything = AllIntervals(past.maps[0])
         var fewest = Int.max
         for (map, increment) in zip(past.maps.dropFirst(), past.increments) {
             osd.take(map, increment)
@@ -97,14 +98,14 @@ import Wire
         #expect(fewest < everything.histories.count)
     }
 
-    /// Every snapshot ever made is an epoch that a start goes through.
-    @Test func aSnapshotAsksForNoPlacement() throws {
+    /// Each snapshot ever made is an epoch that a starting OSD must process.
+    @Test func snapshotEpochComputesNoPlacement() throws {
         var pool = History.pool(1, groups: 1024)
         var map = try History(osds: 2, pools: [pool]).maps[0]
         map.osds[OSDID(1)]?.markUp(in: Epoch(1), incarnation: 1, endpoint: LoneOSD.endpoint)
         let osd = try LoneOSD(Disk())
         osd.take(map)
-        /// Allocations of an epoch that changes the pool: a placement costs some.
+        /// Counts the allocations of an epoch that changes the pool. Each placement allocates.
         func allocations(_ change: (inout Pool) -> Void) -> UInt64 {
             change(&pool)
             var increment = OSDMap.Increment(epoch: map.epoch.next)
@@ -120,8 +121,8 @@ import Wire
     }
 }
 
-/// The intervals of all groups of a pool, each placed in every epoch.
-private struct Everything {
+/// The intervals of all PGs of a pool, each placed in every epoch.
+private struct AllIntervals {
     private(set) var histories: [PGID: IntervalHistory] = [:]
     private var before: OSDMap
 
@@ -154,10 +155,10 @@ private struct Everything {
     }
 }
 
-/// Epochs at random, most of them of snapshots, in a cluster of four OSDs or more, of which osd.0 is away at first.
-private struct RandomPast {
+/// A random history, mostly of snapshots, for four or more OSDs. osd.0 is down at first.
+private struct RandomHistory {
     private(set) var maps: [OSDMap]
-    /// What is new in each but the first.
+    /// The increment of each epoch after the first.
     private(set) var increments: [OSDMap.Increment] = []
     private var random: SeededGenerator
 
@@ -174,7 +175,7 @@ private struct RandomPast {
         maps.append(maps[maps.count - 1].changed(by: increment))
     }
 
-    /// The next epoch, in which osd.0 is up.
+    /// Appends an epoch in which osd.0 is up.
     mutating func start() {
         let map = maps[maps.count - 1]
         var increment = OSDMap.Increment(epoch: map.epoch.next)
@@ -184,7 +185,7 @@ private struct RandomPast {
         append(increment)
     }
 
-    /// The next epoch.
+    /// Appends a random epoch.
     mutating func next() {
         let map = maps[maps.count - 1]
         var increment = OSDMap.Increment(epoch: map.epoch.next)

@@ -3,15 +3,15 @@ import Protocol
 import Testing
 import Wire
 
-/// What becomes of a pool's groups and objects when it is deleted.
+/// The removal of a deleted pool's PGs and objects.
 @Suite struct PoolDeletionTests {
     private let deleted = History.pool(1)
     private let other = History.pool(2)
 
-    /// More than one step of a removal takes away.
+    /// More objects than one removal step deletes.
     private static let objects = PGLimits.removals + 30
 
-    @Test func itsObjectsGoAndItsSpaceIsFree() throws {
+    @Test func deletionRemovesObjectsAndFreesSpace() throws {
         var history = try History(pools: [deleted, other])
         history.start()
         let osd = try LoneOSD(Disk())
@@ -29,8 +29,8 @@ import Wire
         #expect(isFree, "\(osd.store.usage), \(used) without the pool")
     }
 
-    /// All groups of the pool go, one after the other: a turn of the loop is short for whoever uses another pool.
-    @Test func aTurnRemovesAPartOfOneGroup() throws {
+    /// The PGs are removed one after the other, so that turns of the loop stay short for clients of other pools.
+    @Test func oneTurnRemovesPartOfOnePG() throws {
         let large = History.pool(1, groups: 4)
         var history = try History(pools: [large])
         history.start()
@@ -50,8 +50,8 @@ import Wire
         #expect(try !osd.has(large))
     }
 
-    /// While clients ask much, only ticks take something away.
-    @Test func clientsGoBeforeTheRemoval() throws {
+    /// While clients are busy, removal advances only on ticks.
+    @Test func clientsHavePriorityOverRemoval() throws {
         var history = try History(pools: [deleted])
         history.start()
         let osd = try LoneOSD(Disk())
@@ -69,7 +69,7 @@ import Wire
         #expect(isGone)
     }
 
-    @Test func aPoolOfTheSameNameIsAnother() throws {
+    @Test func newPoolWithSameNameIsKept() throws {
         var history = try History(pools: [deleted])
         history.start()
         let osd = try LoneOSD(Disk())
@@ -87,7 +87,7 @@ import Wire
         #expect(try osd.objects(of: anew) == 20)
     }
 
-    @Test func aRestartEndsTheRemovalThatACrashHasLeft() throws {
+    @Test func restartFinishesInterruptedRemoval() throws {
         var history = try History(pools: [deleted, other])
         history.start()
         let disk = try Disk()
@@ -110,7 +110,7 @@ import Wire
         #expect(try after.objects(of: other) == 20)
     }
 
-    @Test func anOSDThatWasAwayRemovesItsCopyWhenItComesBack() throws {
+    @Test func returningOSDRemovesItsCopy() throws {
         var history = try History(pools: [deleted, other])
         history.start()
         let disk = try Disk()
@@ -128,8 +128,8 @@ import Wire
         #expect(try after.objects(of: other) == 20)
     }
 
-    /// In the last interval of such a group somebody may be a member who is gone since: it must not be waited for.
-    @Test func aGroupThatIsOverDoesNotPeer() throws {
+    /// The PG's last interval may have a member that is gone. The OSD must not wait for it.
+    @Test func pgOfDeletedPoolDoesNotPeer() throws {
         var history = try History(osds: 2, pools: [History.pool(1, size: 2)])
         history.start(OSDID(1))
         history.next { map in
@@ -145,8 +145,8 @@ import Wire
         #expect(osd.isServing && osd.ledGroups == 0)
     }
 
-    /// Objects that are on their way to a member when the pool goes hold up no other pool's.
-    @Test func whatItsRecoveryHeldIsGivenBack() throws {
+    /// Pushes that are in flight when the pool is deleted do not block the recovery of other pools.
+    @Test func deletionReleasesRecoverySlots() throws {
         let (large, small) = (History.pool(1, size: 2, groups: 4), History.pool(2, size: 2))
         var history = try History(osds: 2, pools: [large, small])
         let member = OSDID(1)
@@ -159,7 +159,7 @@ import Wire
         osd.follow(history)
 
         func pushes(of pool: Pool) -> Int {
-            osd.said.count { message in
+            osd.toPeers.count { message in
                 if case .push = message.body { message.group.pool == pool.id } else { false }
             }
         }
@@ -171,15 +171,15 @@ import Wire
         #expect(pushes(of: small) > 0)
     }
 
-    /// Answers as a member that has nothing yet and stores the history. That it has objects, it never says.
+    /// Answers as an empty member that activates, but never acknowledges a push.
     private func join(_ pool: Pool, as member: OSDID, _ osd: LoneOSD) {
-        for message in osd.said where message.group.pool == pool.id {
+        for message in osd.toPeers where message.group.pool == pool.id {
             guard case .queryInfo = message.body else { continue }
             let nothing = PGInfo(group: message.group, cutAt: message.interval)
             osd.receive(.info(nothing, leases: []), answering: message, from: member)
         }
         osd.settle()
-        for message in osd.said where message.group.pool == pool.id {
+        for message in osd.toPeers where message.group.pool == pool.id {
             guard case .activate = message.body else { continue }
             osd.receive(.activated(isFull: false), answering: message, from: member)
         }

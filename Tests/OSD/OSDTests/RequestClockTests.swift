@@ -3,7 +3,7 @@ import Protocol
 import Testing
 import Wire
 
-/// Where the time of requests went at an OSD.
+/// The breakdown of request latency at an OSD.
 @Suite struct RequestClockTests {
     private let client = SessionID(3)
     private let osd = OSDID(1)
@@ -14,7 +14,7 @@ import Wire
         return reply
     }
 
-    @Test func onlySlowRequestsAreToldOf() throws {
+    @Test func onlySlowRequestsAreReported() throws {
         var clock = RequestClock()
         clock.began(1, on: client, isWrite: true, 1000)
         clock.began(2, on: client, isWrite: false, 1000)
@@ -31,7 +31,7 @@ import Wire
         #expect(clock.reads.count == 1 && clock.writes.count == 1)
     }
 
-    @Test func waitingIsToldApartFromDisks() throws {
+    @Test func waitTimeIsSeparateFromDiskTime() throws {
         var clock = RequestClock()
         clock.began(1, on: client, isWrite: true, 1000)
         clock.waits(1, on: client, for: .scrub)
@@ -47,7 +47,7 @@ import Wire
         #expect(times.waited == 3000 && times.cause == .scrub && times.disks == 8000 && times.last == OSDID(4))
     }
 
-    /// What waited before it came here began when it was sent.
+    /// Time spent waiting before the clock saw the request counts too.
     @Test func waitingForAMapCounts() throws {
         var clock = RequestClock()
         clock.began(1, on: client, isWrite: false, 9_000_000)

@@ -6,7 +6,7 @@ import Storage
 import Testing
 import Wire
 
-/// What clients may do that have proven who they are.
+/// The permissions of authenticated clients.
 @Suite struct RightsTests {
     private let session = SessionID(2000)
 
@@ -19,10 +19,10 @@ import Wire
         return (osd, pool, history.newest)
     }
 
-    /// How a request ends: 0, or its errno.
+    /// The errno of a request, or 0.
     private func end(_ capability: String, _ steps: [ObjectOperation]) throws -> Int32 {
         let (osd, pool, epoch) = try serving()
-        // Of somebody who was let in without proof.
+        // These writes come from an unauthenticated client.
         #expect(osd.write(2, to: pool))
         osd.open(session, provenAs: "client.vms", capability)
         osd.ask(steps, of: 1, in: pool, under: epoch, from: session)
@@ -88,12 +88,12 @@ import Wire
         #expect(!isAllowed([.notify(payload: ImageNaming.imageWanted, timeoutMilliseconds: 1)]))
     }
 
-    @Test func groupsAreCommandedByAdministrators() throws {
+    @Test func pgCommandsNeedAdministratorRights() throws {
         #expect(try end("allow rwx pool=rbd", [.administer(.query)]) == Errno.notPermitted)
         #expect(try end("allow *", [.administer(.query)]) == 0)
     }
 
-    @Test func aListingShowsTheOwnNamespaceAlone() throws {
+    @Test func listingIsLimitedToOwnNamespace() throws {
         func list(_ prefix: String) -> [ObjectOperation] {
             [.listObjects(after: nil, prefix: Bytes(prefix), limit: 10)]
         }
@@ -101,18 +101,18 @@ import Wire
         #expect(try end("allow r namespace=a", list("b\u{1f}")) == Errno.notPermitted)
         #expect(try end("allow r namespace=a", list("")) == Errno.notPermitted)
         #expect(try end("allow r", list("")) == 0)
-        // Nor does it with a step behind it that may be done.
+        // Appending a permitted step does not make the listing permitted.
         #expect(try end("allow r object_prefix object", list("") + [.stat]) == Errno.notPermitted)
     }
 
-    @Test func theAnswerNamesWhatIsMissing() throws {
+    @Test func refusalNamesMissingCapability() throws {
         let (osd, pool, epoch) = try serving()
         osd.open(session, provenAs: "client.vms", "allow r")
         osd.ask([.remove], of: 1, in: pool, under: epoch, from: session)
         #expect(osd.objections == ["client.vms lacks osd 'allow w pool=rbd'"])
     }
 
-    @Test func aPoolThatIsRenamedIsAnother() throws {
+    @Test func renamedPoolNoLongerMatchesCapability() throws {
         var history = try History(pools: [History.pool(1)])
         history.start()
         let osd = try LoneOSD(Disk())
@@ -128,8 +128,8 @@ import Wire
         #expect(osd.failures == [Errno.notPermitted])
     }
 
-    /// All requests of `LoneOSD` are of one run.
-    @Test func nobodySpeaksAsARunOfAnother() throws {
+    /// All requests of `LoneOSD` come from one client instance.
+    @Test func clientCannotUseAnotherEntitysInstance() throws {
         let (osd, pool, epoch) = try serving()
         let other = SessionID(2001)
         osd.open(session, provenAs: "client.a", "allow rw")
@@ -138,7 +138,7 @@ import Wire
         osd.send(1, to: pool, under: epoch, from: other)
         osd.settle()
         #expect(osd.acknowledged == 1 && osd.objections == ["client.b speaks as a run of somebody else"])
-        // Its own may come back on another session, also when the first is gone.
+        // The instance's owner may use another session, even after the first has closed.
         osd.leave(session)
         osd.open(session, provenAs: "client.b", "allow rw")
         osd.open(other, provenAs: "client.a", "allow rw")
@@ -148,15 +148,15 @@ import Wire
         #expect(osd.acknowledged == 2)
     }
 
-    @Test func nobodyElseSpeaksForAnOSD() throws {
+    @Test func clientCannotImpersonateOSD() throws {
         let (osd, _, epoch) = try serving()
         let beat = Heartbeat(isReply: false, stamp: 1, epoch: epoch, lease: 0)
         osd.open(session, provenAs: "client.vms", "allow *", by: .osd(OSDID(1), incarnation: 1))
         osd.receive(beat, on: session)
-        #expect(osd.beats.isEmpty)
+        #expect(osd.heartbeatReplies.isEmpty)
         let own = SessionID(2001)
         osd.open(own, provenAs: "osd.1", "allow *", by: .osd(OSDID(1), incarnation: 1))
         osd.receive(beat, on: own)
-        #expect(osd.beats.count == 1)
+        #expect(osd.heartbeatReplies.count == 1)
     }
 }

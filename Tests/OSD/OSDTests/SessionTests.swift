@@ -9,9 +9,9 @@ import Wire
     private let pool = History.pool(1, size: 2)
     private let primary = OSDID(1)
 
-    /// The primary has looked for another OSD where this one listens now: that session it gives up, and keeps the one
-    /// that it speaks on.
-    @Test func aSessionThatNobodySpeaksOnTakesNoAnswers() throws {
+    /// The primary has tried to reach another OSD at this OSD's address. It abandons that session and keeps the one
+    /// that it uses.
+    @Test func unusedSessionGetsNoReplies() throws {
         var history = try History(osds: 2, pools: [pool])
         history.next { $0.osds[OSDID(0)]?.primaryAffinity = 0 }
         history.start(primary)
@@ -27,9 +27,9 @@ import Wire
         osd.receive(question, on: used)
         osd.open(mistaken, from: primary)
         osd.receive(question, on: used)
-        #expect(osd.saidOn == [used, used])
+        #expect(osd.sentOn == [used, used])
         osd.open(newer, from: primary)
         osd.receive(question, on: newer)
-        #expect(osd.saidOn == [used, used, newer])
+        #expect(osd.sentOn == [used, used, newer])
     }
 }

@@ -3,12 +3,12 @@ import Protocol
 import Testing
 import Wire
 
-/// An OSD that cannot read its metadata: what its groups make of "nothing there" must not get out, whatever they do.
+/// An OSD that cannot read its metadata. Its PGs see "not found", and nothing that they conclude may be sent or stored.
 @Suite struct StopTests {
     private let pool = History.pool(1, size: 2)
     private let member = OSDID(1)
 
-    /// Has a read of metadata fail in an event, and sees that nothing is said or written in it and after it.
+    /// Makes a metadata read fail during `event`, and checks that nothing is sent or written from then on.
     private func expectSilence(of osd: LoneOSD, failingAfter reads: Int = 0, _ event: () -> Void) {
         let (messages, records) = (osd.messages, osd.store.counters.records)
         osd.failRead(after: reads)
@@ -22,8 +22,8 @@ import Wire
         #expect(osd.store.counters.records == records)
     }
 
-    /// An OSD that leads a group with a few objects, and is about to fill another that has nothing. That one has
-    /// answered everything until it is asked what `isLast` names.
+    /// A primary with a few objects that is about to backfill an empty member. The member answers every message until
+    /// one matches `isLast`.
     private func filling(
         until isLast: (PGMessage.Body) -> Bool
     ) throws -> (osd: LoneOSD, question: PGMessage, epoch: Epoch) {
@@ -39,8 +39,8 @@ import Wire
         }
         osd.follow(history)
         var answered = 0
-        while answered < osd.said.count {
-            let message = osd.said[answered]
+        while answered < osd.toPeers.count {
+            let message = osd.toPeers[answered]
             answered += 1
             if isLast(message.body) { return (osd, message, history.newest) }
             switch message.body {
@@ -51,39 +51,39 @@ import Wire
             }
             osd.settle()
         }
-        throw WireError("the member was not asked: \(osd.said)")
+        throw WireError("the member was not asked: \(osd.toPeers)")
     }
 
-    /// What a member says of a copy that is to be filled from the beginning.
+    /// The info of a copy that must be backfilled from the start.
     private func nothing(_ question: PGMessage) -> PGInfo {
         var info = PGInfo(group: question.group, cutAt: question.interval)
         info.isComplete = false
         return info
     }
 
-    /// It would be told that it has all there is, and be the complete copy that others are brought in line with.
-    @Test func aMemberIsNotCompleteBecauseThePrimaryCannotListItsObjects() throws {
+    /// Otherwise the member would be marked complete, and other copies could be made to match it.
+    @Test func failedListingDoesNotCompleteBackfill() throws {
         let (osd, question, _) = try filling { if case .scan = $0 { true } else { false } }
         expectSilence(of: osd) { osd.receive(.scanned([], more: false), answering: question, from: member) }
     }
 
-    /// Its client would take it for a hole.
-    @Test func anObjectIsNotMissingBecauseItCannotBeLookedUp() throws {
+    /// Otherwise the client would read it as a hole.
+    @Test func failedLookupIsNotReportedAsMissingObject() throws {
         let (osd, _, epoch) = try filling { if case .scan = $0 { true } else { false } }
         expectSilence(of: osd) {
             osd.ask([.read(offset: 0, length: 100)], of: 99, in: pool, under: epoch, from: LoneOSD.clients[0])
         }
     }
 
-    /// The members would be told to write what was made for a new object over one that has snapshots.
-    @Test func anObjectIsNotNewBecauseItCannotBeLookedUp() throws {
+    /// Otherwise members would apply a transaction for a new object to one that has snapshots.
+    @Test func failedLookupIsNotTreatedAsNewObject() throws {
         let (osd, _, epoch) = try filling { if case .scan = $0 { true } else { false } }
         expectSilence(of: osd) { osd.send(99, to: pool, under: epoch, from: LoneOSD.clients[0]) }
     }
 
-    /// The store reads metadata for a transaction, and does a part of it when it cannot: here of the primary's activation,
-    /// after which it would have the member activate.
-    @Test func nothingFollowsATransactionThatWasDoneInPart() throws {
+    /// The store applies only part of a transaction if it cannot read the metadata. Here that happens to the primary's
+    /// activation, which the member's activation would follow.
+    @Test func nothingFollowsPartlyAppliedTransaction() throws {
         let (osd, question, _) = try filling { if case .queryInfo = $0 { true } else { false } }
         expectSilence(of: osd) {
             osd.receive(.info(nothing(question), leases: []), answering: question, from: member)
@@ -92,7 +92,7 @@ import Wire
 
     private let alone = History.pool(1)
 
-    /// An OSD that has been told nothing yet, on a disk on which so many runs before it have written and been killed.
+    /// An OSD without maps, on a disk to which `runs` earlier incarnations wrote before they crashed.
     private func restarted(after runs: UInt64) throws -> (osd: LoneOSD, history: History) {
         var history = try History(pools: [alone])
         let disk = try Disk()
@@ -108,8 +108,8 @@ import Wire
         return (try LoneOSD(disk, incarnation: runs + 1), history)
     }
 
-    /// What a group knows of itself contradicts a log that cannot be read. That is no reason to take down all that runs in the process.
-    @Test(arguments: 0..<7) func aDamagedLogEndsTheOSDInOrder(reads: Int) throws {
+    /// The PG's info contradicts a log that cannot be read. That must not crash the other daemons in the process.
+    @Test(arguments: 0..<7) func damagedLogStopsOSDCleanly(reads: Int) throws {
         let (osd, history) = try restarted(after: 2)
         osd.failRead(after: reads)
         osd.follow(history)
@@ -117,8 +117,8 @@ import Wire
         #expect(osd.stops.count == 1)
     }
 
-    /// The object is known by then, and not where its data is: that is no damaged data.
-    @Test func anObjectIsNotDamagedBecauseItsBlocksCannotBeLookedUp() throws {
+    /// The object's record was read, but its block map was not. That does not mean that its data is damaged.
+    @Test func failedBlockLookupIsNotReportedAsDamage() throws {
         let (osd, history) = try restarted(after: 1)
         osd.follow(history)
         expectSilence(of: osd, failingAfter: 1) {

@@ -4,7 +4,7 @@ import Protocol
 import Testing
 import Wire
 
-/// What an OSD does with requests that it cannot do yet.
+/// Requests that an OSD cannot serve yet.
 @Suite struct WaitingRequestTests {
     private let pool = History.pool(1)
     private let other = LoneOSD.clients[1]
@@ -22,7 +22,7 @@ import Wire
         return osd
     }
 
-    @Test func aClientThatIsAheadWaitsWithAllThatFollows() throws {
+    @Test func clientWithNewerEpochWaitsForTheMap() throws {
         var history = try begun()
         let osd = try serving(history)
         osd.send(0, to: pool, under: history.newest.next, from: LoneOSD.clients[0])
@@ -37,7 +37,7 @@ import Wire
         #expect(osd.acknowledged == 2 && osd.unread.isEmpty && osd.ended.isEmpty)
     }
 
-    @Test func anEpochThatDoesNotComeIsNotWaitedForForEver() throws {
+    @Test func waitForUnknownEpochTimesOut() throws {
         var history = try begun()
         let osd = try serving(history)
         osd.send(0, to: pool, under: Epoch(1_000_000), from: other)
@@ -57,7 +57,7 @@ import Wire
         #expect(osd.acknowledged == 1, "others are served")
     }
 
-    @Test func whatIsHeldOfAClientGoesWithIt() throws {
+    @Test func heldRequestsAreDroppedOnDisconnect() throws {
         var history = try begun()
         let osd = try serving(history)
         osd.send(0, to: pool, under: history.newest.next, from: other)
@@ -68,8 +68,8 @@ import Wire
         #expect(try osd.objects(of: pool) == 0)
     }
 
-    /// Two members are needed and one is there, so all requests wait.
-    @Test func whoseRequestsFillTheMemoryIsNotReadFrom() throws {
+    /// The PG needs two members and has one, so all requests wait.
+    @Test func sessionsOverMemoryLimitAreNotRead() throws {
         var pool = History.pool(1, size: 2)
         pool.minSize = 2
         var history = try History(osds: 2, pools: [pool])

@@ -3,11 +3,11 @@ import Protocol
 import Testing
 import Wire
 
-/// Members that take a history twice, or whose copy was on its way out.
+/// Members that are activated twice, or whose copy was being removed.
 @Suite struct ActivationTests {
-    /// A member's word that it has the history is lost, and its log was cut when it took it: it no longer reaches back to where the
-    /// primary would have joined the two.
-    @Test func aMemberWhoseWordIsLostIsAskedAnew() {
+    /// The member's acknowledgement is lost, and the activation has trimmed its log. The log no longer reaches the
+    /// point at which the primary would merge the two logs.
+    @Test func memberIsQueriedAgainAfterLostAcknowledgement() {
         let script = Script()
         script.fillLog(count: 12)
         script.kill(2)
@@ -25,8 +25,8 @@ import Wire
         script.expectEqual()
     }
 
-    /// A copy whose removal is cut short is filled from what is left of it, and knows its clones again.
-    @Test(arguments: 0...3) func aRemovalThatIsCutShortLeavesTheIndexOfClones(stored: Int) {
+    /// A partly removed copy is backfilled on top of what remains, and indexes its clones again.
+    @Test(arguments: 0...3) func interruptedRemovalKeepsCloneIndex(stored: Int) {
         let setup = SnapshotGroupTests.Setup(osds: 4), script = setup.script
         setup.write("one")
         let snap = setup.makeSnapshot()

@@ -13,7 +13,7 @@ import Wire
         script.answer([.getAttribute(name: name)], on: object)?.outputs.first
     }
 
-    /// Gives osd.3 the place of osd.2: what it is sent has to vouch for itself.
+    /// Replaces osd.2 with osd.3. The objects pushed to it must match their own checksums.
     private func expectReplaceable(_ script: Script) {
         script.place([0, 1, 3])
         script.drain()
@@ -37,9 +37,10 @@ import Wire
         #expect(value(one, script, object) == nil && value(two, script, object) == Bytes("2"))
     }
 
-    /// When names were compared by meaning, an attribute that was set by both kept its first name and its last value, while the
-    /// object's info had a sum of others. Where the info is from then, that is no damage; a later one has to be right.
-    @Test func whatWasStoredWhenNamesWereConfusedIsGood() throws {
+    /// Older versions compared names by Unicode equivalence. An attribute set under both names kept its first name and
+    /// its last value, so the checksum in the object's info did not match. That is not damage in an info of the old
+    /// format, but it is in a newer one.
+    @Test func oldInfoWithMergedNamesIsNotDamage() throws {
         let script = Script(osds: 4)
         script.fill()
         let object = script.objects[1]
@@ -57,7 +58,7 @@ import Wire
         script.place([0, 1, 3])
         script.drain()
         #expect(script.isClean, script.summary)
-        // The next change makes the sum right.
+        // The next change corrects the checksum.
         #expect(script.errno([.append(data: Bytes("x"))], on: object) == 0)
         #expect(script.content(0)[object]?.attributes["_"]?[0] == 2)
         script.place([0, 1, 2])

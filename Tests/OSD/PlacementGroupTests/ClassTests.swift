@@ -11,7 +11,7 @@ import Wire
         return try ObjectLock.State(decoding: try #require(reply.outputs.first))
     }
 
-    @Test func aMethodIsPartOfItsRequest() throws {
+    @Test func methodIsAtomicWithItsRequest() throws {
         let script = Script()
         let take = ObjectLock.take(.init("l", .exclusive, cookie: "c"))
         let failing = script.answer([take, .compareOmap(key: Bytes("k"), expected: Bytes("v"))])
@@ -24,7 +24,7 @@ import Wire
         }
     }
 
-    @Test func callsThatCannotBeAreRefused() {
+    @Test func invalidCallsAreRefused() {
         let script = Script()
         #expect(script.errno([.call(ClassCall("none", "lock", input: .empty, changes: true))]) == 95)
         #expect(script.errno([.call(ClassCall("lock", "none", input: .empty, changes: false))]) == 95)
@@ -34,7 +34,7 @@ import Wire
         #expect(script.errno([.call(call)]) == 22, "a method that changes, called as one that does not")
     }
 
-    @Test func anExclusiveLockHasOneHolder() throws {
+    @Test func exclusiveLockHasOneHolder() throws {
         let script = Script()
         var request = ObjectLock.Request("l", .exclusive, cookie: "c")
         #expect(script.errno([ObjectLock.take(request)]) == 0)
@@ -58,7 +58,7 @@ import Wire
         #expect(try reader.readArray(atMost: 9) { r throws(WireError) in try ObjectLock.text(&r) } == ["l", "other"])
     }
 
-    @Test func aSharedLockHasAllWhoGiveItsTag() throws {
+    @Test func sharedLockAdmitsHoldersWithSameTag() throws {
         let script = Script()
         var request = ObjectLock.Request("l", .shared, cookie: "")
         request.tag = "t"
@@ -72,7 +72,7 @@ import Wire
         #expect(try state(script, "l").holders.map(\.client) == [1, 3])
     }
 
-    @Test func aLockForATimeEndsWithIt() throws {
+    @Test func timedLockExpires() throws {
         let script = Script()
         var request = ObjectLock.Request("l", .exclusive, cookie: "c")
         request.duration = 1_000_000_000
@@ -85,7 +85,7 @@ import Wire
         #expect(script.errno([ObjectLock.take(request)], client: 2) == 0)
     }
 
-    @Test func anObjectGoesWithItsEphemeralLock() {
+    @Test func releasingEphemeralLockRemovesObject() {
         let script = Script()
         #expect(script.errno([ObjectLock.take(.init("l", .ephemeral, cookie: "c"))]) == 0)
         #expect(script.errno([.stat]) == 0)
@@ -93,8 +93,8 @@ import Wire
         #expect(script.errno([.stat]) == 2)
     }
 
-    /// A method that reads data is run again when the data is there, and what it did before counts once.
-    @Test func aMethodCanReadData() {
+    /// A method that reads data runs again when the data is loaded. Its earlier changes apply only once.
+    @Test func methodCanReadData() {
         let script = Script()
         var classes = ObjectClasses()
         classes.register("test", "double", changes: true) { context, _ throws(ClassFailure) in

@@ -5,7 +5,7 @@ import Storage
 import Testing
 import Wire
 
-/// What the steps of one request see of each other, and what comes of them together.
+/// How the steps of one request see each other's changes, and their combined result.
 @Suite struct CompoundRequestTests {
     private func size(_ output: Bytes?) -> UInt64? {
         var reader = ByteReader(output ?? .empty)
@@ -22,12 +22,12 @@ import Wire
             ])
         #expect(reply?.outcome == .done(errno: 0))
         #expect(size(reply?.outputs[2]) == 13 && reply?.outputs[4] == Bytes("1") && size(reply?.outputs[6]) == 4)
-        // What is stored is what they saw.
+        // The stored state matches what the steps saw.
         let stat = script.answer([.stat, .getAttribute(name: "a")])
         #expect(size(stat?.outputs[0]) == 4 && stat?.outputs[1] == Bytes("1"))
     }
 
-    @Test func stepsSeeTheOrderedMapAsItIsBecoming() throws {
+    @Test func stepsSeePendingOmapChanges() throws {
         let script = Script()
         func entry(_ key: String, _ value: String) -> KeyValue { KeyValue(Bytes(key), Bytes(value)) }
         _ = script.answer([.setOmap(entries: [entry("a", "1"), entry("b", "2"), entry("c", "3"), entry("d", "4")])])
@@ -51,8 +51,8 @@ import Wire
             try entries(try #require(stored?.outputs.first)) == [entry("b", "2"), entry("bb", "5"), entry("d", "6")])
     }
 
-    /// Listings and values over random changes of the map are those of a plain dictionary, before and after it is stored.
-    @Test func theMapSeenByStepsIsTheMapThatIsStored() throws {
+    /// Under random changes, listings and values match a plain dictionary, before and after the omap is stored.
+    @Test func omapSeenByStepsMatchesStoredOmap() throws {
         let seed = ProcessInfo.processInfo.environment["NACRE_SEED"].flatMap { UInt64($0) } ?? 1
         var random = SeededGenerator(seed: seed)
         let script = Script()
@@ -103,7 +103,7 @@ import Wire
         }
     }
 
-    @Test func aFailedStepLeavesNothingOfThoseBeforeIt() {
+    @Test func failedStepDiscardsEarlierSteps() {
         let script = Script()
         script.write("old")
         script.drain()
@@ -117,7 +117,7 @@ import Wire
         #expect(script.answer([.getAttribute(name: "a")])?.outcome == .done(errno: 61))
     }
 
-    @Test func anObjectCanBeReplacedInOneRequest() {
+    @Test func objectCanBeReplacedInOneRequest() {
         let script = Script()
         _ = script.answer([.writeFull(data: Bytes("old")), .setAttribute(name: "a", value: Bytes("1"))])
         let reply = script.answer(
@@ -127,7 +127,7 @@ import Wire
         #expect(script.answer([.getAttribute(name: "a")])?.outcome == .done(errno: 61))
     }
 
-    @Test func whatIsMadeAndRemovedInOneRequestIsNothing() {
+    @Test func createAndRemoveInOneRequestLeavesNothing() {
         let script = Script()
         let reply = script.answer([.create(exclusive: true), .write(offset: 0, data: Bytes("x")), .remove])
         #expect(reply?.outcome == .done(errno: 0))
@@ -135,8 +135,8 @@ import Wire
         #expect(script.isClean, script.summary)
     }
 
-    /// The primary takes so many writes at a time; one that waits for room comes before those that arrive after it.
-    @Test func aWriteThatWaitsForRoomIsNotOvertaken() {
+    /// The primary limits the writes in flight. A write that waits for a slot precedes those that arrive later.
+    @Test func throttledWriteIsNotOvertaken() {
         let script = Script()
         let last = script.objects[script.objects.count - 1]
         for index in 0..<PGLimits.writesInFlight { script.write("\(index)", on: last) }

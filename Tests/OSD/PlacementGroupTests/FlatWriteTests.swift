@@ -5,7 +5,7 @@ import Storage
 import Testing
 import Wire
 
-/// The short path of overwrites, which begins with level 5, against the general path.
+/// Compares the fast path for overwrites, available from format level 5, with the general path.
 @Suite struct FlatWriteTests {
     private typealias Setup = SnapshotGroupTests.Setup
 

@@ -4,14 +4,14 @@ import Storage
 import Testing
 import Wire
 
-/// Objects that are made where a member is full, as an image's new name is.
+/// Creating objects, such as an image's new name, while a member is full.
 @Suite struct FullCreationTests {
-    @Test func aSmallObjectIsMadeByWhoSaysSo() {
+    @Test func tryWhenFullCreatesSmallObject() {
         let script = Script()
         script.hasHeartbeats = false
         script.write("old")
         script.host(2).isFull = true
-        // Its word comes with its next answer.
+        // The member reports that it is full in its next reply.
         #expect(script.errno([.remove]) == 0)
         let note = ObjectOperation.setOmap(entries: [KeyValue(Bytes("id"), Bytes("1"))])
         let name: [ObjectOperation] = [.create(exclusive: true), .writeFull(data: Bytes("id")), note]

@@ -5,10 +5,10 @@ import Storage
 import Testing
 import Wire
 
-/// Members that come back to objects they have no room for: nothing stops, and they get them when there is room.
+/// Full members that need recovery. Nothing stops, and they get their objects when there is space.
 @Suite struct FullMemberTests {
-    /// A group of osd.0, 1 and 2, of which one comes back without room after everything was written anew without it; one object
-    /// goes in several parts.
+    /// A PG on osd.0, 1 and 2. One of them returns full after every object was rewritten without it. One object is
+    /// pushed in several parts.
     private static func returned(_ osd: Int32, hasReserve: Bool = false) -> Script {
         let script = Script()
         script.cluster.sendsParts = true
@@ -32,7 +32,7 @@ import Wire
         script.objects.map { $0 == script.objects[0] ? Self.long : "new" }
     }
 
-    @Test func aMemberWithoutRoomGetsItsObjectsWhenThereIsSome() {
+    @Test func fullMemberRecoversWhenSpaceIsFreed() {
         let script = Self.returned(2)
         #expect(script.primary.phase == .active && !script.isClean, script.summary)
         #expect(script.primary.statistics.state.contains([.recoveryTooFull, .recovering]), script.summary)
@@ -41,7 +41,7 @@ import Wire
         let read = script.send(script.request([.read(offset: 0, length: 3)], on: script.objects[1]))
         script.drain()
         #expect(script.answers[read]?.outputs.first == Bytes("new"))
-        // Asked again in vain, from time to time.
+        // Recovery is retried periodically, without success.
         script.drain()
         #expect(!script.isClean && script.primary.statistics.state.contains(.recoveryTooFull))
         script.host(2).isFull = false
@@ -50,13 +50,13 @@ import Wire
         #expect(texts(script, 2) == expected(script))
     }
 
-    /// Where a member is full, clients may still do what frees space, and say a little about objects before they do.
-    @Test func whoFreesSpaceMaySayWhat() {
+    /// While a member is full, clients may still free space, and may first set a little metadata.
+    @Test func fullMemberAcceptsSmallMetadataAndRemovals() {
         let script = Script()
         script.hasHeartbeats = false
         script.write("old")
         script.host(2).isFull = true
-        // Its word comes with its next answer.
+        // The member reports that it is full in its next reply.
         #expect(script.errno([.truncate(size: 1)]) == 0)
         let note = ObjectOperation.setOmap(entries: [KeyValue(Bytes("removing"), Bytes("1"))])
         #expect(script.errno([note]) == 28)
@@ -71,8 +71,8 @@ import Wire
         #expect(script.errno([.tryWhenFull, note]) == 28, "an object that does not exist would be made")
     }
 
-    /// Space that was given to an object once takes later writes, unless a snapshot has what is there.
-    @Test func fullMembersTakeWritesOverWhatIsThere() {
+    /// Allocated space can be overwritten, unless a snapshot shares it.
+    @Test func fullMembersAcceptOverwrites() {
         let script = Script()
         script.write("old")
         for osd: Int32 in 0..<3 { script.host(osd).isFull = true }
@@ -84,8 +84,8 @@ import Wire
         #expect(script.errno([.write(offset: 1, data: Bytes("N"))]) == 28)
     }
 
-    /// Others have made the room, and nothing was written here meanwhile: the next write is not the one to find out.
-    @Test(arguments: [Int32(0), 2]) func roomIsKnownBeforeTheNextWrite(full: Int32) {
+    /// Space was freed elsewhere, with no write to this PG since. The next write must not be refused.
+    @Test(arguments: [Int32(0), 2]) func freedSpaceIsKnownBeforeNextWrite(full: Int32) {
         let script = Script()
         script.write("old")
         script.host(full).isFull = true
@@ -100,8 +100,8 @@ import Wire
         #expect(script.answers[taken]?.outcome == .done(errno: 0) && script.read(full) == "new", script.summary)
     }
 
-    /// Two are full, and one of them gets room: it does not wait for the other.
-    @Test(arguments: [Int32(3), 4]) func oneThatStaysFullHoldsUpNoOther(freed: Int32) {
+    /// Two members are full. The one that gets space does not wait for the other.
+    @Test(arguments: [Int32(3), 4]) func fullMemberDoesNotBlockRecoveryOfAnother(freed: Int32) {
         let script = Script(osds: 5)
         for object in script.objects { script.write("old", on: object) }
         script.drain()
@@ -119,9 +119,9 @@ import Wire
         #expect(script.isClean, script.summary)
     }
 
-    /// Two are to be filled, without whom the group cannot serve, and the first has no room, or none after some
-    /// objects: the other does not wait for it.
-    @Test(arguments: [0, 1, 4]) func aMemberThatCannotBeFilledHoldsUpNoOther(after count: Int) {
+    /// The PG cannot serve until one of two targets is backfilled. The first is full, at once or after some objects.
+    /// The second does not wait for it.
+    @Test(arguments: [0, 1, 4]) func fullBackfillTargetDoesNotBlockAnother(after count: Int) {
         let script = Script(osds: 5)
         for object in script.objects { script.write("old", on: object) }
         script.fillLog()
@@ -139,25 +139,25 @@ import Wire
         #expect(texts(script, 3) == texts(script, 0))
     }
 
-    /// osd.3 is being filled, and has the first `count` objects in storage order when it is full; the others serve.
-    private func fillUntilFull(_ script: Script, after count: Int, servants: [Int32] = [0, 1, 2]) {
+    /// osd.3 is being backfilled, and becomes full after the first `count` objects in storage order. The others serve.
+    private func fillUntilFull(_ script: Script, after count: Int, serving: [Int32] = [0, 1, 2]) {
         for object in script.objects { script.write("old", on: object) }
         script.fillLog()
         script.cluster.minSize = 1
-        for osd: Int32 in [1, 2] where !servants.contains(osd) { script.kill(osd) }
+        for osd: Int32 in [1, 2] where !serving.contains(osd) { script.kill(osd) }
         script.place([0, 1, 3])
         script.drain { texts(script, 3).count { $0 != nil } == count }
         script.host(3).isFull = true
         script.drain()
-        #expect(script.placement.acting == servants.map { OSDID($0) }, script.summary)
+        #expect(script.placement.acting == serving.map { OSDID($0) }, script.summary)
     }
 
-    /// The one that is filled has no room, or none after some objects: those who serve have, also one that serves
-    /// alone. What is written again is lacking there by then.
+    /// The target is full, at once or after some objects. The serving members have space, even if only one serves.
+    /// Objects that are rewritten become missing on the target.
     @Test(arguments: [0, 2], [[Int32(0), 1, 2], [0]])
-    func aFullOSDThatIsFilledStopsNoWrites(after count: Int, servants: [Int32]) {
+    func fullBackfillTargetDoesNotBlockWrites(after count: Int, serving: [Int32]) {
         let script = Script(osds: 4)
-        fillUntilFull(script, after: count, servants: servants)
+        fillUntilFull(script, after: count, serving: serving)
         for text in ["new", "newer"] {
             let writes = script.objects.map { script.write(text, on: $0) }
             script.drain()
@@ -170,8 +170,8 @@ import Wire
         #expect(texts(script, 3) == script.objects.map { _ in "newer" })
     }
 
-    /// It lacks the clone that a rollback is made from, and has no need of it: it gets the log entry alone.
-    @Test func aFullOSDThatIsFilledStopsNoRollback() {
+    /// The target lacks the rollback's source clone, but does not need it: it gets only the log entry.
+    @Test func fullBackfillTargetDoesNotBlockRollback() {
         let setup = SnapshotGroupTests.Setup(osds: 4), script = setup.script
         fillUntilFull(script, after: 2)
         let object = script.objects.sorted()[0], snap = setup.makeSnapshot()
@@ -185,9 +185,9 @@ import Wire
         #expect(script.read(3, object) == "old" && script.read(3, object.at(snap)) == "old")
     }
 
-    /// It has got objects and has no room for their clones. That it is full is heard when a rollback waits for one
-    /// already, which is not the one that is tried again.
-    @Test func aRollbackDoesNotWaitForWhoTurnsOutToBeFull() {
+    /// The target has the heads but no space for their clones. The primary learns this while a rollback already waits
+    /// for a clone, which is not the object that is retried.
+    @Test func rollbackStopsWaitingWhenTargetIsFull() {
         let setup = SnapshotGroupTests.Setup(osds: 4), script = setup.script
         fillUntilFull(script, after: 3)
         let objects = script.objects.sorted()
@@ -212,11 +212,12 @@ import Wire
         #expect(script.read(0, objects[2]) == "old" && script.read(3, objects[2]) == "new")
     }
 
-    /// Clients make objects and remove them, more than a member may lack at a time: it lacks what there is now.
-    @Test(.whenOptimised) func whatWasRemovedIsNotLackedForEver() {
+    /// Clients create and remove more objects than a missing set can hold. The member lacks only those that still
+    /// exist.
+    @Test(.whenOptimised) func removedObjectsLeaveMissingSet() {
         let script = Script(osds: 4)
-        fillUntilFull(script, after: 2, servants: [0])
-        // It comes before all others, so it is the one that is tried again.
+        fillUntilFull(script, after: 2, serving: [0])
+        // This object sorts first, so it is the one that is retried.
         let first = script.objects.sorted()[0]
         script.write("new", on: first)
         for start in stride(from: 0, to: PGLimits.missingObjects, by: 128) {
@@ -234,8 +235,8 @@ import Wire
         #expect(script.answers[write]?.outcome == .done(errno: 0), script.summary)
     }
 
-    /// Copies are moved only where clients keep room; what is there already is written to.
-    @Test func whoHasRoomForClientsAloneIsNotFilled() {
+    /// Backfill leaves space for clients. Objects that the target already has are still written.
+    @Test func backfillStopsAtSpaceReservedForClients() {
         let script = Script(osds: 4)
         let first = script.objects.sorted()[0]
         for object in script.objects { script.write("old", on: object) }
@@ -254,7 +255,7 @@ import Wire
         #expect(script.isClean && texts(script, 3) == texts(script, 0), script.summary)
     }
 
-    /// A group that has lost two of three copies, and gets others in their place. osd.3 has room for clients alone.
+    /// A PG that has lost two of three copies and gets replacements. osd.3 has space only for clients.
     private static func withOneCopy(toBeFilled osds: [Int32]) -> Script {
         let script = Script(osds: 3 + osds.count)
         for object in script.objects { script.write("old", on: object) }
@@ -266,22 +267,22 @@ import Wire
         return script
     }
 
-    /// What clients alone have room for is also a copy without which they are not served.
-    @Test func aGroupWithTooFewCopiesToServeIsFilledWhereClientsHaveRoom() {
+    /// Space reserved for clients may be used for a copy without which they cannot be served.
+    @Test func pgBelowMinSizeBackfillsIntoClientSpace() {
         let script = Self.withOneCopy(toBeFilled: [3])
         #expect(script.primary.phase == .active && script.placement.acting == [OSDID(0), OSDID(3)], script.summary)
         #expect(texts(script, 3) == texts(script, 0))
     }
 
-    /// Another has room that clients do not need.
-    @Test func aGroupWithTooFewCopiesIsFilledFirstWhereThereIsMoreRoom() {
+    /// Another target has space that clients do not need.
+    @Test func pgBelowMinSizePrefersTargetWithSpace() {
         let script = Self.withOneCopy(toBeFilled: [3, 4])
         #expect(script.primary.phase == .active && script.placement.acting == [OSDID(0), OSDID(4)], script.summary)
         #expect(texts(script, 3).allSatisfy { $0 == nil })
     }
 
-    /// Whoever clears a few bytes of what a snapshot has, too, takes a new unit for the rest: that used up the reserve.
-    @Test func clearingPartsOfBlocksNeedsRoomBesideSnapshots() throws {
+    /// Zeroing a few bytes that a snapshot shares allocates a new unit for the rest. That could use up the reserve.
+    @Test func partialZeroNeedsSpaceAfterSnapshot() throws {
         let script = Script()
         script.write(String(repeating: "x", count: 9000))
         script.drain()
@@ -303,8 +304,8 @@ import Wire
         #expect(errno(.truncate(size: 4096), context) == 0)
     }
 
-    /// Clients have taken the data of all objects but one: those need no room any more.
-    @Test func whatWasEmptiedComesToAFullMember() {
+    /// Clients have truncated all objects but one, so these need no space.
+    @Test func truncatedObjectsRecoverToFullMember() {
         let script = Self.returned(2)
         for object in script.objects.dropFirst() { script.send(script.request([.truncate(size: 0)], on: object)) }
         for _ in 0..<2 { script.drain() }
@@ -312,8 +313,9 @@ import Wire
         #expect(script.read(2) == "old")
     }
 
-    /// The group serves meanwhile, and the one without room comes last: the other is to serve as soon as it is filled.
-    @Test func whoIsFilledBeforeAFullMemberServes() {
+    /// The PG serves meanwhile, and the full target comes last. The other target must serve as soon as it is
+    /// backfilled.
+    @Test func backfilledMemberServesWhileAnotherIsFull() {
         let script = Script(osds: 5)
         for object in script.objects { script.write("old", on: object) }
         script.fillLog()
@@ -328,8 +330,8 @@ import Wire
         #expect(script.isClean && script.placement.acting == [OSDID(0), OSDID(3), OSDID(4)], script.summary)
     }
 
-    /// A group whose member has no room leaves its turn to the OSD's other groups.
-    @Test func aMemberThatCannotBeFilledHoldsUpNoOtherGroup() {
+    /// A PG whose target is full releases its reservation for the OSD's other PGs.
+    @Test func fullBackfillTargetDoesNotBlockOtherPGs() {
         let script = Script(osds: 5)
         let cluster = script.cluster, other = cluster.groups[1]
         script.fillLog()
@@ -353,8 +355,8 @@ import Wire
         #expect(cluster.phase(of: other) == .active && script.read(4, object) == "29")
     }
 
-    /// One lacks an object by its log and has no room for it; another is to be filled, with that object, too.
-    @Test(arguments: [Int32(0), 2]) func whoLacksAnObjectWithoutRoomHoldsUpNoFilling(full: Int32) {
+    /// A full member lacks an object according to its log. Another member needs backfill, which includes that object.
+    @Test(arguments: [Int32(0), 2]) func fullMemberWithMissingObjectDoesNotBlockBackfill(full: Int32) {
         let script = Script(osds: 4)
         for object in script.objects { script.write("old", on: object) }
         script.fillLog()
@@ -374,9 +376,9 @@ import Wire
         for osd: Int32 in [0, 2, 3] { #expect(script.read(osd) == "new") }
     }
 
-    /// osd.2 has room for a moment, and refuses objects that were on their way to it alone when the filling of osd.3 came
-    /// to them: that one gets them all the same.
-    @Test func roomThatComesAndGoesHoldsUpNoFilling() {
+    /// osd.2 has space briefly. It then refuses objects that were being pushed only to it when the backfill of osd.3
+    /// reached them. osd.3 must still get them.
+    @Test func intermittentSpaceDoesNotBlockBackfill() {
         let script = Script(osds: 4)
         script.cluster.sendsParts = true
         let objects = script.objects.sorted()
@@ -390,7 +392,7 @@ import Wire
         script.host(2).isFull = true
         script.start(2)
         script.place([0, 2, 3])
-        // The first window is there, and what osd.3 says of the second is not heard yet.
+        // The first window is done. The scan of the second window from osd.3 has not arrived yet.
         script.drain { script.member(3).info.lastBackfill == .upTo(objects[1]) }
         script.held = [[3, 0]]
         script.drain()
@@ -411,8 +413,8 @@ import Wire
         #expect(script.isClean && texts(script, 2) == texts(script, 0), script.summary)
     }
 
-    /// There is no room for clients, and some for what they read: also where the full one leads the group.
-    @Test(arguments: [Int32(0), 2]) func whatAFullMemberLacksComesIntoItsReserve(full: Int32) {
+    /// There is no space for client writes, but recovery may use the reserve, even if the full OSD is the primary.
+    @Test(arguments: [Int32(0), 2]) func fullMemberRecoversIntoItsReserve(full: Int32) {
         let script = Self.returned(full, hasReserve: true)
         let read = script.send(script.request([.read(offset: 0, length: 3)], on: script.objects[1]))
         let write = script.write("more")
@@ -422,9 +424,9 @@ import Wire
         #expect(script.isClean && texts(script, full) == expected(script), script.summary)
     }
 
-    /// Where two serve, nobody writes to what one of them lacks. An image's header has no data: it comes to a full one,
-    /// too, and says nothing of room for others.
-    @Test func whatHasNoDataComesToAFullMember() {
+    /// With two serving members, writes wait for an object that one of them lacks. An image's header has no data, so a
+    /// full member accepts it. That does not imply space for other objects.
+    @Test func objectWithoutDataRecoversToFullMember() {
         let script = Self.returned(2)
         let header = script.objects[1]
         #expect(script.errno([.truncate(size: 0)], on: header) == 0, script.summary)
@@ -437,8 +439,8 @@ import Wire
         #expect(script.member(2).missing.count == script.objects.count - 1, script.summary)
     }
 
-    /// Whoever waits for an object that the primary has no room for does not make it try for ever.
-    @Test func aPrimaryWithoutRoomFetchesWhatItLacksWhenThereIsSome() {
+    /// A request that waits for an object must not make a full primary retry the pull endlessly.
+    @Test func fullPrimaryPullsWhenSpaceIsFreed() {
         let script = Self.returned(0)
         guard script.placement.primary == OSDID(0) else {
             Issue.record("osd.0 does not lead: \(script.placement)")
@@ -454,9 +456,9 @@ import Wire
         #expect(texts(script, 0) == expected(script))
     }
 
-    /// The primary has no room for an object that only the member has which it fills: that one must not be told to lack
-    /// it.
-    @Test func whatOnlyAFilledMemberHasIsFetchedWhenThereIsRoom() {
+    /// The primary has no space for an object that only its backfill target has. The object must not be marked missing
+    /// on that target.
+    @Test func objectOnlyOnBackfillTargetIsPulledWhenSpaceIsFreed() {
         let script = Script()
         for object in script.objects { script.write("old", on: object) }
         script.drain()
@@ -469,7 +471,7 @@ import Wire
         script.drain()
         script.kill(2)
         script.drain()
-        // The writes fail for want of room, and are logged all the same.
+        // The writes fail for lack of space, but are still logged.
         script.fillLog()
         script.kill(1)
         script.drain()
@@ -483,8 +485,8 @@ import Wire
         #expect(script.unfound.isEmpty && script.read(0) == "new" && script.read(2) == "new", script.summary)
     }
 
-    /// A push that was begun, and is begun again when there is no room any more: what comes of it is not put to what was stored.
-    @Test func whatIsLeftOfAnEarlierAttemptIsNotGoneOnWith() {
+    /// A push is restarted when the member is full. Its parts must not be added to those of the first attempt.
+    @Test func restartedPushDoesNotContinueEarlierAttempt() {
         let script = Script.withOlderCopy("old", under: Self.long)
         script.start(2)
         script.drain { script.read(2) != "old" && script.member(2).missing[script.objects[0]]?.have == .zero }

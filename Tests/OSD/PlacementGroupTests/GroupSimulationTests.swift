@@ -45,7 +45,7 @@ import Wire
         #expect(completed > Self.seeds.count * 20, "the runs hardly did anything")
     }
 
-    /// Runs one request of an object to its end; the answer's errno.
+    /// Runs one request to completion and returns its errno.
     private func run(_ steps: [ObjectOperation], number: UInt64, on object: ObjectID, _ cluster: PGCluster) -> Int32? {
         let group = cluster.pool.group(ofHash: object.hash)
         guard let primary = cluster.epochs[cluster.epochs.count - 1].placement(group).primary else { return nil }
@@ -64,8 +64,8 @@ import Wire
         return nil
     }
 
-    /// What one request removes of an omap, and what an object gathers of attributes over many, stays within a record.
-    @Test func whatWouldNotFitARecordIsRefused() {
+    /// The omap keys that one request removes, and all attributes of an object, must each fit into a journal record.
+    @Test func changesTooLargeForRecordAreRefused() {
         let cluster = PGCluster(seed: 1, osds: 3)
         cluster.heal()
         let object = cluster.objects[0]

@@ -5,12 +5,12 @@ import Storage
 import Testing
 import Wire
 
-/// Omaps of which no message and no turn of the loop can take all.
+/// Omaps that are too large for one message or one turn of the event loop.
 @Suite(.whenOptimised) struct LargeMapTests {
     private static let value = Bytes(repeating: 7, count: StorageLimits.omapValue)
     private static let entries = (0..<6).map { KeyValue(Bytes("k\($0)"), Self.value) }
 
-    /// A group with an object that has these entries.
+    /// A PG with an object that has these entries.
     private func script() -> Script {
         let script = Script()
         for part in [Self.entries.prefix(3), Self.entries.suffix(3)] {
@@ -25,7 +25,7 @@ import Wire
         return (entries, try reader.readBool())
     }
 
-    @Test func aListingIsShortWhereValuesAreLargeAndGoesOn() throws {
+    @Test func listingOfLargeValuesIsPaged() throws {
         let script = script()
         var listed: [KeyValue] = []
         var hasMore = true
@@ -40,7 +40,7 @@ import Wire
         #expect(listed == Self.entries)
     }
 
-    @Test func whatARequestHasSetItselfDoesNotHideWhatLiesBetween() throws {
+    @Test func pendingKeysDoNotHideStoredKeysInListing() throws {
         let script = script()
         let last = KeyValue(Bytes("z"), Bytes("new"))
         let reply = script.answer([
@@ -55,7 +55,7 @@ import Wire
         #expect(second.entries == Array(Self.entries[4...]) + [last] && !second.more)
     }
 
-    @Test func valuesThatFitNoReplyAreRefused() {
+    @Test func valuesTooLargeForReplyAreRefused() {
         let script = script()
         func keys(_ count: Int) -> [Bytes] { [Bytes](repeating: Self.entries[0].key, count: count) }
         #expect(script.errno([.getOmap(keys: keys(15))]) == 0)
@@ -63,7 +63,7 @@ import Wire
         #expect(script.errno([.getOmap(keys: keys(9)), .getOmap(keys: keys(9))]) == 27)
     }
 
-    @Test func aLargeMapIsSentComparedAndRemovedWhole() {
+    @Test func largeOmapIsRecoveredScrubbedAndRemoved() {
         let script = Script()
         script.kill(2)
         script.drain()

@@ -5,7 +5,7 @@ import Storage
 import Testing
 import Wire
 
-/// The merge of a member's history into the authoritative one, case by case as the replication rules have them.
+/// The merge of a member's log with the authoritative log, for each case in the replication rules.
 @Suite struct LogMergeTests {
     let group = PGID(pool: PoolID(1), seed: 0)
     func v(_ epoch: UInt32, _ counter: UInt64) -> Version { Version(epoch: Epoch(epoch), counter: counter) }
@@ -33,7 +33,7 @@ import Wire
             authority: PGLog(tail: authorityTail, entries: authority))
     }
 
-    @Test func aMemberBehindLacksWhatCameAfter() {
+    @Test func memberBehindLacksLaterChanges() {
         let shared = [modify("a", v(1, 1)), modify("b", v(1, 2))]
         let result = merge(
             shared, into: shared + [modify("a", v(1, 3), prior: v(1, 1)), delete("b", v(1, 4), prior: v(1, 2))])
@@ -44,8 +44,8 @@ import Wire
         #expect(!result.needsBackfill)
     }
 
-    /// What a member lacks is said in one message. A copy that lacks more is compared object by object.
-    @Test(.whenOptimised) func aMemberThatLacksMoreThanCanBeSaidIsFilled() {
+    /// The missing set must fit into one message. A copy that lacks more is backfilled.
+    @Test(.whenOptimised) func memberWithTooManyMissingObjectsIsBackfilled() {
         let shared = [modify("a", v(1, 1))]
         let authority = shared + [modify("b", v(1, 2)), modify("c", v(1, 3))]
         func lacking(_ count: Int) -> [MissingObject] {
@@ -111,7 +111,7 @@ import Wire
         #expect(incomplete.needsBackfill)
     }
 
-    @Test func theAuthorityIsCompleteAndHasTheNewestActivation() {
+    @Test func authorityIsCompleteAndHasNewestActivation() {
         func info(_ update: Version, les: UInt32, history: UInt32 = 0, complete: Bool = true) -> PGInfo {
             var info = PGInfo(group: group, cutAt: Epoch(8))
             info.lastUpdate = update
@@ -121,13 +121,13 @@ import Wire
             return info
         }
         let (a, b, c) = (OSDID(0), OSDID(1), OSDID(2))
-        // The longer log of an older activation was divergent when the newer one was made.
+        // The longer log of an older activation became divergent at the newer activation.
         #expect(Authority.choose([a: info(v(5, 20), les: 4), b: info(v(4, 10), les: 6)], preferring: a) == b)
-        // An incomplete copy is never chosen, and its own word on activations does not count.
+        // An incomplete copy is never chosen, and its own `lastEpochStarted` is ignored.
         #expect(
             Authority.choose(
                 [a: info(v(6, 30), les: 7, complete: false), b: info(v(4, 10), les: 6)], preferring: a) == b)
-        // What the history says was started must be known to whoever is chosen.
+        // The authority must have taken part in the newest activation that the history records.
         #expect(Authority.choose([a: info(v(4, 10), les: 6, history: 7)], preferring: a) == nil)
         // Among equals: the newest update, then this member itself.
         #expect(Authority.choose([a: info(v(6, 1), les: 6), c: info(v(6, 2), les: 6)], preferring: a) == c)

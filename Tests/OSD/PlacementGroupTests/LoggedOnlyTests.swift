@@ -5,10 +5,11 @@ import Storage
 import Testing
 import Wire
 
-/// Writes to objects that a member lacks: it logs them and has nothing of them, so what it says must never count for data.
+/// Writes to objects that a member lacks. The member only logs them, so its acknowledgement never counts as a copy of
+/// the data.
 @Suite struct LoggedOnlyTests {
-    /// A group of osd.0, 1 and 3, or of other `members`, of which those that are new lack all objects. The first are on their
-    /// way to it and do not get further, as long as `holdsReads`.
+    /// A PG on `members`, in which the new members lack all objects. The first pushes have begun, and are stalled while
+    /// `holdsReads` is set.
     private static func lacking(members: [Int32] = [0, 1, 3], minSize: UInt8? = nil) -> Script {
         let script = Script(osds: 5)
         script.cluster.minSize = minSize
@@ -20,14 +21,14 @@ import Wire
         return script
     }
 
-    /// An object of the group that osd.3 lacks and that is not on its way.
+    /// An object that osd.3 lacks and that is not being pushed.
     private static func far(_ script: Script) -> ObjectID { script.objects.sorted()[script.objects.count - 1] }
 
     private func text(_ script: Script, _ object: ObjectID) -> Set<String?> {
         Set([Int32(0), 1, 3].map { script.read($0, object) })
     }
 
-    @Test func aWriteIsAnsweredWhenEnoughHaveItAndTheRestHaveLoggedIt() {
+    @Test func writeIsAnsweredWhenEnoughStoreItAndTheRestLogIt() {
         let script = Self.lacking()
         let object = Self.far(script)
         #expect(script.primary.phase == .active && script.member(3).missing[object] != nil, script.summary)
@@ -37,7 +38,7 @@ import Wire
         #expect(script.read(0, object) == "new" && script.read(1, object) == "new" && script.read(3, object) == nil)
         #expect(script.member(3).missing[object]?.need == script.member(0).info.lastUpdate)
         #expect(script.member(3).info.lastUpdate == script.member(0).info.lastUpdate)
-        // One that is on its way is waited for.
+        // A write to an object that is being pushed waits.
         let waits = script.write("new", on: script.objects.sorted()[0])
         script.drain()
         #expect(script.answers[waits] == nil)
@@ -47,8 +48,9 @@ import Wire
         #expect(text(script, object) == ["new"])
     }
 
-    /// With `min_size` 1 the acknowledgement would hang on the primary's disk alone: such a write waits for the object.
-    @Test func oneHolderIsNotEnoughWhateverThePoolSays() {
+    /// With `min_size` 1, the acknowledgement would depend on the primary's disk alone. So the write waits for
+    /// recovery.
+    @Test func oneHolderIsNotEnoughEvenWithMinSizeOne() {
         let script = Self.lacking(members: [0, 3, 4], minSize: 1)
         #expect(script.primary.intervals.current.minSize == 1)
         let object = Self.far(script)
@@ -63,8 +65,8 @@ import Wire
         for osd in [Int32(0), 3, 4] { #expect(script.read(osd, object) == "new") }
     }
 
-    /// The entry alone must not be anywhere before the data is wherever it has to be: the entry's log would be the newest.
-    @Test(arguments: [false, true]) func anEntryNeverOutlivesItsData(losesPrimary: Bool) {
+    /// No member may get the bare entry before all holders have the data, because its log would be the newest.
+    @Test(arguments: [false, true]) func logEntryNeverOutlivesItsData(losesPrimary: Bool) {
         let script = Self.lacking()
         let object = Self.far(script)
         script.slowDisks = [0, 1]
@@ -84,14 +86,14 @@ import Wire
         script.drain()
         #expect(script.isClean, script.summary)
         #expect(script.answers[write] == nil)
-        // Either is right: it was never acknowledged. But not nothing.
+        // Either value is correct, because the write was never acknowledged. But the object must exist.
         let found = Set((losesPrimary ? [Int32(1), 3, 4] : [0, 1, 3]).map { script.read($0, object) })
         #expect(found == ["old"] || found == ["new"], "\(found)")
     }
 
-    /// osd.3 is being filled, and has all up to an object by its place but for one: there was no room for that a moment
-    /// ago.
-    private static func fillingWithoutRoom(beyond last: Int) -> (script: Script, object: ObjectID) {
+    /// osd.3 is backfilled up to the object at index `last`. It lacks one of these objects, because it was briefly
+    /// full.
+    private static func backfillingFullTarget(beyond last: Int) -> (script: Script, object: ObjectID) {
         let script = Script(osds: 4)
         let objects = script.objects.sorted()
         for object in objects { script.write("old", on: object) }
@@ -114,9 +116,9 @@ import Wire
         return (script, objects[1])
     }
 
-    /// A member is not complete before others have on disk what it has only logged.
-    @Test(arguments: [false, true]) func aFillingDoesNotEndBeforeTheDataIsThere(crashes: Bool) {
-        let (script, object) = Self.fillingWithoutRoom(beyond: 2)
+    /// A member is not complete until the writes that it has only logged are durable on others.
+    @Test(arguments: [false, true]) func backfillDoesNotEndBeforeDataIsDurable(crashes: Bool) {
+        let (script, object) = Self.backfillingFullTarget(beyond: 2)
         script.slowDisks = [0, 1, 2]
         script.write("newest", on: object)
         script.drain()
@@ -129,9 +131,9 @@ import Wire
         #expect(script.isClean && text(script, object) == [crashes ? "new" : "newest"], script.summary)
     }
 
-    /// While a member stores that it is complete, it is not told of what is nowhere yet.
-    @Test func aWriteWaitsForTheEndOfAFilling() {
-        let (script, object) = Self.fillingWithoutRoom(beyond: 5)
+    /// While a member stores that it is complete, it gets no entries whose data is not durable yet.
+    @Test func writeWaitsForEndOfBackfill() {
+        let (script, object) = Self.backfillingFullTarget(beyond: 5)
         script.monitorsAnswer = false
         script.drain { script.member(3).info.isComplete }
         #expect(script.member(3).missing[object] != nil, script.summary)
@@ -144,8 +146,8 @@ import Wire
         #expect(script.isClean && text(script, object) == ["newest"], script.summary)
     }
 
-    /// What was answered survives the loss of the primary, and of every member but one that has it.
-    @Test(arguments: [Int32(0), 1]) func whatWasAnsweredSurvivesTheLossOfAHolder(lost: Int32) {
+    /// An acknowledged write survives the loss of any holder but one, including the primary.
+    @Test(arguments: [Int32(0), 1]) func acknowledgedWriteSurvivesLossOfHolder(lost: Int32) {
         let script = Self.lacking()
         let object = Self.far(script)
         let write = script.write("new", on: object)
@@ -158,8 +160,8 @@ import Wire
         for osd in lost == 0 ? [Int32(1), 3, 4] : [0, 3, 4] { #expect(script.read(osd, object) == "new") }
     }
 
-    /// While those who have it are away nobody takes the entry for the object, and nothing older either.
-    @Test func withoutAHolderTheObjectIsMissedAndFoundAgain() {
+    /// While the holders are down, neither the log entry nor an older version is served as the object.
+    @Test func objectIsUnfoundUntilHolderReturns() {
         let script = Self.lacking()
         let object = Self.far(script)
         let write = script.write("new", on: object)
@@ -182,9 +184,9 @@ import Wire
         for osd in [Int32(1), 3, 4] { #expect(script.read(osd, object) == "late", script.summary) }
     }
 
-    /// Those who have the object have newer versions of it than anybody acknowledged. While they are away nobody may begin a
-    /// history without those: it would make theirs divergent, and with that the only copies worthless.
-    @Test(arguments: [[Int32(1)], [0, 1]]) func aHistoryWithoutAHolderIsNotGoneOnWith(back: [Int32]) {
+    /// The holders have unacknowledged newer versions. The PG must not start a new history while they are down: their
+    /// logs would become divergent, and the only copies would be discarded.
+    @Test(arguments: [[Int32(1)], [0, 1]]) func pgDoesNotActivateWithoutHolder(back: [Int32]) {
         let (script, object) = Self.withoutHolders()
         script.holdsReads = false
         script.place([3, 4])
@@ -197,8 +199,8 @@ import Wire
         expectNewest(of: object, on: [3, 4, 1], script)
     }
 
-    /// With their disks gone for good there is nobody to wait for: the group serves what it has.
-    @Test func holdersThatAreGoneForGoodAreNotWaitedFor() {
+    /// If the holders' disks are lost, there is nothing to wait for. The PG serves what it has.
+    @Test func lostHoldersAreNotAwaited() {
         let script = Self.lacking()
         let object = Self.far(script)
         script.write("acknowledged", on: object)
@@ -220,8 +222,8 @@ import Wire
         #expect(script.answers[waits] == nil)
     }
 
-    /// The disk of one of the two is gone for good: the other may have written on top all the same.
-    @Test func oneHolderIsAwaitedWhenTheOtherIsGoneForGood() {
+    /// One holder's disk is lost. The other holder may still have a newer write.
+    @Test func holderIsAwaitedWhenTheOtherIsLost() {
         let (script, object) = Self.withoutHolders()
         script.holdsReads = false
         script.place([3, 4])
@@ -235,8 +237,8 @@ import Wire
         expectNewest(of: object, on: [3, 4, 1], script)
     }
 
-    /// A bad copy is no holder: it does not take the place of one that is away, and is not taken for good while that may come.
-    @Test func aHolderIsAwaitedWhenTheOtherCopyIsBad() {
+    /// A bad copy does not replace a holder that is down, and is not accepted while that holder may return.
+    @Test func holderIsAwaitedWhenTheOtherCopyIsBad() {
         let (script, object) = Self.withoutHolders(newestOn: [0])
         script.holdsReads = false
         script.host(1).damaged = [object]
@@ -251,8 +253,8 @@ import Wire
         expectNewest(of: object, on: [1, 3, 0], script)
     }
 
-    /// The one that has come is in neither set, and its copy is bad, which shows only when it is asked for it.
-    @Test func aStrayWithABadCopyIsNoHolder() {
+    /// The returning OSD is in neither the up nor the acting set. Its copy turns out to be bad only when it is pulled.
+    @Test func strayWithBadCopyIsNoHolder() {
         let (script, object) = Self.withoutHolders(newestOn: [0])
         script.holdsReads = false
         script.place([3, 4, 2])
@@ -267,8 +269,8 @@ import Wire
         expectNewest(of: object, on: [3, 4, 2], script)
     }
 
-    /// No epoch follows the one with which a holder is up: the group finds out by itself.
-    @Test func aHolderThatComesWhileTheGroupPeersIsAsked() {
+    /// No epoch follows the one that marks the holder up, so the PG must notice it by itself.
+    @Test func holderThatReturnsDuringPeeringIsQueried() {
         let (script, object) = Self.withoutHolders()
         script.monitorsAnswer = false
         script.place([3, 4, 2])
@@ -287,8 +289,9 @@ import Wire
         expectNewest(of: object, on: [3, 4, 2], script)
     }
 
-    /// Nobody writes on top of what only one has: the others serve without it, and wait for that object alone.
-    @Test func aSingleHolderIsNotWaitedFor() {
+    /// An object with a single holder is never written. So the others serve without that holder, and only its objects
+    /// wait.
+    @Test func singleHolderIsNotAwaited() {
         let script = Script(osds: 4)
         script.cluster.minSize = 1
         for object in script.objects { script.write("old", on: object) }
@@ -311,8 +314,8 @@ import Wire
         #expect(script.answers[write] != nil && script.answers[waits] == nil, script.summary)
     }
 
-    /// The group after a crash of osd.0 and osd.1, which have an acknowledged write that osd.3 has logged alone. There is another on
-    /// top of it, on the disks of `newest`, that osd.3 has not heard of.
+    /// The PG after a crash of osd.0 and osd.1. They have an acknowledged write that osd.3 has only logged. The disks
+    /// of `newest` also have a later write that osd.3 never received.
     private static func withoutHolders(newestOn newest: Set<Int32> = [0, 1]) -> (Script, ObjectID) {
         let script = lacking()
         let object = far(script)
@@ -331,7 +334,7 @@ import Wire
         return (script, object)
     }
 
-    /// Nothing is lost once these are the members.
+    /// Makes these OSDs the members, and checks that nothing is lost.
     private func expectNewest(of object: ObjectID, on osds: [Int32], _ script: Script) {
         script.place(osds)
         script.drain()
@@ -339,8 +342,8 @@ import Wire
         for osd in osds { #expect(script.read(osd, object) == "on top", script.summary) }
     }
 
-    /// With fewer that have it than the pool's min_size, a write waits until there are enough.
-    @Test func aWriteThatTooFewWouldHaveWaits() {
+    /// If fewer than `min_size` members have the object, a write waits until enough have it.
+    @Test func writeWithTooFewHoldersWaits() {
         let script = Self.lacking()
         let object = Self.far(script)
         script.kill(2)
@@ -355,8 +358,8 @@ import Wire
         #expect(script.answers[write]?.outcome == .done(errno: 0) && script.read(3, object) == "new", script.summary)
     }
 
-    /// The removal of the last object that a member lacks is still withheld from it when there is nothing left to send.
-    @Test func aRemovalThatIsWithheldHoldsUpTheEndOfRecovery() {
+    /// The removal of the member's last missing object is still withheld when there is nothing left to push.
+    @Test func withheldRemovalDelaysEndOfRecovery() {
         let script = Self.lacking()
         let object = Self.far(script)
         script.slowDisks = [1]
@@ -371,9 +374,9 @@ import Wire
         #expect(text(script, object) == [nil])
     }
 
-    /// A member that has an older copy of what nobody can read is filled without it. That it lacks the object, and that
-    /// this is removed then, is lost with the session: it must not take what it has for the object.
-    @Test func aRemovalTakesWhatAMemberDoesNotVouchForYet() {
+    /// A member with an older copy of an unreadable object is backfilled without it. A session reset loses both the
+    /// notice that the object is missing and its removal. The member must not keep its old copy as current.
+    @Test func removalDeletesStaleCopyBeyondBackfillPosition() {
         let script = Script(osds: 4)
         script.fill()
         script.place([0, 1, 3])
@@ -398,9 +401,9 @@ import Wire
         script.expectEqual([0, 1, 3])
     }
 
-    // MARK: Objects on their way
+    // MARK: Objects being pushed
 
-    /// Like `lacking`, with one object of several parts that is on its way to osd.3: its first part is being read.
+    /// Like `lacking`, with an object of several parts that is being pushed to osd.3. Its first part is being read.
     private static func sending() -> (script: Script, big: ObjectID) {
         let script = Script(osds: 5)
         let big = script.objects.sorted()[0]
@@ -414,7 +417,7 @@ import Wire
         return (script, big)
     }
 
-    /// Lets so many reads end.
+    /// Completes up to `count` reads.
     private func read(_ count: Int, _ script: Script) {
         for _ in 0..<count {
             guard !script.host(0).reads.isEmpty else { return }
@@ -423,15 +426,15 @@ import Wire
         }
     }
 
-    private func isEverywhereTheSame(_ script: Script, _ object: ObjectID) -> Bool {
+    private func allCopiesMatch(_ script: Script, _ object: ObjectID) -> Bool {
         let first = script.host(0).store.durable.objects[object]
         return [Int32(1), 3].allSatisfy { script.host($0).store.durable.objects[object] == first }
     }
 
-    @Test func anObjectIsWrittenToWhileItIsSent() {
+    @Test func objectIsWritableDuringPush() {
         let (script, big) = Self.sending()
         let part = UInt64(PGLimits.partSize)
-        // Under the read, behind it, and over its end; zeros too, since zeros do not travel.
+        // Write inside the range being read, across its end and beyond it. Zero a range too, because pushes omit zeros.
         let writes = [0, part - 2, part + 7, 2 * part + 9].map { offset in
             script.send(script.request([.write(offset: offset, data: Bytes("new"))], on: big))
         }
@@ -447,19 +450,19 @@ import Wire
         for number in later { #expect(script.answers[number]?.outcome == .done(errno: 0), script.summary) }
         script.holdsReads = false
         script.drain()
-        #expect(script.isClean && isEverywhereTheSame(script, big), script.summary)
+        #expect(script.isClean && allCopiesMatch(script, big), script.summary)
         #expect(script.host(3).store.durable.objects[big]?.data.count == Int(3 * part) + 6)
         #expect(script.cluster.branches[.writtenWhileSent, default: 0] > 0)
     }
 
-    /// What more than data changes waits until the member has the object.
+    /// A write that changes more than data waits until the member has the object.
     @Test(
         .whenOptimised,
         arguments: [
             ObjectOperation.remove, .truncate(size: 5), .setAttribute(name: "a", value: Bytes("2")),
             .setOmap(entries: [KeyValue(Bytes("k"), Bytes("v"))]), .writeFull(data: Bytes("x")),
         ])
-    func whatMoreThanDataChangesWaits(step: ObjectOperation) {
+    func metadataChangeWaitsForPush(step: ObjectOperation) {
         let (script, big) = Self.sending()
         read(script.host(0).reads.count, script)
         script.send(script.request([.write(offset: 1, data: Bytes("new"))], on: big))
@@ -469,11 +472,11 @@ import Wire
         script.holdsReads = false
         script.drain()
         #expect(script.answers[write]?.outcome == .done(errno: 0), script.summary)
-        #expect(script.isClean && isEverywhereTheSame(script, big), script.summary)
+        #expect(script.isClean && allCopiesMatch(script, big), script.summary)
     }
 
-    /// Too many places to name are sent again as one.
-    @Test func manyPlacesAreSentAgain() {
+    /// Too many changed extents are merged and resent as one.
+    @Test func manyChangedExtentsAreResent() {
         let (script, big) = Self.sending()
         read(script.host(0).reads.count, script)
         for place in 0..<100 {
@@ -483,10 +486,10 @@ import Wire
         script.drain()
         script.holdsReads = false
         script.drain()
-        #expect(script.isClean && isEverywhereTheSame(script, big), script.summary)
+        #expect(script.isClean && allCopiesMatch(script, big), script.summary)
     }
 
-    @Test(.whenOptimised, arguments: 0..<5) func aPushIsBegunAnewAfterALostSession(reads: Int) {
+    @Test(.whenOptimised, arguments: 0..<5) func pushRestartsAfterSessionReset(reads: Int) {
         let (script, big) = Self.sending()
         for turn in 0..<reads {
             script.send(script.request([.write(offset: UInt64(turn * 3000), data: Bytes("new"))], on: big))
@@ -497,12 +500,12 @@ import Wire
         script.drain()
         script.holdsReads = false
         script.drain()
-        #expect(script.isClean && isEverywhereTheSame(script, big), script.summary)
+        #expect(script.isClean && allCopiesMatch(script, big), script.summary)
     }
 
-    /// The word about a push from before the session was lost says nothing about the one that was begun then, and the half that
-    /// this one leaves behind is known to be one.
-    @Test(arguments: [false, true]) func aLateWordIsNotTakenForAnother(crashes: Bool) {
+    /// An acknowledgement of a push from before the session reset does not apply to the restarted push. A partial
+    /// object left by the restarted push is known to be partial.
+    @Test(arguments: [false, true]) func staleAcknowledgementDoesNotCompleteNewPush(crashes: Bool) {
         let (script, big) = Self.sending()
         script.holdsReads = false
         script.drain { !script.primary.pushesUnderway(of: big) }
@@ -525,11 +528,11 @@ import Wire
         script.drain()
         // With a new interval the client has to send it again.
         #expect(crashes || script.answers[write]?.outcome == .done(errno: 0), script.summary)
-        #expect(script.isClean && isEverywhereTheSame(script, big), script.summary)
+        #expect(script.isClean && allCopiesMatch(script, big), script.summary)
     }
 
-    /// What follows an entry that is withheld is withheld, too, also when the session is begun anew.
-    @Test(arguments: [false, true]) func theOrderIsKept(resets: Bool) {
+    /// Entries after a withheld entry are withheld too, even across a session reset.
+    @Test(arguments: [false, true]) func withheldEntriesKeepTheirOrder(resets: Bool) {
         let script = Self.lacking()
         let far = Self.far(script)
         let fresh = ObjectID(pool: far.pool, hash: far.hash, name: ObjectName("fresh"))
@@ -553,8 +556,8 @@ import Wire
         #expect(script.isClean && text(script, far) == ["new"] && text(script, fresh) == ["made"], script.summary)
     }
 
-    /// A lacking member takes part in what happens to the object without it: it ends, and begins again.
-    @Test func anObjectThatIsLackedIsRemovedAndMadeAgain() {
+    /// A member that lacks an object still takes part in its removal and recreation.
+    @Test func missingObjectIsRemovedAndRecreated() {
         let script = Self.lacking()
         let far = Self.far(script)
         script.write("new", on: far)
@@ -568,6 +571,6 @@ import Wire
         #expect(text(script, far) == ["again"], script.summary)
         script.holdsReads = false
         script.drain()
-        #expect(script.isClean && isEverywhereTheSame(script, far), script.summary)
+        #expect(script.isClean && allCopiesMatch(script, far), script.summary)
     }
 }

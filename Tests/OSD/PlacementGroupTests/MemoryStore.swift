@@ -3,8 +3,8 @@ import Protocol
 import Storage
 import Wire
 
-/// A store in memory that knows what is durable: transactions become durable in order, and a crash keeps any number of
-/// those that were not, from the oldest on.
+/// A store in memory that tracks durability. Transactions become durable in order, and a crash keeps any prefix of the
+/// pending ones.
 struct MemoryStore {
     struct Object: Equatable {
         var data: [UInt8] = []
@@ -76,13 +76,13 @@ struct MemoryStore {
 
     /// Objects whose data fails its checksums.
     private(set) var rotten: Set<ObjectID> = []
-    /// So much of them can be read all the same.
+    /// The number of leading bytes of these objects that are still readable.
     var soundBytes: UInt64 = 0
 
     /// What may go wrong with a copy of an object.
     enum Rot: CaseIterable { case data, omap, attribute, info, missing, extra }
 
-    /// Damages an object on the disk, as if by itself.
+    /// Damages an object on the disk, without a transaction.
     mutating func rot(_ object: ObjectID, _ kind: Rot) {
         switch kind {
         case .data: rotten.insert(object)
@@ -97,15 +97,15 @@ struct MemoryStore {
         }
     }
 
-    /// Puts an attribute where no group did.
+    /// Sets an attribute directly, bypassing the PG.
     mutating func plant(_ name: Name, _ value: Bytes?, on object: ObjectID) {
         both { $0.objects[object]?.attributes[name] = value }
     }
 
-    /// The disk can read the data of an object again.
+    /// Makes the data of an object readable again.
     mutating func recover(_ object: ObjectID) { rotten.remove(object) }
 
-    /// Data that was never written and yet has good checksums.
+    /// Replaces an object's data without making its checksums fail.
     mutating func replaceData(of object: ObjectID, with data: [UInt8]) { both { $0.objects[object]?.data = data } }
 
     private mutating func both(_ body: (inout Content) -> Void) {
@@ -124,7 +124,7 @@ struct MemoryStore {
         pending.append((transaction, slot))
     }
 
-    /// The oldest transaction becomes durable; whose it was.
+    /// Makes the oldest transaction durable, and returns its PG.
     mutating func completeOldest() -> PGSlot {
         let (transaction, slot) = pending.removeFirst()
         durable.apply(transaction)

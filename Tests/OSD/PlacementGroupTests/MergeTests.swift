@@ -5,7 +5,7 @@ import Storage
 import Testing
 import Wire
 
-/// Two groups become one: what each member has of both, what clients see, and what a crash leaves.
+/// Merging two PGs: the state of each member, what clients see, and the effect of crashes.
 @Suite struct MergeTests {
     private final class Setup {
         let script: Script
@@ -25,7 +25,7 @@ import Wire
             return script.send(request)
         }
 
-        /// Every object says its name.
+        /// Writes each object's name as its data.
         func writeAll() {
             for group in groups {
                 for object in objects(of: group) { write("\(object)", on: object, in: group) }
@@ -40,7 +40,7 @@ import Wire
             }
         }
 
-        /// Where the groups stand, as their primaries tell the monitor; nil when they are not ready.
+        /// The PGs' last updates, as their primaries report them to the monitor. Nil if they are not ready to merge.
         var versions: [UInt32: Version]? {
             let said = script.host(0).groups.map(\.statistics)
             guard said.allSatisfy({ $0.state.isSuperset(of: [.active, .clean, .premerge]) }) else { return nil }
@@ -55,11 +55,11 @@ import Wire
             }
         }
 
-        /// True when every object of both groups is on the OSD as it was written.
+        /// True when every object of both PGs is on the OSD as it was written.
         func hasAll(_ osd: Int32) -> Bool { cluster.objects.allSatisfy { script.read(osd, $0) == "\($0)" } }
     }
 
-    @Test func theWholeHasWhatItsPartsHad() throws {
+    @Test func mergedPGHasObjectsOfBothSources() throws {
         let setup = Setup()
         setup.writeAll()
         let other = setup.groups[1]
@@ -75,7 +75,7 @@ import Wire
         #expect(setup.script.isClean, setup.script.summary)
         #expect(whole.info.lastUpdate.counter == versions.values.map(\.counter).max())
         #expect(whole.log.entries.isEmpty && whole.info.isComplete)
-        // What was answered by a group that is no more is not done again.
+        // A request that a source PG has answered is not applied again.
         #expect(setup.write("twice", on: setup.objects(of: other)[0], in: setup.groups[0], number: known) == known)
         setup.script.drain()
         #expect(setup.script.answers[known]?.version == answer.version)
@@ -88,7 +88,7 @@ import Wire
         }
     }
 
-    @Test func quietGroupsWriteNothing() throws {
+    @Test func quiescedPGsWriteNothing() throws {
         let setup = Setup()
         setup.writeAll()
         let before = setup.script.host(0).groups.map(\.info.lastUpdate)
@@ -100,7 +100,7 @@ import Wire
         #expect(late.allSatisfy { setup.script.answers[$0] == nil })
         #expect(setup.script.host(0).groups.map(\.info.lastUpdate) == before)
         #expect(setup.versions?.count == 2)
-        // Let go, they serve again: clients send what was not answered under the new map.
+        // When the merge is cancelled, the PGs serve again. Clients resend unanswered requests under the new map.
         setup.cluster.newEpoch { $0.lowering = nil }
         setup.script.drain()
         for (number, group) in zip(late, setup.groups) {
@@ -120,8 +120,8 @@ import Wire
         #expect(setup.versions == nil)
     }
 
-    /// The copies change with one transaction; before that is on the disk, the next start merges again and comes to the same.
-    @Test(arguments: 0...5) func aMergeThatACrashCutsShortIsDoneAgain(stored: Int) throws {
+    /// One transaction merges the copies. If it is lost, the next start merges again with the same result.
+    @Test(arguments: 0...5) func mergeInterruptedByCrashIsRepeated(stored: Int) throws {
         let setup = Setup()
         setup.writeAll()
         setup.makeQuiet()
@@ -132,7 +132,7 @@ import Wire
         setup.script.drain()
         #expect(!setup.script.host(2).store.pending.isEmpty)
         setup.script.kill(2, keeping: stored)
-        // What the copy is said to cover changes with it.
+        // The same transaction updates the copy's stored range.
         let copies = setup.groups.map { setup.script.host(2).store.durable.groups[$0, default: [:]] }
         let covered = ObjectRange(pool: setup.groups[0].pool, seed: 0, bits: copies[1].isEmpty ? 0 : 1)
         #expect(copies[0][ObjectRange.groupKey] == covered.encoded)
@@ -146,8 +146,8 @@ import Wire
         #expect(setup.cluster.branches[.backfillStarted, default: 0] == 0, "a copy that was in step was filled")
     }
 
-    /// A copy that missed writes before the merge does not count, whichever of the parts it missed them in.
-    @Test(arguments: [0, 1]) func aCopyOutOfStepIsFilled(part: Int) throws {
+    /// A copy that missed writes to either source PG before the merge is not trusted.
+    @Test(arguments: [0, 1]) func outdatedCopyIsBackfilled(part: Int) throws {
         let setup = Setup(osds: 4)
         setup.writeAll()
         setup.script.kill(2)
@@ -174,8 +174,8 @@ import Wire
         for other in setup.cluster.objects where other != object { #expect(setup.script.read(2, other) == "\(other)") }
     }
 
-    /// An OSD that was away during the merge and missed nothing before it has a whole copy when it comes back.
-    @Test func aCopyInStepThatWasAwayIsWhole() throws {
+    /// An OSD that was down during the merge, but missed no write before it, returns with a complete copy.
+    @Test func currentCopyThatMissedMergeIsComplete() throws {
         let setup = Setup()
         setup.writeAll()
         setup.makeQuiet()
@@ -190,7 +190,7 @@ import Wire
         #expect(setup.hasAll(2) && setup.cluster.branches[.backfillStarted, default: 0] == 0)
     }
 
-    /// A newer split is on the disk already when the maps of the past are gone through.
+    /// A newer split is already on disk when the OSD replays old maps.
     @Test func olderMergesLeaveNewerCopiesAlone() throws {
         let setup = Setup()
         setup.writeAll()

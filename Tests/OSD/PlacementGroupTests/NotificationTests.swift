@@ -3,7 +3,7 @@ import Protocol
 import Testing
 import Wire
 
-/// Watches, and what watchers are told.
+/// Watches and notifications.
 @Suite struct NotificationTests {
     private let watch = ObjectOperation.watch(cookie: 7, timeoutMilliseconds: 1000)
 
@@ -20,7 +20,7 @@ import Wire
         return request.id.number
     }
 
-    /// The notifications that clients were told of, as client and number.
+    /// The notifications that were sent, as client and number.
     private func told(_ script: Script) -> [(client: UInt64, number: UInt64)] {
         defer { script.cluster.events.removeAll() }
         return script.cluster.events.compactMap { event, client in
@@ -37,7 +37,7 @@ import Wire
         return script
     }
 
-    @Test func everyWatcherIsToldAndAnswers() throws {
+    @Test func everyWatcherIsNotifiedAndAnswers() throws {
         let script = watched(by: [1, 2])
         let number = notify(script)
         let told = told(script)
@@ -52,17 +52,17 @@ import Wire
         #expect(result.answers.map(\.payload) == [Bytes("ok 1"), Bytes("ok 2")] && result.missed.isEmpty)
     }
 
-    @Test func nobodyWatchingIsAnsweredAtOnce() throws {
+    @Test func notifyWithoutWatchersCompletesAtOnce() throws {
         let script = watched(by: [])
         #expect(try result(script, notify(script)) == NotifyResult())
         #expect(script.errno([.notify(payload: .empty, timeoutMilliseconds: 1)], on: script.objects[1]) == 2)
     }
 
-    @Test func whoDoesNotAnswerInTimeIsNamed() throws {
+    @Test func watcherThatTimesOutIsReported() throws {
         let script = watched(by: [1, 2])
         let number = notify(script)
         let (_, id) = told(script)[0]
-        // An answer under another cookie is nobody's.
+        // An acknowledgement with another cookie matches no watcher.
         _ = script.errno([.acknowledge(notification: id, cookie: 8, payload: .empty)], client: 2)
         #expect(script.errno([.acknowledge(notification: id, cookie: 7, payload: .empty)], client: 1) == 0)
         script.cluster.now += 499
@@ -77,7 +77,7 @@ import Wire
     }
 
     /// A client from whose session the OSD does not read cannot renew its watch.
-    @Test func theTimeOfAWatchStandsStillWhileItsClientIsNotHeard() {
+    @Test func watchDoesNotExpireWhileSessionIsUnread() {
         let script = watched(by: [1])
         func passes(_ milliseconds: UInt64) {
             script.cluster.now += milliseconds
@@ -95,7 +95,7 @@ import Wire
     }
 
     /// A renewal that finds the watch is answered like a read: from memory, and only while reads are allowed.
-    @Test(arguments: [true, false]) func aRenewalIsNotWritten(hasLease: Bool) throws {
+    @Test(arguments: [true, false]) func renewalIsNotWritten(hasLease: Bool) throws {
         let script = watched(by: [1])
         let before = script.primary.info.lastUpdate
         if !hasLease {
@@ -111,8 +111,8 @@ import Wire
         #expect(script.primary.info.lastUpdate > before, "another time is another watch")
     }
 
-    /// Nor can one whose renewal stands behind what a member is slow to store: it sends the next when that is answered.
-    @Test func aWatchDoesNotEndWhileItsRenewalWaits() {
+    /// A client cannot renew while its last renewal is queued behind a slow write: it waits for that reply first.
+    @Test func watchDoesNotExpireWhileRenewalWaits() {
         let script = watched(by: [1])
         script.slowDisks = [2]
         script.send(script.request([.append(data: Bytes("y"))], client: 2))
@@ -132,7 +132,7 @@ import Wire
         #expect(script.errno([.assertUnwatched]) == 0)
     }
 
-    @Test func aNotificationOutlivesItsPrimary() throws {
+    @Test func notificationSurvivesChangeOfPrimary() throws {
         let script = watched(by: [1, 2])
         let request = script.request([.notify(payload: Bytes("hey"), timeoutMilliseconds: 500)], client: 9)
         script.send(request)
@@ -155,7 +155,7 @@ import Wire
         #expect(result.answers.map(\.client) == [1] && result.missed.isEmpty)
     }
 
-    @Test func anAskedAgainNotificationIsOne() throws {
+    @Test func resentNotifyIsDeliveredOnce() throws {
         let script = watched(by: [1])
         let request = script.request([.notify(payload: Bytes("hey"), timeoutMilliseconds: 500)], client: 9)
         script.send(request)
@@ -164,7 +164,7 @@ import Wire
         #expect(told(script).count == 1)
     }
 
-    @Test func watchesThatAreNotRenewedEndAndAreForgotten() throws {
+    @Test func unrenewedWatchesExpireAndAreRemoved() throws {
         let script = watched(by: [1, 2])
         script.cluster.now += 600
         #expect(script.errno([watch], client: 2) == 0)
@@ -177,7 +177,7 @@ import Wire
         }
         #expect(ends.map(\.to.rawValue) == [1])
         #expect(script.answers[number] == nil)
-        // What the next primary finds are those who live.
+        // The next primary finds only the live watchers.
         script.cluster.events.removeAll()
         script.place([1, 0, 2])
         script.drain()
@@ -186,7 +186,7 @@ import Wire
         #expect(watchers.map(\.client) == [2] && script.isClean)
     }
 
-    @Test func watchersHearThatTheirObjectIsGone() {
+    @Test func removalDisconnectsWatchers() {
         let script = watched(by: [1])
         #expect(script.errno([.assertUnwatched, .remove], client: 5) == 16)
         #expect(script.errno([.remove], client: 5) == 0)

@@ -5,7 +5,7 @@ import Testing
 import Wire
 
 extension Script {
-    /// Sends a request and gives its answer.
+    /// Sends a request and returns its reply.
     func answer(_ steps: [ObjectOperation], on object: ObjectID? = nil, client: UInt64 = 1) -> OperationReply? {
         let request = request(steps, on: object, client: client)
         send(request)
@@ -19,9 +19,9 @@ extension Script {
     }
 }
 
-/// Every operation, by what it gives and what it leaves on all members.
+/// The output of every operation, and its effect on all members.
 @Suite struct OperationTests {
-    @Test func appendGoesOnBehindWhatIsNotDurableYet() {
+    @Test func appendFollowsUncommittedData() {
         let script = Script()
         script.slowDisks = [2]
         for text in ["ab", "cd", "ef"] { script.send(script.request([.append(data: Bytes(text))])) }
@@ -33,8 +33,8 @@ extension Script {
         #expect(script.errno([.truncate(size: StorageLimits.objectSize), .append(data: Bytes("x"))]) == 27)
     }
 
-    /// A listing without an object says that its removal cannot be lost any more.
-    @Test func aListingWaitsForTheWritesThatItTellsOf() {
+    /// A listing that omits an object implies that its removal is durable.
+    @Test func listingWaitsForWritesThatItReflects() {
         let script = Script()
         script.write("x")
         script.drain()
@@ -48,7 +48,7 @@ extension Script {
         #expect(script.answers[listing] != nil)
     }
 
-    /// Each that ends at once lets the next begin, which must not take more of the stack every time.
+    /// Each request that completes at once starts the next. The stack must not grow with each.
     @Test func thousandsThatWaitForOneObjectAreAnswered() {
         let script = Script()
         let write = script.write("x")
@@ -66,24 +66,24 @@ extension Script {
         #expect(script.errno([.writeSame(offset: 0, length: 0, data: .empty)]) == 22)
     }
 
-    @Test func compareExtentSaysWhereTheFirstDifferenceIs() {
+    @Test func compareExtentReportsFirstDifference() {
         let script = Script()
         script.write("hello")
         script.drain()
         #expect(script.errno([.compareExtent(offset: 1, data: Bytes("ello"))]) == 0)
         #expect(script.errno([.compareExtent(offset: 1, data: Bytes("elLo"))]) == 4097)
-        // What is not there counts as zeros.
+        // Data beyond the end compares as zeros.
         #expect(script.errno([.compareExtent(offset: 3, data: Bytes("lo\0\0"))]) == 0)
         #expect(script.errno([.compareExtent(offset: 3, data: Bytes("lo\0x"))]) == 4098)
         #expect(script.errno([.compareExtent(offset: 0, data: Bytes("x"))], on: script.objects[1]) == 2)
     }
 
-    @Test func aGuardOnDataGuardsTheWriteBehindIt() {
+    @Test func dataComparisonGuardsFollowingWrite() {
         let script = Script()
         script.write("old")
         script.drain()
         let first: [ObjectOperation] = [.compareExtent(offset: 0, data: Bytes("old")), .writeFull(data: Bytes("new"))]
-        // Both come before the data that the first compares has been read.
+        // Both requests arrive before the data for the first comparison has been read.
         let one = script.send(script.request(first))
         let two = script.send(script.request(first, client: 2))
         let plain = script.send(script.request([.append(data: Bytes("er"))]))
@@ -96,7 +96,7 @@ extension Script {
         #expect(script.isClean, script.summary)
     }
 
-    @Test func dataIsReadAsTheStepsBeforeLeaveIt() {
+    @Test func readSeesChangesOfEarlierSteps() {
         let script = Script()
         script.write("0123456789")
         script.drain()
@@ -111,7 +111,7 @@ extension Script {
         #expect(script.read(1) == "\0z")
     }
 
-    @Test func aChangeThatReadsBadDataFailsAndHoldsNothing() {
+    @Test func writeThatReadsBadDataFailsAndBlocksNothing() {
         let script = Script()
         script.write("x")
         script.drain()
@@ -121,8 +121,8 @@ extension Script {
         #expect(script.read(1) == "z")
     }
 
-    /// A fill that reaches the object while a change waits for what it reads gives the member the object first.
-    @Test func aChangeThatReadsBeginsAgainWhenItsObjectHasToBeSent() throws {
+    /// If backfill reaches the object while a write waits for its read, the object is pushed first.
+    @Test func readingWriteRestartsWhenObjectMustBePushed() throws {
         let script = Script(osds: 4)
         for object in script.objects { script.write("x", on: object) }
         script.drain()
@@ -130,7 +130,7 @@ extension Script {
         let object = try #require(script.objects.min())
         script.holdsReads = true
         script.place([0, 1, 3])
-        // The member is going to be filled, and what its window holds is not known yet.
+        // The backfill is about to start, and the contents of its window are not known yet.
         script.drain { script.primary.phase == .active && script.summary.rawValue.contains("fill waiting") }
         let steps: [ObjectOperation] = [.compareExtent(offset: 0, data: Bytes("x")), .append(data: Bytes("y"))]
         let number = script.send(script.request(steps, on: object))
@@ -168,7 +168,7 @@ extension Script {
             #expect(script.errno([.removeAttribute(name: name)]) == 22)
             #expect(script.errno([.setAttribute(name: name, value: .empty)]) == 22)
         }
-        // The operand stands on the left: as text "9" is more than "10", as a number it is less.
+        // The operand is on the left. As text, "9" is greater than "10"; as a number, it is less.
         #expect(script.errno([.compareAttribute(name: "a", .greater, value: .bytes(Bytes("9")))]) == 0)
         #expect(script.errno([.compareAttribute(name: "a", .greater, value: .number(9))]) == 125)
         #expect(script.errno([.compareAttribute(name: "a", .equal, value: .number(10))]) == 0)
@@ -192,8 +192,8 @@ extension Script {
         #expect(stored?.omap == [Bytes("l"): Bytes("w")] && script.read(2) == "x")
     }
 
-    /// Version and time of an object, also after it was sent to a member that was away.
-    @Test func statTellsVersionAndTime() throws {
+    /// An object's version and time are correct, also after recovery to a member that was down.
+    @Test func statReturnsVersionAndTime() throws {
         let script = Script()
         script.cluster.now = 5000
         script.write("abc")
@@ -222,7 +222,7 @@ extension Script {
         #expect(script.placement.primary == OSDID(2) && later.modified == 1_700_000_009_000_000_000)
     }
 
-    @Test func stepsThatStandAloneAreRefusedAmongOthers() {
+    @Test func standaloneStepsAreRefusedInCompoundRequests() {
         let script = Script()
         script.write("x")
         script.drain()

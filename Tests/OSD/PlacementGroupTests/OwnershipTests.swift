@@ -4,7 +4,7 @@ import Wire
 
 import PlacementGroup
 
-/// The object class `own`: a clone's data objects come by blocks of their own.
+/// The object class `own`, which tracks the blocks that a clone's data object owns.
 @Suite struct OwnershipTests {
     private let block = Int(OwnBlocks.block)
 
@@ -20,17 +20,17 @@ import PlacementGroup
         .init(offset: UInt64(number * block), data: Bytes(repeating: byte, count: count * block))
     }
 
-    @Test func anObjectThatIsNotThereHasNothingAndAPlainOneAll() throws {
+    @Test func missingObjectOwnsNothingAndPlainObjectOwnsAll() throws {
         let script = Script()
         #expect(script.errno([BlockOwnership.get]) == 2)
         #expect(script.errno([.write(offset: 0, data: Bytes("x"))]) == 0)
         #expect(try own(script) == .whole)
-        // And stays so, whatever is taken.
+        // Taking blocks does not change that.
         #expect(script.errno([BlockOwnership.take(0..<10, filling: [parents(9, at: 0)])]) == 0)
         #expect(try own(script) == .whole && content(script) == Array("x".utf8))
     }
 
-    @Test func aWriteBringsTheRestOfItsBlocks() throws {
+    @Test func writeFillsRestOfItsBlocksFromParent() throws {
         let script = Script()
         let write = ObjectOperation.write(offset: 5000, data: Bytes(repeating: 1, count: 100))
         #expect(script.errno([BlockOwnership.take(5000..<5100, filling: [parents(7, at: 1)]), write]) == 0)
@@ -46,8 +46,8 @@ import PlacementGroup
         }
     }
 
-    /// Two have read the same block of the parent: the second finds it own and leaves what the first has written there.
-    @Test func whoComesLateChangesNothingButHisOwnBytes() throws {
+    /// Two writers have read the same parent block. The second finds it owned, and keeps the first writer's data.
+    @Test func secondWriterChangesOnlyItsOwnBytes() throws {
         let script = Script()
         for (offset, byte) in [(0, UInt8(1)), (100, 2)] {
             let range = UInt64(offset)..<UInt64(offset + 10)
@@ -63,14 +63,14 @@ import PlacementGroup
         #expect(content(script) == expected)
     }
 
-    @Test func aParentsZerosTakeNoSpace() throws {
+    @Test func parentZerosTakeNoSpace() throws {
         let script = Script()
         #expect(script.errno([BlockOwnership.take(0..<1, filling: [parents(0, at: 0, count: 3)])]) == 0)
         #expect(content(script).isEmpty)
         #expect(try own(script).contains(0..<12288))
     }
 
-    @Test func whatMakesNoSenseIsRefused() {
+    @Test func invalidInputIsRefused() {
         let script = Script()
         let junk = BlockOwnership.Filling(offset: 7, data: Bytes("x"))
         #expect(script.errno([BlockOwnership.take(0..<1, filling: [junk])]) == 22)

@@ -3,9 +3,9 @@ import Protocol
 import Testing
 import Wire
 
-/// What a run must come to.
+/// The checks at the end of a simulation.
 extension PGCluster {
-    /// Every group is clean, all copies are equal, and have what was acknowledged.
+    /// Checks that every PG is clean, and that all copies are equal and have the acknowledged writes.
     func checkEnd(seed: UInt64) {
         for group in groups {
             #expect(

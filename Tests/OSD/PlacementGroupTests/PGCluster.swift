@@ -7,7 +7,7 @@ import Storage
 import Testing
 import Wire
 
-/// One OSD of the simulated cluster: its groups, its store, and what has reached it.
+/// One OSD of the simulated cluster: its PGs, its store and its pending messages.
 final class TestHost: PGHost {
     let osd: OSDID
     unowned let cluster: PGCluster
@@ -32,7 +32,7 @@ final class TestHost: PGHost {
     var nowMilliseconds: UInt64 { cluster.now }
     var wallNanoseconds: UInt64 { (1_700_000_000 + cluster.clockError) * 1_000_000_000 + cluster.now * 1_000_000 }
     var classes = ObjectClasses.builtIn
-    /// Runs of clients that are blocklisted by this OSD's map.
+    /// The client instances that this OSD's map blocklists.
     var blocklist: Set<UInt64> { cluster.epochs[Int(epoch.rawValue)].blocklist }
     var hasBlocklist: Bool { !blocklist.isEmpty }
     func isBlocklisted(_ client: UInt64) -> Bool { blocklist.contains(client) }
@@ -43,33 +43,33 @@ final class TestHost: PGHost {
     }
     var leaseEnd = UInt64.max
     var promises: [OSDID: UInt32] = [:]
-    /// Reads that fail from now on.
+    /// The number of upcoming reads that fail.
     var failingReads = 0
     var isFull = false
-    /// What the map stops, as this OSD knows it.
+    /// The flags of this OSD's map.
     var flags: MapFlags = []
     var takesOverwrites = true
     var hasStopped: Bool { false }
-    /// True when there is room for what whole copies lack, though it is full.
+    /// True if the OSD is full but has a reserve for log-based recovery.
     var hasReserve = false
     func mayRecover(withData: Bool) -> Bool { !isFull || hasReserve || !withData }
-    /// False when clients need what room it has.
+    /// False if the remaining space is reserved for clients.
     var takesCopies = true
-    var mayBeFilled: Bool { takesCopies && !isFull }
-    /// What the store says at its next start that it has lost a part of.
+    var acceptsBackfill: Bool { takesCopies && !isFull }
+    /// The objects that the store reports as damaged at its next start.
     var damaged: [ObjectID] = []
     func requestUpThru(_ epoch: Epoch) { cluster.upThruWanted.append((osd, incarnation, epoch)) }
     func requestActing(_ osds: [OSDID]?, for group: PGID) {
         if let osds { cluster.actingWanted.append((osd, incarnation, group, osds)) }
     }
-    func requestTurn(_ kind: ReservationKind, for group: PGSlot) {
+    func requestReservation(_ kind: ReservationKind, for group: PGSlot) {
         if let turn = turns.first(where: { $0.kind == kind && $0.group == group }) {
-            if turn.isGranted { groups[Int(group.index)].turnGranted(kind) }
+            if turn.isGranted { groups[Int(group.index)].reservationGranted(kind) }
         } else {
             turns.append((kind, group, false))
         }
     }
-    func releaseTurn(_ kind: ReservationKind, for group: PGSlot) {
+    func releaseReservation(_ kind: ReservationKind, for group: PGSlot) {
         turns.removeAll { $0.kind == kind && $0.group == group }
     }
     func beginRecovery(for group: PGSlot) -> Bool {
@@ -84,8 +84,8 @@ final class TestHost: PGHost {
     func reportSoon() {}
     var recoveredObjects = 0
     func recovered(bytes: UInt64) { recoveredObjects += 1 }
-    var areClientsQuiet: Bool { cluster.random.chance(50) }
-    /// What pauses.
+    var areClientsIdle: Bool { cluster.random.chance(50) }
+    /// Pauses that have not ended yet.
     var paused: [(number: UInt32, group: PGSlot)] = []
     func pause(_ number: UInt32, after work: SharedWork, for group: PGSlot, took: UInt64) -> Bool {
         guard cluster.random.chance(30) else { return false }
@@ -103,7 +103,7 @@ final class TestHost: PGHost {
     func occurred(_ branch: RareBranch) { cluster.branches[branch, default: 0] += 1 }
     func leaseEnd(from members: [OSDID]) -> UInt64 { members.isEmpty ? .max : leaseEnd }
     func promise(to primary: OSDID) -> UInt32 { promises[primary] ?? 0 }
-    func isKnownDead(_ osd: OSDID, afterServingUntil epoch: Epoch) -> Bool { !cluster.undead.contains(osd) }
+    func isKnownDead(_ osd: OSDID, afterServingUntil epoch: Epoch) -> Bool { !cluster.possiblyAlive.contains(osd) }
     func name(of client: SessionID) -> String? { "client" }
     var unread: Set<SessionID> = []
     func isUnread(_ client: SessionID?) -> Bool { client.map { unread.contains($0) } ?? !unread.isEmpty }
@@ -129,7 +129,7 @@ final class TestHost: PGHost {
         loads.append((number, group))
         return false
     }
-    /// Which needs are not in memory, and the loads that have not ended.
+    /// Selects the needs that are not in memory. `loads` has the pending loads.
     var mustLoad: (StoreNeed) -> Bool = { _ in false }
     var loads: [(number: UInt32, group: PGSlot)] = []
     func completeLoad() {
@@ -181,7 +181,7 @@ final class TestHost: PGHost {
         return keys.sorted { $0.key < $1.key }.prefix(limit).map { KeyValue($0.key, $0.value) }
     }
 
-    /// Creates the groups from the store and goes through the maps up to the newest.
+    /// Creates the PGs from the store and goes through the maps up to the newest.
     func start() {
         epoch = Epoch(1)
         turns.removeAll()
@@ -259,8 +259,7 @@ final class TestHost: PGHost {
     }
 }
 
-/// A cluster of placement groups under a seed: maps, crashes, lost sessions and clients at random, and the history of every
-/// object checked.
+/// A seeded cluster of PGs with random maps, crashes, session resets and clients. Checks the history of every object.
 final class PGCluster {
     struct EpochRecord {
         var up: Set<OSDID>
@@ -270,7 +269,7 @@ final class PGCluster {
         var temporary: [PGID: [OSDID]] = [:]
         var snapshots: PoolSnapshots?
         var blocklist: Set<UInt64> = []
-        /// How many groups there are, and how they become fewer.
+        /// The number of PGs. `lowering` and `merge` reduce it.
         var groupCount: UInt32 = 2
         var lowering: Pool.Lowering?
         var merge: Pool.Merge?
@@ -287,7 +286,7 @@ final class PGCluster {
     struct Operation {
         var request: OperationRequest
         var isWrite: Bool
-        /// What it writes; 0 for a removal.
+        /// The value written; 0 for a removal.
         var value: UInt64
     }
 
@@ -299,17 +298,17 @@ final class PGCluster {
     var links: [[(message: PGMessage, from: Int, to: Int)]] = []
     var requests: [(request: OperationRequest, to: OSDID, incarnation: Int)] = []
     var replies: [OperationReply] = []
-    /// What watchers were told.
+    /// The events sent to watchers.
     var events: [(event: WatchEvent, to: SessionID)] = []
     var clientEpoch = Epoch(1)
     var actingWanted: [(osd: OSDID, incarnation: Int, group: PGID, osds: [OSDID])] = []
     var branches: [RareBranch: Int] = [:]
     var now: UInt64 = 0
-    /// By how many seconds the time of day is ahead.
+    /// How far the wall clock is ahead, in seconds.
     var clockError: UInt64 = 0
-    /// OSDs that are down without proof that their processes have ended.
-    var undead: Set<OSDID> = []
-    /// Another `min_size` than the pool's, from the next epoch on.
+    /// OSDs that are marked down but whose processes may still run.
+    var possiblyAlive: Set<OSDID> = []
+    /// Overrides the pool's `min_size` from the next epoch on.
     var minSize: UInt8?
     var upThruWanted: [(osd: OSDID, incarnation: Int, epoch: Epoch)] = []
     /// The one operation under way on each object.
@@ -319,22 +318,22 @@ final class PGCluster {
     var nextNumber: UInt64 = 1
     /// True when writes change attributes and omap, too.
     var writesMetadata = false
-    /// Whose copy of an object was damaged last.
+    /// The OSD whose copy of each object was damaged last.
     var damaged: [ObjectID: OSDID] = [:]
     var completed = 0
-    /// What clients do and what it must come to, when it is more than values of whole objects.
+    /// The workload and model for snapshots. If nil, clients use only the values of whole objects.
     var history: SnapshotHistory?
     let objects: [ObjectID]
     let copies = 3
     /// Whether objects are sent in several parts.
     var sendsParts: Bool
-    /// Whether several OSDs crash at once: not where copies go bad, too, of which one must be left.
-    var hasStorms: Bool
+    /// Whether several OSDs crash at once. Off when copies are also damaged, because one good copy must remain.
+    var hasMultipleCrashes: Bool
 
     init(seed: UInt64, osds: Int) {
         random = SeededGenerator(seed: seed)
         sendsParts = seed % 3 == 0
-        hasStorms = seed % 4 == 1
+        hasMultipleCrashes = seed % 4 == 1
         pool = Pool(id: PoolID(1), name: "p", size: 3, minSize: 2, groupCount: 2, rule: 0, created: Epoch(1))
         groups = Array(pool.groups)
         objects = (0..<12).map { ObjectID(pool: PoolID(1), hash: UInt32($0 * 7 + 1), name: ObjectName("o\($0)")) }
@@ -359,7 +358,7 @@ final class PGCluster {
         epochs.append(record)
     }
 
-    /// The pool as an epoch has it.
+    /// The pool in an epoch.
     func pool(_ record: EpochRecord) -> Pool {
         var pool = pool
         pool.snapshots = record.snapshots
@@ -378,7 +377,7 @@ final class PGCluster {
         case 65..<69: completeRead()
         case 69: grantTurn()
         case 70..<78: deliverRequest()
-        case 78..<84: advanceSomeone()
+        case 78..<84: advanceOneOSD()
         case 84..<95: startOperation()
         case 95..<97 where faults: crashOrRestart()
         case 97 where faults: changePlacement()
@@ -389,7 +388,7 @@ final class PGCluster {
         handleReplies()
     }
 
-    /// A message and what some disk has finished.
+    /// Delivers one message and completes some transactions of one disk.
     func goOn() {
         deliver()
         completeDisk()
@@ -419,7 +418,7 @@ final class PGCluster {
         host.completeRead(at: Int.random(in: 0..<host.reads.count, using: &random))
     }
 
-    private func advanceSomeone() {
+    private func advanceOneOSD() {
         let newest = epochs.count - 1
         let behind = hosts.filter { $0.isRunning && Int($0.epoch.rawValue) < newest }
         let pick = Int.random(in: 0...behind.count, using: &random)
@@ -469,7 +468,8 @@ final class PGCluster {
         send(request)
     }
 
-    /// Every object has the eight bytes of the last number; some are written over, not anew, as while they are sent.
+    /// Each object holds the last request's number in eight bytes. Some writes overwrite instead of replacing the
+    /// object, as is allowed during a push.
     private func write(_ number: UInt64) -> [ObjectOperation] {
         let data = Bytes.encoding { $0.writeU64(number) }
         if !writesMetadata, random.chance(50) { return [.write(offset: 0, data: data)] }
@@ -510,14 +510,14 @@ final class PGCluster {
     }
 
     private func crashOrRestart() {
-        // Mostly one is away, for long enough that the others write without it; or several at once, best when some member has not
-        // heard of what others have written.
+        // Usually one OSD is down, long enough for the others to write without it. Sometimes several crash at once,
+        // preferably while writes are withheld from a member.
         let away = hosts.filter { !$0.isRunning }
         let isWithholding = hosts.contains { $0.isRunning && $0.groups.contains(where: \.isWithholding) }
-        if hasStorms, away.count < 2, random.chance(isWithholding ? 90 : 15) {
+        if hasMultipleCrashes, away.count < 2, random.chance(isWithholding ? 90 : 15) {
             for host in hosts.shuffled(using: &random).dropFirst(Int.random(in: 0...1, using: &random))
             where host.isRunning { crash(host) }
-            // Others take the place of some, as when their disks are replaced.
+            // Replace some of them, as after a disk replacement.
             return changePlacement()
         }
         let host = away.isEmpty || random.chance(35) ? hosts.randomElement(using: &random)! : away[0]
@@ -531,7 +531,7 @@ final class PGCluster {
         host.early.removeAll()
         host.earlyRequests.removeAll()
         host.reads.removeAll()
-        // What it has sent may be lost with it.
+        // Its messages in flight may be lost.
         if random.chance(60) {
             for other in hosts.indices { links[Int(host.osd.rawValue) * hosts.count + other].removeAll() }
         }
@@ -549,7 +549,7 @@ final class PGCluster {
         }
     }
 
-    /// The monitors answer one request, if its OSD is still up in that run.
+    /// The monitors answer one request, if that incarnation of its OSD is still up.
     func commitUpThru() {
         guard !upThruWanted.isEmpty else { return }
         let (osd, incarnation, epoch) = upThruWanted.removeFirst()
@@ -569,7 +569,7 @@ final class PGCluster {
         newEpoch { $0.temporary[group] = osds.isEmpty ? nil : osds }
     }
 
-    /// One turn of each kind is given at a time, and a group that found no room for another object hears when there is.
+    /// Grants one reservation of each kind at a time, and wakes PGs that wait for a recovery slot.
     private func grantTurn() {
         guard let host = hosts.filter({ $0.isRunning && $0.isServing }).randomElement(using: &random) else { return }
         _ = tend(host)
@@ -584,17 +584,17 @@ final class PGCluster {
             else { continue }
             host.turns[index].isGranted = true
             hasGranted = true
-            host.groups[Int(host.turns[index].group.index)].turnGranted(kind)
+            host.groups[Int(host.turns[index].group.index)].reservationGranted(kind)
         }
         let starved = host.starved
         host.starved.removeAll()
-        for slot in starved { host.groups[Int(slot.index)].recoveryMayGoOn() }
+        for slot in starved { host.groups[Int(slot.index)].recoveryMayResume() }
         let paused = host.paused
         host.paused.removeAll()
         for (number, slot) in paused { host.groups[Int(slot.index)].pauseEnded(number) }
         let steps = host.scrubSteps
         host.scrubSteps.removeAll()
-        for slot in steps { host.groups[Int(slot.index)].scrubMayGoOn() }
+        for slot in steps { host.groups[Int(slot.index)].scrubMayResume() }
         if !steps.isEmpty { hasGranted = true }
         for group in host.groups {
             if ticks { group.tick() }
@@ -642,7 +642,7 @@ final class PGCluster {
             && hosts.allSatisfy { $0.scrubSteps.isEmpty } && groups.allSatisfy { isSettled($0) }
     }
 
-    /// True of a group in which nothing goes on; something may be known to be wrong.
+    /// True if the PG is idle. It may still have known inconsistencies.
     private func isSettled(_ group: PGID) -> Bool {
         leader(of: group)?.statistics.state.subtracting(.inconsistent) == .activeClean
     }

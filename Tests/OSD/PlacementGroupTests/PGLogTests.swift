@@ -5,12 +5,12 @@ import Storage
 import Testing
 import Wire
 
-/// The log keeps its entries packed and its requests by number: neither may be noticed from outside.
+/// The log packs its entries and indexes requests by number. Neither may affect its behaviour.
 @Suite struct PGLogTests {
     func v(_ epoch: UInt32, _ counter: UInt64) -> Version { Version(epoch: Epoch(epoch), counter: counter) }
     func object(_ name: String) -> ObjectID { ObjectID(pool: PoolID(1), hash: 1, name: ObjectName(name)) }
 
-    @Test func theLogFindsVersionsAndRequestsAfterTrimAndRewind() {
+    @Test func logFindsVersionsAndRequestsAfterTrimAndRewind() {
         var log = PGLog()
         for counter in 1...10 {
             log.append(
@@ -28,7 +28,7 @@ import Wire
         #expect(log.entries(after: v(1, 6)).map(\.version.counter) == [7, 8])
     }
 
-    /// What the log is by its definition, without any packing.
+    /// A reference model of the log, without packing.
     private struct Model {
         var entries: [LogEntry] = []
         var tail = Version.zero
@@ -41,7 +41,7 @@ import Wire
     }
 
     @Test(.whenOptimised, arguments: 1...40 as ClosedRange<UInt64>)
-    func anyHistoryIsKeptAsItIs(seed: UInt64) {
+    func randomHistoryMatchesModel(seed: UInt64) {
         var random = SeededGenerator(seed: seed)
         var log = PGLog()
         var model = Model()
@@ -52,7 +52,7 @@ import Wire
                 let cut = model.entries.randomElement(using: &random)?.version ?? model.tail
                 log.rewind(to: cut)
                 model.entries.removeAll { $0.version > cut }
-                // What follows is of a newer interval.
+                // Later entries belong to a newer interval.
                 epoch += 1
                 counter = model.head.counter
             case 1:
@@ -89,11 +89,11 @@ import Wire
         }
     }
 
-    /// An entry of any kind: most as an image's writes make them, some with everything at its limit.
+    /// A random entry. Most look like an image's writes, and some have extreme values in all fields.
     private func entry(_ version: Version, _ numbers: inout [UInt64], _ random: inout SeededGenerator) -> LogEntry {
         let client = Int.random(in: 0..<numbers.count, using: &random)
         numbers[client] += 4
-        // Some come after newer ones: they were sent again.
+        // Some requests are resends, and so arrive after newer ones.
         let number = numbers[client] - (UInt8.random(in: 0..<6, using: &random) == 0 ? 11 : 0)
         let isOdd = UInt8.random(in: 0..<8, using: &random) == 0
         let name =

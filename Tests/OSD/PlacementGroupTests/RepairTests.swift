@@ -31,9 +31,9 @@ import Wire
         #expect(script.report?.scrub.repaired == 2)
     }
 
-    /// What is written while the group is compared heals a copy, and may have left the log when the list is gone through: what was
-    /// found before says nothing of the object any more.
-    @Test(.whenOptimised, arguments: 1...40, [false, true]) func repairTakesObjectsAsTheyAreByThen(
+    /// A write during the scrub heals a copy, and may have left the log when repair starts. The earlier finding then no
+    /// longer applies to the object.
+    @Test(.whenOptimised, arguments: 1...40, [false, true]) func repairUsesCurrentStateOfObjects(
         pausedAfter turns: Int, isRemoved: Bool
     ) {
         let script = Script()
@@ -58,8 +58,8 @@ import Wire
         script.expectEqual()
     }
 
-    /// Another read has found the copy bad, and a part of the new one is there when this one ends.
-    @Test func whoReadsWhatIsBeingReplacedIsToldOfNothingInBetween() {
+    /// Another read has found the copy bad. Its replacement is partly written when this read completes.
+    @Test func readDuringReplacementSeesNoPartialObject() {
         let script = Script()
         script.fill()
         let object = script.objects[1]
@@ -77,7 +77,7 @@ import Wire
         for _ in 0..<100 where !isHalfReplaced() {
             script.drain(until: isHalfReplaced)
             for host in script.cluster.hosts where !isHalfReplaced() {
-                // All but the second client's.
+                // Complete all reads except the second client's.
                 let kept = host.osd == OSDID(0) ? 1 : 0
                 if host.reads.count > kept { host.completeRead(at: kept) }
             }
@@ -90,8 +90,8 @@ import Wire
         #expect(script.isClean && script.inconsistent.isEmpty, script.summary)
     }
 
-    /// A copy outside the sets still has what was removed after it was found bad, and the log says nothing of it now.
-    @Test func whatWasRemovedIsNotRepairedFromACopyThatWasLeftBehind() {
+    /// An object was found bad and then removed, and the removal has left the log. A stray still has the object.
+    @Test func removedObjectIsNotRepairedFromStray() {
         let script = Script()
         script.fill()
         script.kill(2)
@@ -117,8 +117,8 @@ import Wire
         #expect(script.inconsistent.isEmpty, script.summary)
     }
 
-    /// A client's read finds out that the copy which is being sent to a member is bad: it is fetched, and sent on from there.
-    @Test(arguments: 1...30) func aCopyThatIsFoundBadWhileItIsSentIsReplacedFirst(afterTurns turns: Int) {
+    /// A client's read finds that the copy being pushed is bad. The primary pulls a good copy, and then pushes that.
+    @Test(arguments: 1...30) func copyFoundBadDuringPushIsReplacedFirst(afterTurns turns: Int) {
         let script = Script()
         script.cluster.sendsParts = true
         script.write("short")
@@ -145,8 +145,9 @@ import Wire
         script.expectEqual()
     }
 
-    /// A read at a snapshot waits for a clone that turns out to be bad everywhere: it is answered, and so is who comes after it.
-    @Test func whoeverWaitsForACloneThatNobodyCanSendIsAnswered() {
+    /// A snapshot read waits for a clone that turns out to be bad everywhere. It is answered, and so are later
+    /// requests.
+    @Test func readOfUnrecoverableCloneIsAnswered() {
         let setup = SnapshotGroupTests.Setup(), script = setup.script
         setup.write("one")
         let snap = setup.makeSnapshot()
@@ -171,7 +172,7 @@ import Wire
         #expect(setup.read() == "three")
     }
 
-    /// Omission 14: two copies that are bad in the same way are no better for being two.
+    /// Omission 14: two copies with the same damage do not outvote a good one.
     @Test func omission14TheOneCopyThatVerifiesWinsOverTwoThatAgree() {
         for rot in [MemoryStore.Rot.omap, .attribute, .data, .info, .missing] {
             for good: Int32 in [0, 1, 2] {
@@ -188,7 +189,7 @@ import Wire
         }
     }
 
-    /// Omission 14: where no copy verifies nothing is made up, and nobody is given what may be wrong.
+    /// Omission 14: if no copy verifies, no data is invented, and no client gets data that may be wrong.
     @Test func omission14WhereNoCopyVerifiesTheObjectStaysListedAndReadsFail() {
         let script = Script()
         script.fill()
@@ -207,7 +208,7 @@ import Wire
         for osd: Int32 in [0, 1, 2] { #expect(script.content(osd) == before) }
         #expect(script.primary.statistics.state.contains(.inconsistent))
         #expect(script.cluster.branches[.nothingToRepairFrom, default: 0] > 0)
-        // A client that writes it anew has healed it.
+        // Rewriting the object heals it.
         script.write("new", on: object)
         script.drain()
         let read = script.send(script.request([.read(offset: 0, length: 3)], on: object))
@@ -215,8 +216,8 @@ import Wire
         #expect(script.answers[read]?.outputs == [Bytes("new")] && script.inconsistent.isEmpty && script.isClean)
     }
 
-    /// Copies that differ though each vouches for itself: nothing says which is right.
-    @Test func copiesThatVouchForThemselvesAndDifferAreListedOnly() {
+    /// The copies differ, but each matches its own checksums. There is no way to choose between them.
+    @Test func validCopiesThatDifferAreOnlyListed() {
         let script = Script()
         script.fill()
         let object = script.objects[0]
@@ -230,13 +231,13 @@ import Wire
 
     // MARK: Reads
 
-    /// Not only plain reads: whatever needs the data of a bad copy waits until there is a good one.
+    /// Every operation that needs the data of a bad copy waits for a good one, not only plain reads.
     @Test(
         arguments: [
             [.sparseRead(offset: 0, length: 4)], [.assertExists, .compareExtent(offset: 0, data: Bytes("data"))],
             [.compareExtent(offset: 0, data: Bytes("data")), .write(offset: 1, data: Bytes("u"))],
         ] as [[ObjectOperation]])
-    func whateverReadsABadCopyIsDoneWithAGoodOne(_ steps: [ObjectOperation]) {
+    func everyKindOfReadUsesAGoodCopy(_ steps: [ObjectOperation]) {
         let script = Script()
         script.fill()
         let object = script.objects[0]
@@ -248,7 +249,7 @@ import Wire
         script.expectEqual()
     }
 
-    @Test func aBadCloneIsReplacedWhenTheSnapshotIsRead() throws {
+    @Test func badCloneIsReplacedWhenSnapshotIsRead() throws {
         let script = Script()
         script.fill()
         let object = script.objects[0]
@@ -271,7 +272,7 @@ import Wire
         script.expectEqual()
     }
 
-    @Test func aReadOfABadCopyIsAnsweredFromAGoodOneAndTheBadOneReplaced() {
+    @Test func readOfBadCopyRepairsItAndSucceeds() {
         let script = Script()
         script.fill()
         let object = script.objects[0]
@@ -306,7 +307,7 @@ import Wire
         script.expectEqual()
     }
 
-    @Test func aReadThatFailsOnceIsDoneAgain() {
+    @Test func readThatFailsOnceIsRetried() {
         let script = Script()
         script.fill()
         script.host(0).failingReads = 1
@@ -316,7 +317,7 @@ import Wire
         #expect(script.inconsistent.isEmpty && script.report?.scrub.repaired == 0)
     }
 
-    @Test func aReadRepairGoesOnOverACrashOfThePrimary() {
+    @Test func readRepairSurvivesCrashOfPrimary() {
         let script = Script()
         script.fill()
         let object = script.objects[0]
@@ -337,8 +338,8 @@ import Wire
         script.expectEqual()
     }
 
-    /// A copy that is bad in its metadata must not become the one that others are filled from.
-    @Test func badMetadataIsNotMultiplied() {
+    /// A copy with bad metadata must not be the source of a backfill.
+    @Test func badMetadataIsNotPropagated() {
         let script = Script(osds: 4)
         script.fill()
         let wanted = script.content(1)
@@ -353,10 +354,10 @@ import Wire
         }
     }
 
-    // MARK: What a store says it has lost
+    // MARK: Damage reported by the store
 
-    /// A store that cannot vouch for an object says so when it starts: nobody has to read it before it is fetched.
-    @Test(arguments: [Int32(0), 2]) func whatAStoreLostIsFetchedFromAPeer(_ osd: Int32) {
+    /// A store reports damaged objects when it starts. They are recovered without waiting for a read.
+    @Test(arguments: [Int32(0), 2]) func damagedObjectsAreRecoveredFromPeer(_ osd: Int32) {
         let script = Script()
         script.fill()
         script.fillLog(script.objects[5], count: 30)
@@ -384,8 +385,8 @@ import Wire
         #expect(script.cluster.branches[.readRepaired] == nil)
     }
 
-    /// No copy can be read, and this one is as it was: that is said before somebody reads it.
-    @Test func whatNobodyCanReplaceIsListed() {
+    /// No copy is readable, and this one is unchanged. The object is listed before a client reads it.
+    @Test func irreplaceableObjectIsListed() {
         let script = Script()
         script.fill()
         let object = script.objects[1], primary = script.placement.primary?.rawValue ?? 0
@@ -398,8 +399,8 @@ import Wire
         #expect(script.inconsistent.map(\.object) == [object], script.summary)
     }
 
-    /// Reads of what no copy has change the record of scrubs each time. It gives way to what another primary finds later.
-    @Test func whatWasFoundLaterIsKept() {
+    /// Each read of an unreadable object updates the scrub record. Later findings of another primary still win.
+    @Test func laterFindingsAreKept() {
         let script = Script()
         script.fill()
         let objects = script.objects.sorted(), primary = script.placement.primary?.rawValue ?? 0
@@ -418,8 +419,8 @@ import Wire
         #expect(script.inconsistent.map(\.object) == [objects[0], objects[1]], script.summary)
     }
 
-    /// A primary comes back and gets a good copy of what was bad on it, before it has heard what the others have found since.
-    @Test func whatOthersFoundMeanwhileIsKept() {
+    /// A primary returns and recovers its bad copy before it learns what the others have found since.
+    @Test func findingsOfOtherPrimariesAreKept() {
         let script = Script()
         script.fill()
         let objects = script.objects.sorted(), primary = script.placement.primary?.rawValue ?? 0
@@ -438,8 +439,8 @@ import Wire
         #expect(script.inconsistent.map(\.object) == [objects[1]], script.summary)
     }
 
-    /// What a store has lost is known before its copy is filled, which compares only versions: that of a bad object is right.
-    @Test func whatAStoreLostIsReplacedWhereItsCopyIsFilled() {
+    /// The damage must be known before backfill, which compares only versions. A damaged object has the right version.
+    @Test func damagedObjectIsReplacedDuringBackfill() {
         let script = Script()
         script.fill()
         let object = script.objects[1]
@@ -454,8 +455,8 @@ import Wire
         script.expectEqual()
     }
 
-    /// An object is damaged that was sent to a member being filled, which does not vouch for it yet.
-    @Test(arguments: 0..<3) func whatAStoreLostBeyondItsBackfillIsReplaced(place: Int) {
+    /// The damaged object was pushed to a backfill target, but lies beyond the target's stored position.
+    @Test(arguments: 0..<3) func damagedObjectBeyondBackfillPositionIsReplaced(place: Int) {
         let script = Script()
         script.fill()
         let object = script.objects.dropLast().sorted()[place]
@@ -476,8 +477,8 @@ import Wire
         script.expectEqual()
     }
 
-    /// A copy that is known to have a bad object is being removed, and then filled from what is left of it.
-    @Test func whatAStoreLostIsNotKeptFromARemovalThatIsCutShort() {
+    /// A copy with a known bad object is partly removed, and then backfilled on top of what remains.
+    @Test func damagedObjectDoesNotSurviveInterruptedRemoval() {
         let script = Script(osds: 4)
         script.fill()
         let object = script.objects[1]
@@ -501,8 +502,8 @@ import Wire
         script.expectEqual()
     }
 
-    /// The only copy has lost a part of an object, and there is nobody to fetch it from: clients may write it anew.
-    @Test func whatALoneStoreLostIsWrittenTo() {
+    /// The only copy of an object is damaged, so it cannot be recovered. Clients may rewrite it.
+    @Test func damagedOnlyCopyIsWritable() {
         let script = Script()
         script.cluster.minSize = 1
         script.fill()
@@ -521,8 +522,8 @@ import Wire
         #expect(script.read(0, object) == "new")
     }
 
-    /// What every store has lost a part of is still there: what can be read of it can be read.
-    @Test func whatAllStoresLostStaysWhatItIs() {
+    /// An object that is damaged in every store still exists, and its intact parts are readable.
+    @Test func objectDamagedEverywhereIsKept() {
         let script = Script()
         script.fill()
         let wanted = script.content(0)

@@ -84,7 +84,7 @@ import Wire
     }
 
     @Test func replicaRefusesWhileTheGroupWaitsForOlderLeases() {
-        script.cluster.undead = [OSDID(2)]
+        script.cluster.possiblyAlive = [OSDID(2)]
         for osd in [Int32(0), 1] { script.host(osd).flags.level = .fifth }
         script.host(1).promises[OSDID(2)] = 5000
         script.kill(2)
@@ -114,7 +114,7 @@ import Wire
         #expect(read() == "old")
     }
 
-    @Test func failedReadHasTheCopyRepaired() {
+    @Test func failedReadTriggersRepair() {
         script.host(1).store.rot(script.objects[0], .data)
         #expect(read() == nil)
         #expect(

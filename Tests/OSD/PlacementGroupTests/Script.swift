@@ -5,18 +5,18 @@ import Storage
 import Testing
 import Wire
 
-/// A cluster of groups whose events a test chooses: everything goes in a fixed order, but for what it holds back.
+/// A cluster of PGs under a test's control. Events happen in a fixed order, except those that the test holds back.
 final class Script {
     let cluster: PGCluster
     /// False while the monitors do not answer.
     var monitorsAnswer = true
     /// Links on which nothing arrives, by sender and receiver.
     var held: Set<[Int32]> = []
-    /// OSDs whose disks do not finish.
+    /// OSDs whose disks complete no transactions.
     var slowDisks: Set<Int32> = []
-    /// True while no read of data is finished.
+    /// While true, no data read completes.
     var holdsReads = false
-    /// False while OSDs say whether they have room only where they are asked to store something.
+    /// If false, OSDs report whether they are full only when they are asked to store something.
     var hasHeartbeats = true
     var number: UInt64 = 0
     private(set) var answers: [UInt64: OperationReply] = [:]
@@ -26,8 +26,8 @@ final class Script {
         drain()
     }
 
-    /// A group that serves with osd.3 in the place of osd.2 and with "x" written, which osd.3 lacks: nothing passes between it
-    /// and the primary.
+    /// A serving PG in which osd.3 has replaced osd.2 and lacks the write of "x". The links between osd.3 and the
+    /// primary are held.
     static func withSuccessorThatLacksObjects() -> Script {
         let script = Script(osds: 4)
         script.write("x")
@@ -41,7 +41,7 @@ final class Script {
         return script
     }
 
-    /// A group that sends objects in parts, and of which osd.2 was away while the first object was written again.
+    /// A PG that pushes objects in parts. osd.2 was down while the first object was rewritten.
     static func withOlderCopy(_ older: String, under newer: String) -> Script {
         let script = Script()
         script.cluster.sendsParts = true
@@ -55,17 +55,17 @@ final class Script {
     }
 
     var group: PGID { cluster.groups[0] }
-    /// Objects of the group.
+    /// Objects of the PG.
     var objects: [ObjectID] { cluster.objects.filter { cluster.pool.group(ofHash: $0.hash) == group } }
     func host(_ osd: Int32) -> TestHost { cluster.hosts[Int(osd)] }
     func member(_ osd: Int32) -> PlacementGroup<TestHost> { host(osd).groups[0] }
     var placement: OSDMap.Placement { cluster.epochs[cluster.epochs.count - 1].placement(group) }
     var primary: PlacementGroup<TestHost> { member(placement.primary?.rawValue ?? 0) }
     var isClean: Bool { cluster.isClean(group) }
-    /// How the group is everywhere, for what is said when a test fails.
+    /// The PG's state on every OSD, for failure messages.
     var summary: Comment { Comment(rawValue: cluster.hosts.map { $0.groups[0].summary }.joined(separator: "\n")) }
 
-    /// Lets everything happen that is not held back, until nothing is left or `isDone` says so.
+    /// Runs all events that are not held back, until none is left or `isDone` returns true.
     func drain(until isDone: () -> Bool = { false }) {
         var quiet = 0
         var hasTicked = false
@@ -83,7 +83,7 @@ final class Script {
         }
     }
 
-    /// Everyone whose words arrive says whether it has room, as with the answers to heartbeats.
+    /// Each OSD reports over unheld links whether it is full, as in a heartbeat reply.
     func beat() {
         let serving = cluster.hosts.filter { $0.isRunning && $0.isServing }
         for host in serving {
@@ -156,7 +156,7 @@ final class Script {
         send(request([.writeFull(data: Bytes(text))], on: object))
     }
 
-    /// So many writes to one object that the log is cut several times.
+    /// Writes one object often enough to trim the log several times.
     func fillLog(_ object: ObjectID? = nil, count: Int = 60) {
         for index in 0..<count {
             write("filler \(index)", on: object ?? objects[objects.count - 1])
@@ -185,7 +185,7 @@ final class Script {
 
     func place(_ osds: [Int32]) { cluster.newEpoch { $0.raw[self.group] = osds.map { OSDID($0) } } }
 
-    /// The session between two OSDs is begun anew: what was on its way is lost.
+    /// Resets the session between two OSDs. Messages in flight are lost.
     func reset(_ a: Int32, _ b: Int32) {
         let count = cluster.hosts.count
         cluster.links[Int(a) * count + Int(b)].removeAll()

@@ -6,7 +6,7 @@ import Storage
 import Testing
 import Wire
 
-/// Copies that go bad by themselves, and the administrator who has them looked for.
+/// Spontaneous damage to copies, and the scrub commands that find it.
 extension PGCluster {
     /// Steps of a write that change metadata.
     func metadata(_ number: UInt64) -> [ObjectOperation] {
@@ -19,7 +19,7 @@ extension PGCluster {
         return steps
     }
 
-    /// The group's primary by the newest map, when it runs.
+    /// The PG's primary in the newest map, if it is running.
     func leader(of group: PGID) -> PlacementGroup<TestHost>? {
         guard let osd = epochs[epochs.count - 1].placement(group).primary else { return nil }
         let host = hosts[Int(osd.rawValue)]
@@ -39,7 +39,7 @@ extension PGCluster {
         leader.request(request, from: SessionID(1))
     }
 
-    /// Damages one copy of an object whose other copies are whole.
+    /// Damages one copy of an object whose other copies are intact.
     func rotSomething(_ kinds: [MemoryStore.Rot]) {
         let group = groups.randomElement(using: &random)!
         guard let leader = leader(of: group), leader.statistics.state == .activeClean else { return }
@@ -48,7 +48,7 @@ extension PGCluster {
             let kind = kinds.randomElement(using: &random),
             let osd = epochs[epochs.count - 1].placement(group).acting.randomElement(using: &random)
         else { return }
-        // A primary that does not know that an object is there, or what it had, cannot know what a write makes of it.
+        // A primary that has lost an object or an attribute cannot compute the result of a write to it.
         if kind == .missing || kind == .attribute, epochs[epochs.count - 1].placement(group).primary == osd { return }
         let host = hosts[Int(osd.rawValue)]
         guard host.isRunning, host.store.current.objects[object] != nil else { return }
@@ -57,7 +57,7 @@ extension PGCluster {
         damaged[object] = osd
     }
 
-    /// Has everything repaired until nothing is wrong.
+    /// Repairs all PGs, and checks that no damage remains.
     func repairAll(seed: UInt64) {
         for _ in 0..<6 {
             for group in groups { administer(.repair, group) }
@@ -80,8 +80,8 @@ extension PGCluster {
 }
 
 @Suite struct ScrubSimulationTests {
-    /// Copies go bad while clients write, and scrubs come and go: repair finds them all.
-    @Test(.whenOptimised) func repairHealsWhatGoesBadBesideWrites() {
+    /// Copies are damaged during writes and scrubs. Repair finds them all.
+    @Test(.whenOptimised) func repairHealsDamageDuringWrites() {
         var branches: [RareBranch: Int] = [:]
         for seed in GroupSimulationTests.seeds.prefix(60) {
             let cluster = PGCluster(seed: seed &+ 9000, osds: 3)
@@ -106,13 +106,13 @@ extension PGCluster {
         }
     }
 
-    /// The same among crashes, lost sessions and moves.
-    @Test(.whenOptimised) func repairHealsWhatGoesBadAmongFaults() {
+    /// The same with crashes, session resets and placement changes.
+    @Test(.whenOptimised) func repairHealsDamageDuringFaults() {
         var branches: [RareBranch: Int] = [:]
         for seed in GroupSimulationTests.seeds.prefix(60) {
             let cluster = PGCluster(seed: seed &+ 7000, osds: seed % 2 == 0 ? 3 : 5)
             cluster.writesMetadata = true
-            cluster.hasStorms = false
+            cluster.hasMultipleCrashes = false
             for step in 0..<8000 {
                 cluster.step(faults: step % 6 == 0)
                 if step % 300 == 199 { cluster.rotSomething([.data, .omap, .info, .extra]) }

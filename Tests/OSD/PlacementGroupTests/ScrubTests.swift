@@ -6,7 +6,7 @@ import Testing
 import Wire
 
 extension Script {
-    /// Sends a command to the group's primary and lets everything happen; its output.
+    /// Sends a command to the primary, drains the cluster and returns the output.
     @discardableResult
     func administer(_ command: PGCommand) -> Bytes {
         let number = send(request([.administer(command)]))
@@ -14,7 +14,7 @@ extension Script {
         return answers[number]?.outputs.first ?? .empty
     }
 
-    /// Lets time pass, so that the groups look at their schedules.
+    /// Advances the clock, so that the PGs check their schedules.
     func tick(seconds: UInt64 = 1) {
         cluster.now += seconds * 1000
         for host in cluster.hosts where host.isRunning && host.isServing { for group in host.groups { group.tick() } }
@@ -46,7 +46,7 @@ extension Script {
         drain()
     }
 
-    /// Everything that members have of the group's objects.
+    /// The PG's objects on one member.
     func content(_ osd: Int32) -> [ObjectID: MemoryStore.Object] {
         host(osd).store.durable.objects.filter { cluster.pool.group(ofHash: $0.key.hash) == group }
     }
@@ -58,9 +58,9 @@ extension Script {
 }
 
 @Suite struct ScrubTests {
-    // MARK: Finding
+    // MARK: Detection
 
-    @Test func aScrubOfAWholeGroupFindsNothing() {
+    @Test func scrubOfIntactPGFindsNothing() {
         let script = Script()
         script.fill()
         script.administer(.scrub)
@@ -74,7 +74,7 @@ extension Script {
     @Test(arguments: [
         (MemoryStore.Rot.omap, ["omap_digest_mismatch_info"]), (.attribute, ["attr_digest_mismatch_info"]),
         (.info, ["info_corrupted"]), (.missing, ["missing"]),
-    ]) func aShallowScrubFindsBadMetadata(_ rot: MemoryStore.Rot, _ expected: [String]) {
+    ]) func shallowScrubFindsBadMetadata(_ rot: MemoryStore.Rot, _ expected: [String]) {
         for osd: Int32 in [0, 2] {
             let script = Script()
             script.fill()
@@ -89,7 +89,7 @@ extension Script {
         }
     }
 
-    @Test func onlyADeepScrubFindsBadDataAndAShallowOneKeepsIt() {
+    @Test func onlyDeepScrubFindsBadDataAndShallowScrubKeepsFinding() {
         let script = Script()
         script.fill()
         script.host(1).store.rot(script.objects[1], .data)
@@ -101,14 +101,14 @@ extension Script {
         #expect(found.first.map { script.errors(of: 1, in: $0) } == ["read_error"])
         script.administer(.scrub)
         #expect(script.inconsistent == found, "a shallow scrub says nothing of data")
-        // Written anew it is good again, and the next scrub says so.
+        // Rewriting heals the object, and the next scrub confirms it.
         script.write("new", on: script.objects[1])
         script.drain()
         script.administer(.scrub)
         #expect(script.inconsistent.isEmpty && script.read(1, script.objects[1]) == "new")
     }
 
-    @Test func anObjectThatWasRemovedAndIsStillThereIsFound() {
+    @Test func leftoverOfRemovedObjectIsFound() {
         let script = Script()
         script.fill()
         let object = script.objects[3]
@@ -121,7 +121,7 @@ extension Script {
         #expect(script.inconsistent.isEmpty && script.read(1, object) == nil && script.isClean)
     }
 
-    @Test func theListSurvivesRestartsAndANewPrimary() {
+    @Test func findingsSurviveRestartsAndNewPrimary() {
         let script = Script()
         script.fill()
         script.host(2).store.rot(script.objects[0], .missing)
@@ -137,9 +137,9 @@ extension Script {
         #expect(script.placement.primary == OSDID(1) && script.inconsistent == found)
     }
 
-    // MARK: Beside clients
+    // MARK: Concurrent clients
 
-    @Test func aWriteToTheWindowWaitsAndOthersDoNot() {
+    @Test func onlyWritesToScrubWindowWait() {
         let script = Script()
         script.fill()
         let (first, last) = (script.objects.min()!, script.objects.max()!)
@@ -162,8 +162,8 @@ extension Script {
         script.expectEqual()
     }
 
-    /// An object and its clones may be much more than is read at a time: a write waits for a part of them only.
-    @Test func aWriteDoesNotWaitUntilAllClonesAreRead() {
+    /// An object and its clones may be much larger than one scrub read. A write waits for only some of them.
+    @Test func writeDoesNotWaitForAllClonesToBeRead() {
         let setup = SnapshotGroupTests.Setup(), script = setup.script
         for _ in 0..<5 {
             #expect(setup.run([.write(offset: 3 << 20, data: Bytes("x"))])?.outcome == .done(errno: 0))
@@ -184,7 +184,7 @@ extension Script {
         #expect(script.cluster.branches[.scrubbedClean] == 1 && script.inconsistent.isEmpty, script.summary)
     }
 
-    @Test func whatWaitedForAWindowGoesOnInTheNextInterval() {
+    @Test func writeBlockedByScrubProceedsInNextInterval() {
         let script = Script(osds: 4)
         script.fill()
         let first = script.objects.min()!
@@ -197,7 +197,7 @@ extension Script {
         #expect(script.answers[write] == nil)
         script.kill(2)
         script.drain()
-        // The interval's requests are gone; the client sends again, as it does for every new interval.
+        // The old interval's requests are dropped. The client resends, as it does in every new interval.
         script.send(script.request([.writeFull(data: Bytes("inside"))], on: first, number: write))
         script.held = []
         script.drain()
@@ -210,7 +210,7 @@ extension Script {
         #expect(script.cluster.branches[.scrubbedClean, default: 0] > 0)
     }
 
-    @Test func aLostSessionDuringAScrubIsMadeUpFor() {
+    @Test func scrubSurvivesSessionReset() {
         let script = Script()
         script.fill()
         for step in 0..<8 {
@@ -228,8 +228,8 @@ extension Script {
         #expect(script.cluster.branches[.scrubbedClean, default: 0] >= 8)
     }
 
-    /// Otherwise nothing would be compared until the date that the clock has shown.
-    @Test func aScrubOfATimeToComeIsDueAgain() {
+    /// Otherwise no scrub would run until the date that the wrong clock showed.
+    @Test func scrubStampedInFutureIsDueAgain() {
         let script = Script()
         script.fill()
         script.cluster.clockError = 10 * 365 * 24 * 3600

@@ -6,13 +6,13 @@ import Protocol
 import Testing
 import Wire
 
-/// An object and its clones as a store would have them: only what `SnapSet` decides is done to whole contents.
+/// A model of an object and its clones. It applies the decisions of `SnapSet` to whole contents.
 private struct Versions {
     var set = SnapSet()
     var head: [UInt8]?
     var contents: [SnapID: [UInt8]] = [:]
     var records: [SnapID: CloneRecord] = [:]
-    /// Snapshots to clones, as the index of a group has them.
+    /// Snapshots to clones, as the index of a PG has them.
     var index: [SnapID: Set<SnapID>] = [:]
     var removed = SnapIntervals()
 
@@ -49,7 +49,7 @@ private struct Versions {
         prepare(context)
         _ = set.changed(from: 0)
         head = nil
-        // Nothing is left to hang versions on.
+        // Without clones, no snap set is stored.
         if set.clones.isEmpty { set = SnapSet() }
     }
 
@@ -96,7 +96,7 @@ private struct Versions {
         return false
     }
 
-    /// Every block that is said to be the same is the same.
+    /// Checks that every block in a recorded overlap is really identical.
     func checkOverlaps(_ seed: UInt64) {
         var versions = set.clones.map { (contents[$0]!, records[$0]!.overlap) }
         if let head { versions.append((head, set.overlap)) } else { #expect(set.overlap.isEmpty) }
@@ -122,8 +122,8 @@ private struct Versions {
         SnapContext(sequence: sequence, snaps: live.sorted(by: >))!
     }
 
-    /// Against copies of everything: what every living snapshot reads is what was there when it was made.
-    @Test(.whenOptimised) func snapshotsReadWhatWasThere() {
+    /// Compares with full copies: every live snapshot reads the content from the time of its creation.
+    @Test(.whenOptimised) func snapshotsReadTheirOriginalContent() {
         for seed in Self.seeds {
             var random = SeededGenerator(seed: seed)
             var object = Versions()
@@ -140,7 +140,7 @@ private struct Versions {
                     guard let gone = model.keys.sorted().randomElement(using: &random) else { break }
                     model.removeValue(forKey: gone)
                     object.removed.insert(gone)
-                    // The writer may not have heard.
+                    // The writer may not know of the removal.
                     if Bool.random(using: &random) { known = context(Array(model.keys), sequence) }
                 case 6..<13:
                     let count = Int.random(in: 1...9000, using: &random)
@@ -166,7 +166,7 @@ private struct Versions {
         }
     }
 
-    @Test func aWriterWithAnOldContextMakesNoClone() {
+    @Test func writerWithOldContextMakesNoClone() {
         var set = SnapSet()
         let five = SnapContext(sequence: SnapID(5), snaps: [SnapID(5)])!
         let three = SnapContext(sequence: SnapID(3), snaps: [SnapID(3)])!
@@ -177,7 +177,7 @@ private struct Versions {
         #expect(set.sequence == SnapID(5) && set.clones == [SnapID(5)])
     }
 
-    @Test func noCloneIsMadeForASnapshotThatIsNoMore() {
+    @Test func noCloneIsMadeForRemovedSnapshot() {
         var set = SnapSet()
         let context = SnapContext(sequence: SnapID(5), snaps: [SnapID(5), SnapID(2)])!
         let made = set.prepareWrite(context, exists: true, size: 10, isRemoved: { _ in true })
@@ -194,7 +194,7 @@ private struct Versions {
         #expect(try SnapSet(decoding: set.encoded) == set)
         #expect(try CloneRecord(decoding: clone.record.encoded) == clone.record)
         #expect(set.overlap.ranges(upTo: 70000) == [0..<4096, 8192..<70000])
-        // Whatever bytes there are, nothing crashes.
+        // Decoding corrupt bytes must not crash.
         var random = SeededGenerator(seed: 3)
         for _ in 0..<2000 {
             var bytes = set.encoded.array

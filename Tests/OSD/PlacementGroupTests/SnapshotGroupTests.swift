@@ -7,10 +7,9 @@ import Storage
 import Testing
 import Wire
 
-/// Snapshots in a group: what a write under a context does to head and clones on every member, what reads give, and how
-/// removed snapshots are trimmed.
+/// Snapshots in a PG: the effect of writes on the head and clones of every member, reads, and trimming.
 @Suite struct SnapshotGroupTests {
-    /// What does not fit together of what a host has of a group.
+    /// The inconsistencies in a host's copy of a PG.
     static func problems(in host: TestHost, _ group: PGID, trimmed: SnapIntervals) -> [String] {
         let objects = host.store.durable.objects.filter { host.cluster.pool.group(ofHash: $0.key.hash) == group }
         return VersionCheck.problems(
@@ -18,7 +17,7 @@ import Wire
             keys: (host.store.durable.groups[group] ?? [:]).map { KeyValue($0.key, $0.value) }, trimmed: trimmed)
     }
 
-    /// A group with a pool's snapshots, in a test's hands.
+    /// A scripted PG together with its pool's snapshots.
     final class Setup {
         let script: Script
         var books = PoolSnapshots()
@@ -41,7 +40,7 @@ import Wire
             publish()
         }
 
-        /// Removes so many new snapshots, none of them beside another; nobody hears of it yet.
+        /// Creates and removes `count` snapshots with non-adjacent ids, without publishing the change.
         func removeApart(_ count: Int) {
             for _ in 0..<count {
                 if let snap = books.create() { _ = books.remove(snap) }
@@ -82,7 +81,7 @@ import Wire
             return reply?.outputs.first.map { String($0) }
         }
 
-        /// What the group says of all versions of the first object.
+        /// The result of `listSnaps` for the first object.
         func listSnaps() throws -> ObjectSnapshots {
             var reader = ByteReader(try #require(run([.listSnaps])?.outputs.first))
             return try ObjectSnapshots(from: &reader)
@@ -94,7 +93,7 @@ import Wire
                 .sorted()
         }
 
-        /// Keys of the index of snapshots.
+        /// The number of keys in the snapshot index.
         func index(_ osd: Int32 = 0) -> Int {
             (script.host(osd).store.durable.groups[script.group] ?? [:]).keys.count {
                 $0 >= Bytes("s") && $0 < Bytes("t")
@@ -110,7 +109,7 @@ import Wire
         }
     }
 
-    @Test func theFirstWriteAfterASnapshotKeepsTheObject() {
+    @Test func firstWriteAfterSnapshotClonesObject() {
         let setup = Setup()
         setup.write("one")
         let snap = setup.makeSnapshot()
@@ -123,8 +122,8 @@ import Wire
         setup.checkMembersAgree()
     }
 
-    /// A snapshot may be removed while a read of it waits for its turn: the write before it keeps nothing for the snapshot then.
-    @Test func aReadThatWaitedLearnsThatItsSnapshotIsNoMore() {
+    /// A snapshot may be removed while a read of it is queued. The write ahead of the read then makes no clone for it.
+    @Test func queuedReadFailsIfItsSnapshotWasRemoved() {
         let setup = Setup(), script = setup.script
         setup.write("one")
         let snap = setup.makeSnapshot()
@@ -144,18 +143,18 @@ import Wire
         #expect(script.answers[number]?.outcome == .done(errno: 116))
     }
 
-    @Test func aWriteWithoutContextIsLoggedAndStoredAsEver() {
+    @Test func writeWithoutContextStoresNoSnapSet() {
         let setup = Setup()
         setup.write("one", SnapContext.none)
         #expect(setup.script.host(0).store.durable.objects[setup.script.objects[0]]?.attributes.keys.sorted() == ["_"])
         _ = setup.makeSnapshot()
-        // A writer that does not know of the snapshot changes what it sees.
+        // A writer that does not know of the snapshot changes the snapshot's content.
         setup.write("two", SnapContext.none)
         #expect(setup.versions() == [.head])
         #expect(setup.read(at: setup.live[0]) == "two")
     }
 
-    @Test func removedObjectsStandForTheirClones() {
+    @Test func removedObjectWithClonesLeavesWhiteout() {
         let setup = Setup()
         setup.write("one")
         let snap = setup.makeSnapshot()
@@ -171,7 +170,7 @@ import Wire
             return Int((try? reader.readU32()) ?? 99)
         }
         #expect(names(.head) == 0 && names(snap) == 1)
-        // It comes back, and did not exist in between.
+        // The object is recreated. It does not exist in the snapshot taken in between.
         let second = setup.makeSnapshot()
         #expect(
             setup.run([.create(exclusive: true), .write(offset: 0, data: Bytes("new"))])?.outcome == .done(errno: 0))
@@ -180,8 +179,8 @@ import Wire
         setup.checkMembersAgree()
     }
 
-    /// A pool's quota is about what it stores: an object that changes a little after a snapshot is not stored twice.
-    @Test func whatVersionsShareCountsOnce() {
+    /// A pool's quota counts stored bytes. An object that changes a little after a snapshot is not stored twice.
+    @Test func sharedBytesCountOnce() {
         let setup = Setup()
         let (size, block) = (UInt64(1 << 20), SnapLimits.overlapBlock)
         var counts: PGStatistics.Counts { setup.script.primary.statistics.counts }
@@ -205,7 +204,7 @@ import Wire
         #expect(counts.bytes == block)
     }
 
-    @Test func trimmingTakesAwayWhatNoSnapshotNeeds() {
+    @Test func trimmingRemovesUnneededClones() {
         let setup = Setup()
         var snaps: [SnapID] = []
         for text in ["one", "two", "three"] {
@@ -216,7 +215,7 @@ import Wire
         setup.write("four")
         #expect(setup.versions() == [snaps[0], snaps[1], snaps[3], .head])
         #expect(setup.index() == 4)
-        // The newest clone stands for two snapshots.
+        // The newest clone serves two snapshots.
         setup.remove(snaps[3])
         #expect(setup.versions().count == 4 && setup.index() == 3 && setup.read(at: snaps[2]) == "three")
         setup.remove(snaps[1])
@@ -230,8 +229,8 @@ import Wire
         setup.checkMembersAgree()
     }
 
-    /// A record of what was trimmed that is lost makes the group look again, and no more.
-    @Test func aLostRecordTrimsAgain() {
+    /// If the record of trimmed snapshots is lost, the PG merely checks them again.
+    @Test func lostRecordCausesAnotherTrim() {
         let setup = Setup()
         setup.write("one")
         let snap = setup.makeSnapshot()
@@ -248,16 +247,16 @@ import Wire
         #expect(setup.read() == "two" && setup.versions() == [.head])
     }
 
-    /// They pile up while a group is not clean, and while it goes through them its OSD answers nobody.
+    /// Removed snapshots pile up while a PG is not clean, and its OSD serves nothing while the PG processes them.
     @Test func manyRemovedSnapshotsAreNotedInFewSteps() {
         let setup = Setup(), script = setup.script
-        /// Tells the primary what was removed, and gives the number of transactions that follow at once.
+        /// Publishes the removals to the primary, and returns the number of transactions that it starts at once.
         func publish() -> Int {
             script.cluster.newEpoch { $0.snapshots = setup.books }
             script.host(0).advance()
             return script.host(0).store.pending.count { $0.slot == script.primary.slot }
         }
-        // A run goes at once, however long it is.
+        // A range of ids takes one step, however long it is.
         for _ in 0..<30_000 {
             if let snap = setup.books.create() { _ = setup.books.remove(snap) }
         }
@@ -270,7 +269,7 @@ import Wire
         #expect(ofMany == 1 && script.primary.statistics.trimmed.runs.count == SnapLimits.runsPassed)
         for _ in 0..<20 where !script.isClean { script.drain() }
         #expect(script.isClean, script.summary)
-        // The next run of the OSD knows all of them, before it has looked again.
+        // After a restart, the OSD knows all of them before it checks again.
         script.kill(0)
         script.drain()
         script.start(0)
@@ -278,8 +277,8 @@ import Wire
         #expect(script.member(0).statistics.trimmed.runs.count == MonitorLimits.trimmedRuns)
     }
 
-    /// They are said until the slowest group is done: all of them, for all groups, could be more than a message holds.
-    @Test func theMonitorIsToldOfTheOldestTrimmedSnapshotsFirst() {
+    /// PGs report them until the slowest PG is done. The full lists of all PGs might not fit into a message.
+    @Test func oldestTrimmedSnapshotsAreReportedFirst() {
         let setup = Setup()
         let count = MonitorLimits.trimmedRuns + 10
         setup.removeApart(count)
@@ -288,17 +287,17 @@ import Wire
         let said = setup.script.primary.statistics
         #expect(said.state == .activeClean, setup.script.summary)
         #expect(said.trimmed == SnapIntervals((0..<MonitorLimits.trimmedRuns).map { SnapID(UInt64(2 * $0 + 1)) }))
-        // Of more groups than an OSD ever leads.
+        // The size for more PGs than an OSD is ever primary for.
         let size = 10_000 * Bytes.encoding { said.encode(into: &$0) }.count
         #expect(size < MessageLimits.payload)
-        // All groups have said so.
+        // All PGs have reported them.
         setup.books.trimmed(said.trimmed)
         setup.publish()
         let rest = setup.script.primary.statistics.trimmed
         #expect(rest == setup.books.trimming && rest.count == 10)
     }
 
-    @Test func rollbackBringsBackWhatWas() {
+    @Test func rollbackRestoresSnapshotContent() {
         let setup = Setup()
         setup.write("one")
         let first = setup.makeSnapshot()
@@ -310,7 +309,7 @@ import Wire
         #expect(setup.read(at: first) == "one")
         #expect(setup.run([.rollback(to: second)])?.outcome == .done(errno: 0))
         #expect(setup.read() == "two")
-        // To before the object was.
+        // Roll back to a snapshot in which the object did not exist.
         let empty = setup.run([.rollback(to: first)], on: setup.script.objects[1])
         #expect(empty?.outcome == .done(errno: 0))
         #expect(setup.run([.rollback(to: first), .stat])?.outcome == .done(errno: 22))
@@ -318,7 +317,7 @@ import Wire
     }
 
     /// A clone of a large omap would not fit into a record: the write is refused, and its resend as well.
-    @Test func whatDoesNotFitARecordIsNotCloned() {
+    @Test func omapTooLargeForRecordIsNotCloned() {
         let setup = Setup()
         let value = Bytes(repeating: 7, count: 60_000)
         for part in 0..<SnapLimits.clonedOmap / 3_000_000 {
@@ -334,14 +333,14 @@ import Wire
         #expect(setup.run([.writeFull(data: Bytes("larger"))])?.outcome == .done(errno: 27))
         #expect(setup.run([.rollback(to: snap)])?.outcome == .done(errno: 27))
         #expect(setup.read() == "as large as may be" && setup.versions() == [snap, .head])
-        // What has been made smaller is kept again.
+        // Once the omap is smaller, the object can be cloned again.
         #expect(setup.run([.clearOmap], SnapContext.none)?.outcome == .done(errno: 0))
         setup.write("small")
         #expect(setup.versions().count == 3)
         setup.checkMembersAgree()
     }
 
-    @Test func listSnapsNamesVersionsAndWhereTheyAreTheSame() throws {
+    @Test func listSnapsReportsVersionsAndOverlaps() throws {
         let setup = Setup()
         #expect(setup.run([.write(offset: 0, data: Bytes(repeating: 1, count: 20000))])?.outcome == .done(errno: 0))
         let snap = setup.makeSnapshot()
@@ -350,9 +349,9 @@ import Wire
         #expect(try setup.listSnaps() == ObjectSnapshots(sequence: snap, clones: [clone], headSize: 20000))
     }
 
-    /// The blocks of an object were 1 and 1 at the first snapshot that is left, 2 and 3 at the second, and are 2 and 4 now. They
-    /// were 2 and 1 at one between those, which was trimmed while osd.0 was away. It leads the group again, and nothing is
-    /// brought back to it but what clients wait for: what it has of the second clone is older than the trimming.
+    /// An object's two blocks are 1 and 1 in the first remaining snapshot, 2 and 3 in the second, and 2 and 4 now. They
+    /// were 2 and 1 in a snapshot in between, which was trimmed while osd.0 was down. osd.0 is primary again, and
+    /// recovers only what clients wait for. Its copy of the second clone predates the trimming.
     private static func withClonesFromBeforeATrimming() -> (setup: Setup, first: SnapID, second: SnapID) {
         let setup = Setup(osds: 4), script = setup.script
         func write(_ value: UInt8, toBlock block: UInt64) {
@@ -380,15 +379,15 @@ import Wire
         return (setup, first, second)
     }
 
-    @Test func listSnapsWaitsForClonesThatAreNotBroughtBackYet() throws {
+    @Test func listSnapsWaitsForMissingClones() throws {
         let (setup, first, second) = Self.withClonesFromBeforeATrimming()
         let versions = try setup.listSnaps()
         #expect(versions.clones.map(\.id) == [first, second] && versions.clones.map(\.snaps) == [[first], [second]])
         #expect(versions.clones.map(\.overlap) == [[], [0..<4096]])
     }
 
-    /// What the object becomes has nothing in common with the second clone, whatever the old copy of that says.
-    @Test func aRollbackBelievesNoCloneThatIsNotBroughtBackYet() throws {
+    /// The rolled-back object shares nothing with the second clone, whatever the stale copy of that clone records.
+    @Test func rollbackIgnoresOverlapOfMissingClone() throws {
         let (setup, first, second) = Self.withClonesFromBeforeATrimming(), script = setup.script
         #expect(setup.run([.rollback(to: first)])?.outcome == .done(errno: 0))
         #expect(script.primary.missing[script.objects[0].at(second)] != nil, script.summary)
@@ -399,8 +398,8 @@ import Wire
         setup.checkMembersAgree()
     }
 
-    /// A member that was away gets clones by its log, and by comparing objects.
-    @Test func clonesAreBroughtBack() {
+    /// A member that was down gets clones by log-based recovery and by backfill.
+    @Test func clonesAreRecovered() {
         for wasAwayForLong in [false, true] {
             let setup = Setup()
             setup.write("one")
@@ -424,9 +423,9 @@ import Wire
         }
     }
 
-    /// A rollback asks which objects a snapshot has. One that was removed since is among them, also while its head is
-    /// here and its clone is not.
-    @Test func anObjectWhoseCloneIsNotBroughtBackYetIsListedAtItsSnapshot() throws {
+    /// A rollback lists the objects of a snapshot. The list includes an object that was removed since, even if the
+    /// primary has its head but not yet its clone.
+    @Test func objectWithMissingCloneIsListedAtItsSnapshot() throws {
         let setup = Setup(), script = setup.script
         setup.write("one")
         let snap = setup.makeSnapshot()
@@ -434,7 +433,7 @@ import Wire
         script.drain()
         #expect(setup.run([.remove])?.outcome == .done(errno: 0))
         script.start(0)
-        // Nothing is brought back but what a client waits for.
+        // Only objects that a client waits for are recovered.
         script.host(0).recoveries = 3
         script.drain()
         #expect(setup.read() == nil)
@@ -449,14 +448,14 @@ import Wire
         #expect(script.isClean && setup.read(at: snap) == "one", script.summary)
     }
 
-    /// osd.3 lacks the object, so it hears of a write to it, and of the clone that this makes, when osd.1 has both on disk.
-    /// It is not sent the clone before: with the primary that may be gone, and would be missed for ever.
-    @Test(arguments: [false, true]) func aMemberLacksNoCloneThatItsLogDoesNotName(losesPrimary: Bool) {
+    /// osd.3 lacks the object, so it gets the entries for a write and its clone only when osd.1 has committed both. The
+    /// clone is not pushed earlier: it could be lost with the primary, and would then stay missing for ever.
+    @Test(arguments: [false, true]) func memberLacksNoCloneAbsentFromItsLog(losesPrimary: Bool) {
         let setup = Setup(osds: 5), script = setup.script
         script.cluster.sendsParts = true
         setup.write("sent in several parts")
         let snap = setup.makeSnapshot(), clone = script.objects[0].at(snap)
-        // Nothing is brought back before the write.
+        // Nothing is recovered before the write.
         script.host(0).recoveries = 3
         script.place([0, 1, 3])
         script.drain()
@@ -477,7 +476,7 @@ import Wire
         script.held = []
         script.drain()
         #expect(script.isClean, script.summary)
-        // Its client has had no answer from the first.
+        // The client got no reply from the first primary.
         if losesPrimary { script.send(write) }
         script.drain()
         #expect(script.answers[write.id.number]?.outcome == .done(errno: 0))
@@ -486,7 +485,7 @@ import Wire
     }
 
     /// A clone that only a dead primary made is undone with the write that made it.
-    @Test func aDivergentCloneIsUndone() {
+    @Test func divergentCloneIsUndone() {
         let setup = Setup()
         setup.write("one")
         let snap = setup.makeSnapshot()
@@ -514,7 +513,7 @@ import Wire
         return Array(1...40)
     }
 
-    @Test(.whenOptimised) func snapshotsStayWhatTheyAreThroughCrashesAndMaps() {
+    @Test(.whenOptimised) func snapshotsSurviveCrashesAndMapChanges() {
         var branches: [RareBranch: Int] = [:]
         var (reads, rollbacks) = (0, 0)
         for seed in Self.seeds {
@@ -528,7 +527,7 @@ import Wire
             cluster.heal()
             cluster.checkEnd(seed: seed)
             checkVersions(cluster, seed)
-            // Without snapshots nothing is left of them.
+            // Removing all snapshots must leave no clones or whiteouts.
             for snap in history.snapshots.keys.sorted() {
                 history.snapshots[snap] = nil
                 _ = history.books.remove(snap)

@@ -5,8 +5,8 @@ import Storage
 import Testing
 import Wire
 
-/// What clients do with snapshots of all objects at once, and what every object must be then, now and at every snapshot that
-/// lives. An object is written to by one request at a time, so a request under way when a snapshot is made is in it.
+/// A workload with snapshots of all objects, and the expected content of each object now and in every live snapshot. An
+/// object has one request at a time, so a snapshot includes the requests in flight when it is made.
 final class SnapshotHistory {
     enum Action {
         case write(UInt64)
@@ -15,12 +15,12 @@ final class SnapshotHistory {
         case read(SnapID)
     }
 
-    /// What an object is; nil for not there.
+    /// An object's content; nil if it does not exist.
     typealias Value = UInt64?
 
     let seed: UInt64
     var head: [ObjectID: UInt64] = [:]
-    /// By living snapshot.
+    /// The contents in each live snapshot.
     var snapshots: [SnapID: [ObjectID: UInt64]] = [:]
     var books = PoolSnapshots()
     private var actions: [UInt64: (object: ObjectID, action: Action)] = [:]

@@ -8,7 +8,7 @@ import Wire
 @Suite struct SpanTests {
     private let block = Bytes(repeating: 1, count: 4096)
 
-    /// A group with an object of four blocks, whose writes do not end while osd.2 is slow.
+    /// A PG with an object of four blocks. Writes do not complete while osd.2 is slow.
     private func script() -> Script {
         let script = Script()
         script.send(script.request([.write(offset: 0, data: Bytes(repeating: 0, count: 16384))]))
@@ -21,7 +21,7 @@ import Wire
         script.send(script.request([.read(offset: offset, length: 4096)]))
     }
 
-    @Test func aReadWaitsOnlyForTheWritesThatItOverlaps() {
+    @Test func readWaitsOnlyForOverlappingWrites() {
         let script = script()
         script.send(script.request([.write(offset: 4096, data: block)]))
         let reads = [4096, 0, 8192, 8191].map { read($0, script) }
@@ -32,7 +32,7 @@ import Wire
         #expect(script.answers[reads[0]]?.outputs == [block])
     }
 
-    @Test func aReadBeyondTheEndWaitsForAWriteThatExtendsTheObject() {
+    @Test func readBeyondEndWaitsForExtendingWrite() {
         let script = script()
         script.send(script.request([.write(offset: 40960, data: block)]))
         let reads = [12288, 16384].map { read($0, script) }
@@ -40,7 +40,7 @@ import Wire
         #expect(reads.map { script.answers[$0] != nil } == [true, false])
     }
 
-    @Test func aReadDoesNotSeeALaterWriteThatExtendsTheObject() {
+    @Test func readDoesNotSeeLaterExtendingWrite() {
         let script = script()
         script.holdsReads = true
         let read = read(16384, script)
@@ -50,7 +50,7 @@ import Wire
         #expect(script.answers[read]?.outputs == [.empty])
     }
 
-    @Test func aReadWaitsForAWriteThatCreatesTheObject() {
+    @Test func readWaitsForCreatingWrite() {
         let script = script()
         script.send(script.request([.write(offset: 8192, data: block)], on: script.objects[1]))
         let read = script.send(script.request([.read(offset: 0, length: 1)], on: script.objects[1]))
@@ -58,7 +58,7 @@ import Wire
         #expect(script.answers[read] == nil)
     }
 
-    @Test func nothingPassesARequestForTheWholeObject() {
+    @Test func wholeObjectRequestIsNotOvertaken() {
         let script = script()
         script.send(script.request([.write(offset: 4096, data: block)]))
         script.send(script.request([.stat]))
@@ -79,7 +79,7 @@ import Wire
         #expect(try #require(script.answers[writes[0]]).version < #require(script.answers[writes[1]]).version)
     }
 
-    @Test func aRequestThatLoadsHoldsUpOnlyItsObject() {
+    @Test func loadingRequestBlocksOnlyItsObject() {
         let script = Script()
         let first = script.objects[0]
         script.host(0).mustLoad = { if case .record(first) = $0 { true } else { false } }
@@ -92,7 +92,7 @@ import Wire
         #expect(script.read(2) == "b")
     }
 
-    @Test func aReplicaThatLoadsKeepsTheOrderOfWrites() {
+    @Test func loadingReplicaKeepsWriteOrder() {
         let script = Script()
         script.host(1).mustLoad = { _ in true }
         let first = script.write("a")

@@ -6,11 +6,11 @@ import Storage
 import Testing
 import Wire
 
-/// What is on a member's disk when a group is split.
+/// What is on a member's disk when a PG is split.
 @Suite struct SplitTests {
-    /// The part is stored first and the group is cut last: before that is on the disk, the next start splits again and comes to
-    /// the same.
-    @Test(arguments: 0...3) func aSplitThatACrashCutsShortIsDoneAgain(stored: Int) throws {
+    /// The child is stored first, and the parent is cut last. If that step is lost, the next start splits again with
+    /// the same result.
+    @Test(arguments: 0...3) func splitInterruptedByCrashIsRepeated(stored: Int) throws {
         let script = Script()
         for object in script.objects { script.write("\(object)", on: object) }
         script.drain()
@@ -43,13 +43,14 @@ import Wire
             #expect(half.log.entries.map(\.version) == before.map(\.version))
             #expect(half.info.cutAt == epoch && half.info.lastUpdate == whole.info.lastUpdate)
             #expect(host.store.durable.groups[id]?[ObjectRange.groupKey] == ObjectRange(of: id, in: pool).encoded)
-            // What is not the half's own answers nobody.
+            // Each half forgets the requests of the other half.
             let foreign = before.filter { pool.group(ofHash: $0.object.hash) != id }
             #expect(foreign.allSatisfy { half.log.outcome(of: $0.request) == nil })
         }
     }
 
-    /// The pool with four groups, one that the script's group is split into, the epoch of that, and how osd.0 loads a group anew.
+    /// Returns the pool with four PGs, a child of the script's PG, the epoch of the split, and a function that reloads
+    /// a PG on osd.0.
     private func splitting(
         _ script: Script
     ) -> (pool: Pool, other: PGID, epoch: Epoch, load: (PGID, Pool) -> PlacementGroup<TestHost>) {
@@ -64,8 +65,8 @@ import Wire
         )
     }
 
-    /// An import has brought back what the group was before, without objects that are the part's.
-    @Test func aSplitLeavesANewerPartAlone() throws {
+    /// An import has restored the parent from before the split, without the child's objects.
+    @Test func splitLeavesNewerChildAlone() throws {
         let script = Script(), host = script.host(0), whole = host.groups[0]
         script.write("old")
         script.drain()
@@ -86,15 +87,15 @@ import Wire
         #expect(load(whole.id, pool).info.lastUpdate < newest)
     }
 
-    /// Copies of earlier versions do not, and an import beside them asks for a start.
-    @Test func aCopySaysWhatItCoversAfterAStart() {
+    /// Copies from earlier releases store no range, and an import next to them asks for the OSD to be started first.
+    @Test func copyStoresItsRangeAtStart() {
         let script = Script(), host = script.host(2)
         script.write("x")
         script.drain()
         host.store.submit(
             Transaction([.removeGroupKeys(script.group, from: ObjectRange.groupKey, to: Bytes("f"))]),
             for: PGSlot(index: 0))
-        // The primary does not reach it, so nobody activates it.
+        // The primary cannot reach it, so it is not activated.
         script.held = [[0, 2]]
         script.kill(2)
         #expect(host.store.durable.groups[script.group]?[ObjectRange.groupKey] == nil)
@@ -105,7 +106,7 @@ import Wire
     }
 
     /// An index of snapshots may be larger than what one transaction holds.
-    @Test(.whenOptimised, arguments: [1, 2, 9]) func aLargeIndexOfSnapshotsGoesOverInPieces(stored: Int) {
+    @Test(.whenOptimised, arguments: [1, 2, 9]) func largeSnapshotIndexIsMovedInBatches(stored: Int) {
         let script = Script(), host = script.host(0), whole = host.groups[0]
         script.write("x")
         script.drain()

@@ -2,11 +2,11 @@ import ClusterMap
 import PlacementGroup
 import Testing
 
-/// Filling copies where an administrator has that stopped.
+/// Backfill while an administrator has disabled it.
 @Suite struct StoppedFillTests {
-    /// Others may need the turn: a group with too few copies is filled under `noRebalance`, too.
+    /// Other PGs may need the reservation: a PG with too few copies is backfilled even under `noRebalance`.
     @Test(arguments: [MapFlags.noRebalance, MapFlags.noBackfill])
-    func aCopyThatMayNotBeFilledTakesNoTurn(flags: MapFlags) {
+    func disabledBackfillTakesNoReservation(flags: MapFlags) {
         let script = Script(osds: 4)
         for object in script.objects { script.write("old", on: object) }
         script.fillLog()
@@ -16,7 +16,7 @@ import Testing
         #expect(!script.isClean && script.objects.allSatisfy { script.read(3, $0) == nil }, script.summary)
         #expect(!script.host(0).turns.contains { $0.kind == .filling }, script.summary)
         for osd: Int32 in 0..<4 { script.host(osd).flags = [] }
-        script.primary.recoveryMayGoOn()
+        script.primary.recoveryMayResume()
         script.drain()
         #expect(script.isClean && script.objects.allSatisfy { script.read(3, $0) != nil }, script.summary)
     }

@@ -7,14 +7,14 @@ import Testing
 import Wire
 
 extension Script {
-    /// The disks of OSDs that are away are gone for good.
+    /// Declares these OSDs, which are down, lost.
     func lose(_ osds: [Int32]) {
         strike(osds)
         cluster.newEpoch { _ in }
         drain()
     }
 
-    /// Says so to those who run, who have forgotten it when they went through the maps again.
+    /// Marks these OSDs lost on every running OSD. An OSD forgets the mark when it replays the maps.
     func strike(_ osds: [Int32]) {
         for host in cluster.hosts where host.isRunning { for osd in osds { host.groups[0].forgetWitness(OSDID(osd)) } }
     }
@@ -28,12 +28,12 @@ extension Script {
     }
 }
 
-/// Objects that nobody has any more, and what an administrator makes of them.
+/// Unfound objects, and the administrator's commands for them.
 @Suite struct UnfoundTests {
     typealias Setup = SnapshotGroupTests.Setup
 
-    /// A group of osd.2, 3 and 4. `changes` were made while osd.2 was away, which knows of them by its log; osd.0 and osd.1, which
-    /// had them, are away now. Of the versions that were made osd.2 was sent those in `sent`.
+    /// A PG on osd.2, 3 and 4. `changes` ran while osd.2 was down, and osd.2 has their log entries. osd.0 and osd.1 had
+    /// the data, and are down now. Of the new versions, only those in `sent` were pushed to osd.2.
     private static func withLosses(
         members: [Int32] = [2, 3, 4], sent: [SnapID] = [], before: (Setup) -> Void, changes: (Setup) -> Void
     ) -> Setup {
@@ -61,14 +61,14 @@ extension Script {
         return setup
     }
 
-    /// The same with the first object written before and after, and the others gone for good.
+    /// Like `withLosses`, with the first object written before and after, and with osd.0 and osd.1 lost.
     private static func withLostWrite(members: [Int32] = [2, 3, 4]) -> Script {
         let setup = withLosses(members: members, before: { $0.write("old") }, changes: { $0.write("new") })
         setup.script.lose([0, 1])
         return setup.script
     }
 
-    /// osd.2 leads the group and has the older version; the other two cannot read the newer one.
+    /// osd.2 is primary and has the older version. The other two cannot read the newer one.
     private static func withUnreadableWrite() -> Setup {
         let setup = Setup(), script = setup.script
         setup.write("old")
@@ -82,8 +82,8 @@ extension Script {
         return setup
     }
 
-    /// Every member has the same, all of it fits together, and nothing is wrong with it.
-    private func expectWhole(_ script: Script, on osds: [Int32] = [2, 3, 4]) {
+    /// Checks that all copies are equal, consistent and undamaged.
+    private func expectConsistent(_ script: Script, on osds: [Int32] = [2, 3, 4]) {
         #expect(script.isClean && script.unfound.isEmpty, script.summary)
         script.expectEqual(osds)
         for osd in osds {
@@ -94,9 +94,9 @@ extension Script {
         #expect(script.inconsistent.isEmpty, "\(script.inconsistent)")
     }
 
-    // MARK: What becomes of objects
+    // MARK: Reverting and deleting
 
-    @Test(arguments: [UnfoundDecision.revert, .delete]) func clientsThatWaitedGoOn(decision: UnfoundDecision) {
+    @Test(arguments: [UnfoundDecision.revert, .delete]) func waitingClientsResume(decision: UnfoundDecision) {
         let script = Self.withLostWrite()
         let object = script.objects[0]
         let read = script.send(script.request([.read(offset: 0, length: 8)]))
@@ -113,32 +113,32 @@ extension Script {
         #expect(script.answers[read]?.outputs.first == (isReverted ? Bytes("old") : nil))
         #expect(script.answers[write]?.outcome == .done(errno: 0))
         #expect(script.answers[later]?.outputs.first == (isReverted ? Bytes("o!d") : Bytes([0, UInt8(ascii: "!")])))
-        expectWhole(script)
+        expectConsistent(script)
         #expect(script.giveUp(decision) == .done(UnfoundCounts()), "there is nothing left to give up")
     }
 
-    /// What was made and lost since was never there.
-    @Test func whatHasNoOlderVersionIsRemovedByRevert() {
+    /// An object that was created and then lost reverts to not existing.
+    @Test func revertRemovesObjectWithoutOlderVersion() {
         let setup = Self.withLosses(before: { _ in }, changes: { $0.write("new") })
         setup.script.lose([0, 1])
         #expect(setup.script.unfound.first?.have == .zero)
         #expect(setup.script.giveUp(.revert) == .done(.init(removed: 1)))
         #expect(setup.read() == nil)
-        expectWhole(setup.script)
+        expectConsistent(setup.script)
     }
 
-    /// The only older version is another member's: it is not thrown away for being there.
-    @Test func anOlderVersionElsewhereIsKeptUntilItIsToBeDeleted() {
+    /// Only another member has an older version. A revert must not discard it.
+    @Test func olderVersionOnOtherMemberIsKeptUntilDelete() {
         let script = Self.withLostWrite(members: [4, 2, 3])
         #expect(script.placement.primary == OSDID(4) && script.unfound.first?.keeper == OSDID(2), script.summary)
         #expect(script.giveUp(.revert) == .done(.init(kept: 1)))
         #expect(script.read(2) == "old" && script.unfound.count == 1)
         #expect(script.giveUp(.delete) == .done(.init(removed: 1)))
         #expect(script.read(2) == nil)
-        expectWhole(script)
+        expectConsistent(script)
     }
 
-    /// A copy that every member has lost a part of is no older version: it goes only when it is to be deleted.
+    /// A copy that is damaged on every member is not an older version. Only `delete` removes it.
     @Test func damagedObjectsAreDeletedOnly() {
         let script = Script()
         script.fill()
@@ -156,10 +156,10 @@ extension Script {
         #expect(script.giveUp(.revert) == .done(.init(kept: 1)))
         #expect(script.giveUp(.delete) == .done(.init(removed: 1)))
         #expect(script.inconsistent.isEmpty && script.read(0, object) == nil)
-        expectWhole(script, on: [0, 1, 2])
+        expectConsistent(script, on: [0, 1, 2])
     }
 
-    /// Members that have the version and cannot read it do not count as having it: they get what the object becomes.
+    /// Members that cannot read their copy do not count as holders. They get the object's new state.
     @Test(arguments: [UnfoundDecision.revert, .delete]) func copiesThatCannotBeReadAreReplaced(
         decision: UnfoundDecision
     ) {
@@ -169,22 +169,22 @@ extension Script {
         let isReverted = decision == .revert
         #expect(script.giveUp(decision) == .done(isReverted ? .init(reverted: 1) : .init(removed: 1)))
         #expect(setup.read() == (isReverted ? "old" : nil))
-        expectWhole(script, on: [0, 1, 2])
+        expectConsistent(script, on: [0, 1, 2])
     }
 
-    /// A disk that could not read for a moment does not say when it can again.
-    @Test func whatCanBeReadAgainIsFound() {
+    /// A disk does not report that a read error has cleared.
+    @Test func objectIsFoundWhenReadableAgain() {
         let setup = Self.withUnreadableWrite(), script = setup.script
         #expect(script.unfound.count == 1, script.summary)
         for osd: Int32 in [0, 1] { script.host(osd).store.recover(script.objects[0]) }
-        // It is looked for more and more seldom.
+        // The retries back off.
         for _ in 0..<20 { script.tick() }
         #expect(setup.read() == "new")
-        expectWhole(script, on: [0, 1, 2])
+        expectConsistent(script, on: [0, 1, 2])
     }
 
     /// The first parts of the newer version can be read, but not the last. Both the primary and another member have an older one.
-    @Test(arguments: [[2, 0, 1], [0, 2, 1]] as [[Int32]]) func anOlderVersionOutlivesATransferThatFails(order: [Int32])
+    @Test(arguments: [[2, 0, 1], [0, 2, 1]] as [[Int32]]) func olderVersionSurvivesFailedTransfer(order: [Int32])
     {
         let script = Script.withOlderCopy("older version", under: "newer version")
         script.kill(1)
@@ -199,18 +199,18 @@ extension Script {
         #expect(script.read(0) == "newer version", script.summary)
     }
 
-    /// Long after it was looked for it may be readable.
-    @Test func nothingIsGivenUpWithoutANewLook() {
+    /// The object may have become readable since the last search.
+    @Test func nothingIsGivenUpWithoutRecentSearch() {
         let setup = Self.withUnreadableWrite(), script = setup.script
         for osd: Int32 in [0, 1] { script.host(osd).store.recover(script.objects[0]) }
         script.cluster.now += PGLimits.lookBeforeGivingUp + 1000
         #expect(script.giveUp(.delete) == .done(.init(left: 1)))
         #expect(setup.read() == "new")
-        expectWhole(script, on: [0, 1, 2])
+        expectConsistent(script, on: [0, 1, 2])
     }
 
-    /// osd.3 has an older copy of an object that the other two cannot read, and is filled. What the primary
-    /// has for it after so many turns is lost with their sessions.
+    /// osd.3 is being backfilled, and has an older copy of an object that the other two cannot read. After `turns`
+    /// turns, a session reset drops the primary's messages to it.
     private static func withUnreadableBesideFilling(resetAfter turns: Int = .max) -> Script {
         let script = Script(osds: 4)
         script.fill()
@@ -238,8 +238,8 @@ extension Script {
         return script
     }
 
-    /// A member that has an older copy of what nobody can read is filled with all else, and lacks it.
-    @Test func aFillingGoesOnWithoutWhatIsGivenUp() {
+    /// A target with an older copy of an unreadable object gets all other objects, and records that one as missing.
+    @Test func backfillCompletesWithoutUnfoundObject() {
         let script = Self.withUnreadableBesideFilling()
         let object = script.objects[1]
         #expect(script.unfound.map(\.object) == [object] && script.read(3, object) != nil, script.summary)
@@ -247,20 +247,20 @@ extension Script {
         #expect(script.giveUp(.revert) == .done(.init(kept: 1)))
         #expect(script.giveUp(.delete) == .done(.init(removed: 1)))
         #expect(script.read(3, object) == nil)
-        expectWhole(script, on: [0, 1, 3])
+        expectConsistent(script, on: [0, 1, 3])
     }
 
-    /// Nothing that is lost on the way leaves it with an older copy that it takes for the newest.
-    @Test(.whenOptimised, arguments: 1...60) func aFilledMemberAlwaysKnowsWhatItLacks(resetAfter turns: Int) {
+    /// No lost message may leave the target treating its older copy as current.
+    @Test(.whenOptimised, arguments: 1...60) func backfilledMemberKnowsItsMissingObjects(resetAfter turns: Int) {
         let script = Self.withUnreadableBesideFilling(resetAfter: turns)
         let object = script.objects[1]
         #expect(script.unfound.map(\.object) == [object], script.summary)
         #expect(script.member(3).info.isComplete && script.member(3).missing[object] != nil, script.summary)
     }
 
-    /// The others are new, and the log does not reach back to where they began: they are filled without what nobody has, or the
-    /// group would never have members enough to serve.
-    @Test(arguments: [UnfoundDecision.revert, .delete]) func aLoneSurvivorFillsOthers(decision: UnfoundDecision) {
+    /// The other members are new, and the log is too short to recover them. They are backfilled without the unfound
+    /// object, or the PG would never have enough members to serve.
+    @Test(arguments: [UnfoundDecision.revert, .delete]) func loneSurvivorBackfillsOthers(decision: UnfoundDecision) {
         let setup = Self.withLosses { setup in
             setup.script.fillLog(setup.script.objects[5])
             setup.write("old")
@@ -274,12 +274,12 @@ extension Script {
         let isReverted = decision == .revert
         #expect(script.giveUp(decision) == .done(isReverted ? .init(reverted: 1) : .init(removed: 1)))
         #expect(setup.read() == (isReverted ? "old" : nil))
-        expectWhole(script)
+        expectConsistent(script)
     }
 
-    /// A copy that lacks an object is compared with one that is new: neither disk has it, or both have the same older version.
-    /// That does not make it whole, and whoever leads the group afterwards waits for those who have the object.
-    @Test(arguments: [[Int32(2), 3, 4], [3, 2, 4]], [false, true]) func whatNeitherCopyHasIsLackedByBoth(
+    /// Backfill compares a copy that lacks an object with a new copy. Neither disk has the object, or both have the
+    /// same older version. It is still missing, and any later primary waits for its holders.
+    @Test(arguments: [[Int32(2), 3, 4], [3, 2, 4]], [false, true]) func objectOnNeitherCopyIsMissingOnBoth(
         members: [Int32], isOlderThere: Bool
     ) {
         let setup = Self.withLosses(members: members) { setup in
@@ -297,11 +297,11 @@ extension Script {
         script.start(1)
         script.drain()
         #expect(script.primary.phase == .active && setup.read() == "new", script.summary)
-        expectWhole(script)
+        expectConsistent(script)
     }
 
-    /// The answer says what is on every disk; whoever asks meanwhile is to ask again.
-    @Test func theAnswerWaitsForEveryMember() {
+    /// The reply reports what is durable on every member. A concurrent command must be retried.
+    @Test func replyWaitsForEveryMember() {
         let script = Self.withLosses { _ in
         } changes: { setup in
             let first = setup.script.objects[0]
@@ -326,10 +326,10 @@ extension Script {
         script.slowDisks = []
         script.drain()
         #expect(answer(first) == .done(.init(removed: 5)))
-        expectWhole(script)
+        expectConsistent(script)
     }
 
-    // MARK: Who may still come
+    // MARK: Holders that may return
 
     @Test func nothingIsGivenUpWhileTheGroupDoesNotServe() {
         let script = Self.withLosses(before: { $0.write("old") }, changes: { $0.write("new") }).script
@@ -343,8 +343,8 @@ extension Script {
         #expect(script.read(2) == "old")
     }
 
-    /// The group serves without the one that has them, and is to wait for it all the same.
-    @Test func nothingIsGivenUpThatSomebodyMayStillHave() {
+    /// The PG serves without the OSD that has the objects, but must still wait for it.
+    @Test func nothingIsGivenUpWhileHolderMayReturn() {
         let script = Script(osds: 6)
         script.cluster.minSize = 1
         for object in script.objects { script.write("old", on: object) }
@@ -364,15 +364,15 @@ extension Script {
         #expect(script.giveUp(.revert) == .awaits([OSDID(0)]))
         #expect(script.unfound.count == script.objects.count)
         script.lose([0])
-        // One alone gives them up as well.
+        // A single member can give them up too.
         #expect(script.giveUp(.delete) == .done(.init(removed: UInt32(script.objects.count))))
         script.place([3, 4, 5])
         script.drain()
-        expectWhole(script, on: [3, 4, 5])
+        expectConsistent(script, on: [3, 4, 5])
     }
 
-    /// A copy outside the sets was asked in vain, and has gone since: what it has may be read by then.
-    @Test func aStrayThatHasGoneIsAwaited() {
+    /// A stray could not supply the object, and is now down. Its copy may be readable when it returns.
+    @Test func downStrayIsAwaited() {
         let script = Self.withLosses(before: { $0.write("old") }, changes: { $0.write("new") }).script
         script.host(1).damaged = [script.objects[0]]
         script.start(1)
@@ -385,15 +385,15 @@ extension Script {
         #expect(script.giveUp(.revert) == .awaits([OSDID(1)]))
         script.lose([1])
         #expect(script.giveUp(.revert) == .done(.init(reverted: 1)))
-        expectWhole(script)
+        expectConsistent(script)
     }
 
-    /// One that was being filled took no writes alone, and has objects all the same.
-    @Test func anOSDThatWasBeingFilledIsAwaited() {
+    /// A backfill target never accepted writes alone, but it still has objects.
+    @Test func formerBackfillTargetIsAwaited() {
         let script = Script(osds: 6)
         script.cluster.minSize = 1
         let object = script.objects.sorted()[0]
-        // The log begins later than a newcomer's, so that it is filled.
+        // Trim the log, so that a new member needs backfill.
         script.fillLog(script.objects.sorted()[5])
         script.write("old", on: object)
         script.drain()
@@ -433,8 +433,8 @@ extension Script {
         return setup
     }
 
-    /// Reverting takes the primary's copy; while another member has a newer one, that is not thrown away for it.
-    @Test func aNewerVersionOfAnotherMemberIsKept() {
+    /// A revert uses the primary's copy. It must not discard a newer copy on another member.
+    @Test func newerVersionOnOtherMemberIsKept() {
         let setup = Self.withTwoLostWrites { $0.write("one") }, script = setup.script
         script.cluster.newEpoch { _ in }
         script.drain()
@@ -444,16 +444,16 @@ extension Script {
         script.drain()
         #expect(script.read(3) == "two" && script.unfound.first?.keeper == OSDID(3), script.summary)
         #expect(script.giveUp(.revert) == .done(.init(kept: 1)))
-        // It leads the group, and has it as it is.
+        // Make that member primary, so that the revert uses its copy.
         script.place([3, 2, 4])
         script.drain()
         #expect(script.giveUp(.revert) == .done(.init(reverted: 1)))
         #expect(script.read(2) == "two")
-        expectWhole(script)
+        expectConsistent(script)
     }
 
-    /// The log has the object from its creation on, and one who is away has a version between that and the last.
-    @Test func whatOnlySomebodyAwayHasIsNotRemovedByRevert() {
+    /// The log covers the object since its creation. An OSD that is down has an intermediate version.
+    @Test func revertKeepsObjectThatOnlyDownOSDHas() {
         let setup = Self.withTwoLostWrites { _ in }
         setup.script.cluster.newEpoch { _ in }
         setup.script.drain()
@@ -461,8 +461,8 @@ extension Script {
         #expect(setup.script.giveUp(.revert) == .awaits([OSDID(3)]))
     }
 
-    /// While they are looked for again, objects are as unfound as before.
-    @Test func whatIsLookedForAgainIsUnfound() {
+    /// Objects stay unfound during a new search.
+    @Test func objectStaysUnfoundDuringNewSearch() {
         let setup = Self.withUnreadableWrite(), script = setup.script
         #expect(script.unfound.count == 1, script.summary)
         script.holdsReads = true
@@ -476,12 +476,12 @@ extension Script {
         script.holdsReads = false
         script.drain()
         #expect(script.giveUp(.delete) == .done(.init(removed: 1)))
-        expectWhole(script, on: [0, 1, 2])
+        expectConsistent(script, on: [0, 1, 2])
     }
 
     // MARK: Snapshots
 
-    /// The head is lost, and what a snapshot has of the object is there.
+    /// The head is lost, but its clone survives.
     @Test(arguments: [UnfoundDecision.revert, .delete]) func clonesOutliveTheirHead(decision: UnfoundDecision) {
         var snaps: [SnapID] = []
         let setup = Self.withLosses { setup in
@@ -496,18 +496,18 @@ extension Script {
         let isReverted = decision == .revert
         #expect(setup.script.giveUp(decision) == .done(isReverted ? .init(reverted: 1) : .init(removed: 1)))
         #expect(setup.read() == (isReverted ? "two" : nil) && setup.read(at: snaps[0]) == "one")
-        expectWhole(setup.script)
-        // It goes on as any object.
+        expectConsistent(setup.script)
+        // The object then behaves normally.
         snaps.append(setup.makeSnapshot())
         setup.write("four")
         #expect(setup.read(at: snaps[1]) == (isReverted ? "two" : nil) && setup.read(at: snaps[0]) == "one")
-        expectWhole(setup.script)
+        expectConsistent(setup.script)
         for snap in snaps { setup.remove(snap) }
         #expect(setup.read() == "four" && setup.versions(2) == [.head] && setup.index(2) == 0)
     }
 
     /// The write that made the clone is lost with it: the head is as it was for the snapshot.
-    @Test(arguments: [UnfoundDecision.revert, .delete]) func aCloneIsLostWithItsHead(decision: UnfoundDecision) {
+    @Test(arguments: [UnfoundDecision.revert, .delete]) func cloneIsLostWithItsHead(decision: UnfoundDecision) {
         var snap = SnapID.none
         let setup = Self.withLosses { setup in
             setup.write("one")
@@ -521,16 +521,16 @@ extension Script {
         #expect(
             setup.script.giveUp(decision) == .done(isReverted ? .init(removed: 1, reverted: 1) : .init(removed: 2)))
         #expect(setup.read() == (isReverted ? "one" : nil) && setup.read(at: snap) == (isReverted ? "one" : nil))
-        expectWhole(setup.script)
+        expectConsistent(setup.script)
         setup.write("three")
         #expect(setup.read() == "three" && setup.read(at: snap) == (isReverted ? "one" : nil))
-        expectWhole(setup.script)
+        expectConsistent(setup.script)
         setup.remove(snap)
         #expect(setup.versions(2) == [.head] && setup.index(2) == 0)
     }
 
-    /// Only a clone is lost: its head must not name it any more, and the next clone says nothing of where it was the same.
-    @Test(arguments: [UnfoundDecision.revert, .delete]) func aLostCloneLeavesItsHead(decision: UnfoundDecision) throws {
+    /// Only a clone is lost. The head must no longer list it, and the next clone must drop its overlap with it.
+    @Test(arguments: [UnfoundDecision.revert, .delete]) func lostCloneLeavesSnapSet(decision: UnfoundDecision) throws {
         var snaps: [SnapID] = []
         func change(_ setup: Setup, at offset: UInt64) {
             #expect(setup.run([.write(offset: offset, data: Bytes("x"))])?.outcome == .done(errno: 0))
@@ -556,7 +556,7 @@ extension Script {
         #expect(script.answers[read.id.number] == nil)
         #expect(script.giveUp(decision) == .done(.init(removed: 1)))
         #expect(script.answers[read.id.number]?.outcome == .done(errno: 2))
-        expectWhole(script)
+        expectConsistent(script)
         let output = try #require(setup.run([.listSnaps])?.outputs.first)
         var reader = ByteReader(output)
         let versions = try ObjectSnapshots(from: &reader)
@@ -568,8 +568,9 @@ extension Script {
 
     // MARK: Crashes
 
-    /// The members have stored that they lack the object in a new version, and the primary has not made its copy that.
-    @Test func aCrashBetweenTheStepsOfARevertLosesNothing() {
+    /// The members have recorded a new version as missing, but the primary has not yet committed its copy as that
+    /// version.
+    @Test func crashDuringRevertLosesNothing() {
         let script = Self.withLostWrite()
         let before = script.unfound.first?.need ?? .zero
         script.slowDisks = [2]
@@ -591,11 +592,12 @@ extension Script {
         #expect(script.unfound.first.map { $0.need > before && $0.have != .zero } == true)
         #expect(script.giveUp(.revert) == .done(.init(reverted: 1)))
         #expect(script.read(2) == "old")
-        expectWhole(script)
+        expectConsistent(script)
     }
 
-    /// Whenever a member dies, whatever of its last steps is on its disk: the command can be given again, and comes to the same.
-    @Test(.whenOptimised, arguments: [UnfoundDecision.revert, .delete], [Int32(2), 3]) func crashesChangeNothing(
+    /// A member crashes at any point, and keeps any prefix of its last steps. Repeating the command gives the same
+    /// result.
+    @Test(.whenOptimised, arguments: [UnfoundDecision.revert, .delete], [Int32(2), 3]) func retryAfterCrashSucceeds(
         decision: UnfoundDecision, victim: Int32
     ) {
         for turns in 0..<14 {
@@ -626,7 +628,7 @@ extension Script {
                 #expect(script.primary.phase == .active, script.summary)
                 _ = script.giveUp(decision)
                 #expect(setup.read() == (decision == .revert ? "two" : nil) && setup.read(at: snap) == "one")
-                expectWhole(script)
+                expectConsistent(script)
             }
         }
     }

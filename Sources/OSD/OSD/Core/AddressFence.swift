@@ -3,13 +3,13 @@ import Wire
 
 /// Which client instances are at a blocklisted address.
 ///
-/// Groups know clients only by their instance ids. So the OSD notes the session on which each instance has sent its
+/// PGs know clients only by their instance ids. So the OSD notes the session on which each instance has sent its
 /// requests, and remembers its addresses after it has closed: requests may still wait then, and watches remain.
 struct AddressFence {
     /// Where a session comes from.
     private final class Origin {
         let addresses: [NumericAddress]
-        /// The instance that was noted last, and in which round.
+        /// The instance that was recorded last, and the round in which it was.
         var noted: (client: UInt64, round: Int) = (0, -1)
         /// Whether it is blocklisted, and under which version of the entries.
         var verdict: (isBlocked: Bool, version: Int) = (false, -1)
@@ -28,7 +28,7 @@ struct AddressFence {
     /// True while no address is blocklisted.
     var isEmpty: Bool { entries.isEmpty }
 
-    /// The OSD has gone on to another map.
+    /// Updates the entries from a new map.
     mutating func follow(_ map: OSDMap) {
         let next = Set(map.blockedAddresses.keys)
         guard next != entries else { return }
@@ -43,11 +43,11 @@ struct AddressFence {
 
     mutating func closed(_ session: SessionID) { sessions.removeValue(for: session.rawValue) }
 
-    /// An instance has sent a request.
+    /// Records the session on which an instance has sent a request.
     mutating func note(_ client: UInt64, on session: SessionID) {
         guard let origin = sessions[session.rawValue], origin.noted.client != client || origin.noted.round != round
         else { return }
-        if recent.count >= OSDLimits.knownRuns {
+        if recent.count >= OSDLimits.knownInstances {
             (older, recent) = (recent, [:])
             round += 1
         }

@@ -16,7 +16,7 @@ struct ClientRights {
         let peer: AuthenticatedPeer
         /// By pool, since the last map.
         var known: [PoolID: PoolRights] = [:]
-        /// The last client instance that it sent a request as, and that belongs to it.
+        /// The instance id of its last request, if that instance belongs to it.
         var run: UInt64 = 0
 
         init(_ peer: AuthenticatedPeer) { self.peer = peer }
@@ -35,7 +35,7 @@ struct ClientRights {
     /// Pools may have new names now.
     func mapChanged() { for client in clients.values { client.known = [:] } }
 
-    /// Why a request is refused, in words; nil when it is allowed.
+    /// The reason for refusing a request; nil if it is allowed.
     mutating func objection(to request: OperationRequest, on session: SessionID, in map: OSDMap?) -> String? {
         guard let client = clients[session] else { return nil }
         if client.run != request.id.client {
@@ -44,7 +44,7 @@ struct ClientRights {
             }
             client.run = request.id.client
         }
-        // The group refuses an object of another pool.
+        // The PG refuses an object of another pool.
         let id = request.group.pool
         let rights: PoolRights
         if let known = client.known[id] {
@@ -83,7 +83,7 @@ private struct KnownInstances {
         if let owner = owners[run] { return owner == entity }
         owners[run] = entity
         var ring = rings.removeValue(forKey: entity) ?? Ring()
-        if ring.runs.count < OSDLimits.knownRuns {
+        if ring.runs.count < OSDLimits.knownInstances {
             ring.runs.append(run)
         } else {
             owners[ring.runs[ring.oldest]] = nil
@@ -103,7 +103,7 @@ extension OperationRequest {
             switch step {
             case .administer: rights.insert(.administer)
             case .call(let call): rights.formUnion(CephClasses.rights(for: call))
-            // Who reads an image watches it, and says there that it does.
+            // A reader of an image watches its header, and registers itself there.
             case .watch, .unwatch: rights.insert(.read)
             case .setOmap(let entries):
                 rights.insert(mayRegister(at: index) && entries.allSatisfy(isRegistration) ? .register : .write)
@@ -115,14 +115,14 @@ extension OperationRequest {
             default: rights.insert(step.isWrite ? .write : .read)
             }
         }
-        // Any change with snapshots decides which version of the object they show.
+        // A write with a snapshot context decides which version of the object the snapshots show.
         if !context.isNone, isWrite { rights.insert(.write) }
         return rights
     }
 
     /// The name that rights are checked against: the object's name, or for a listing the requested prefix.
     fileprivate var rightsName: [UInt8] {
-        // The first step decides how a group handles a request, whatever follows.
+        // The first step decides how a PG handles a request, whatever follows.
         guard case .listObjects(_, let prefix, _)? = steps.first else { return object.name.bytes }
         return prefix.array
     }
@@ -133,7 +133,7 @@ extension OperationRequest {
         return name[start...].starts(with: ImageNaming.headerPrefix.utf8)
     }
 
-    /// True for a step of one of our own clients on a header that is known to exist. Ceph's clients register through
+    /// True for a step of one of our own clients on a header that is known to exist. Ceph clients register through
     /// object classes.
     private func mayRegister(at step: Int) -> Bool {
         dialect == nil && isOnHeader && steps[..<step].contains(.assertExists)

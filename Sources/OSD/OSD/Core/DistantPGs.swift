@@ -2,10 +2,10 @@ import ClusterMap
 import PlacementGroup
 import Wire
 
-/// The interval histories of groups that an OSD does not host. If one of them is assigned to it, the OSD has to know
+/// The interval histories of PGs that an OSD does not host. If one of them is assigned to it, the OSD has to know
 /// which other OSDs to ask.
 struct DistantPGs {
-    /// By pool and seed. The entry of a hosted group dates from when it became hosted.
+    /// By pool and seed. The entry of a hosted PG dates from when it became hosted.
     private var histories: [PoolID: [IntervalHistory]] = [:]
 
     subscript(id: PGID) -> IntervalHistory? {
@@ -16,20 +16,20 @@ struct DistantPGs {
         }
     }
 
-    /// Adds a new group, the next of its pool.
+    /// Adds a new PG, the next of its pool.
     mutating func append(_ id: PGID, _ history: IntervalHistory) {
         precondition(histories[id.pool]?.count ?? 0 == Int(id.seed), "group \(id) is not the next of its pool")
         histories[id.pool, default: []].append(history)
     }
 
-    /// Forgets the groups of a pool from this number on.
+    /// Forgets the PGs of a pool from this number on.
     mutating func remove(_ pool: PoolID, from count: UInt32) {
         let known = histories[pool]?.count ?? 0
         histories[pool]?.removeLast(max(0, known - Int(count)))
         if count == 0 { histories[pool] = nil }
     }
 
-    /// Advances a group, perhaps a new one, to an epoch that may have moved it.
+    /// Advances a PG, perhaps a new one, to an epoch that may have moved it.
     mutating func follow(
         _ id: PGID, _ pool: Pool, _ placement: OSDMap.Placement, _ map: OSDMap, after before: OSDMap?
     ) {
@@ -37,7 +37,7 @@ struct DistantPGs {
         guard let before, seed < histories[id.pool]?.count ?? 0 else {
             return append(id, IntervalHistory(group: id, pool: pool, placement: placement, upThru: upThru))
         }
-        // Epochs that did not move the group were not recorded in its history.
+        // Epochs that did not move the PG were not recorded in its history.
         let primary = histories[id.pool]?[seed].current.primary
         histories[id.pool]?[seed].stands(upThru: before.upThru(of: primary))
         _ = histories[id.pool]?[seed].advance(
@@ -58,7 +58,7 @@ struct DistantPGs {
         }
     }
 
-    /// What happened in these epochs is lost, and any of these OSDs may know of it.
+    /// The history of these epochs is lost, and any of these OSDs may have taken part in it.
     mutating func lose(_ epochs: ClosedRange<Epoch>, among osds: [OSDID]) {
         for pool in histories.keys {
             for seed in histories[pool, default: []].indices { histories[pool]?[seed].lose(epochs, among: osds) }

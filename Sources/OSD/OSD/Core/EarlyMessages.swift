@@ -9,7 +9,7 @@ struct EarlyRequest {
     let since: UInt64
 }
 
-/// What waits for an epoch that this OSD does not have yet, and the clients that it does not read from because too many
+/// Messages that wait for an epoch that this OSD does not have yet, and the clients that are throttled because too many
 /// requests wait.
 ///
 /// Only this type changes that record. It calls nothing outside: the OSD delivers what is due.
@@ -21,7 +21,7 @@ struct EarlyMessages {
     /// Clients' requests, in their order of arrival. Nothing more is read from their sessions.
     private var requests: [EarlyRequest] = []
     /// Clients with so many waiting requests that nothing more is read from their sessions.
-    private var crowding: Set<SessionID> = []
+    private var throttled: Set<SessionID> = []
 
     // MARK: Other OSDs
 
@@ -48,7 +48,7 @@ struct EarlyMessages {
         let due = requests.filter { $0.request.epoch <= epoch }
         guard !due.isEmpty else { return [] }
         requests.removeAll { $0.request.epoch <= epoch }
-        let unread = crowding.union(requests.map(\.session))
+        let unread = throttled.union(requests.map(\.session))
         return due.map { ($0, !unread.contains($0.session)) }
     }
 
@@ -57,16 +57,16 @@ struct EarlyMessages {
 
     /// From now on, these are the clients with too many waiting requests. Returns the sessions that are no longer to be
     /// read from, and those that may be read from again.
-    mutating func setCrowding(_ sessions: Set<SessionID>) -> (stopped: [SessionID], resumed: [SessionID]) {
-        guard sessions != crowding else { return ([], []) }
-        let relieved = crowding.subtracting(sessions).subtracting(requests.map(\.session))
-        crowding = sessions
+    mutating func setThrottled(_ sessions: Set<SessionID>) -> (stopped: [SessionID], resumed: [SessionID]) {
+        guard sessions != throttled else { return ([], []) }
+        let relieved = throttled.subtracting(sessions).subtracting(requests.map(\.session))
+        throttled = sessions
         return (sessions.sorted(), relieved.sorted())
     }
 
     /// True when the client has too many waiting requests; for nil, when any client has.
-    func isCrowding(_ client: SessionID?) -> Bool {
-        guard let client else { return !crowding.isEmpty }
-        return !crowding.isEmpty && crowding.contains(client)
+    func isThrottled(_ client: SessionID?) -> Bool {
+        guard let client else { return !throttled.isEmpty }
+        return !throttled.isEmpty && throttled.contains(client)
     }
 }

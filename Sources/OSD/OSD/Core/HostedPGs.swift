@@ -1,26 +1,26 @@
 import PlacementGroup
 import Wire
 
-/// The groups that an OSD hosts: those that it should have a copy of, has a copy of, or was just asked about.
+/// The PGs that an OSD hosts: those that it should have a copy of, has a copy of, or was just asked about.
 struct HostedPGs<Host: PGHost> {
     typealias Group = PlacementGroup<Host>
 
-    /// In the order in which they came, including groups that have ended but are not removed yet.
+    /// In the order in which they were added, including PGs that have ended but are not removed yet.
     private(set) var all: [Group] = []
     private var names: [PGID: Group] = [:]
-    /// Slots are never reused, so a late event for a removed group finds no group.
+    /// Slots are never reused, so a late event for a removed PG finds no PG.
     private var slots: [Group?] = []
 
-    /// The groups that are in the map.
+    /// The PGs that are in the map.
     var current: Dictionary<PGID, Group>.Values { names.values }
-    /// Their names.
+    /// The ids of these PGs.
     var ids: Dictionary<PGID, Group>.Keys { names.keys }
 
     subscript(id: PGID) -> Group? { names[id] }
 
     subscript(slot: PGSlot) -> Group? { slots[Int(slot.index)] }
 
-    /// The slot that the next group gets.
+    /// The slot that the next PG gets.
     var nextSlot: PGSlot { PGSlot(index: UInt32(slots.count)) }
 
     mutating func append(_ group: Group) {
@@ -30,10 +30,10 @@ struct HostedPGs<Host: PGHost> {
         names[group.id] = group
     }
 
-    /// The group is no longer in the map. It stays until all its data is removed.
+    /// The PG is no longer in the map. It stays until all its data is removed.
     mutating func end(_ id: PGID) -> Group? { names.removeValue(forKey: id) }
 
-    /// Removes groups that are elsewhere, and returns those that are still in the map.
+    /// Removes PGs that are elsewhere, and returns those that are still in the map.
     mutating func dismiss() -> [Group] {
         guard all.contains(where: \.isElsewhere) else { return [] }
         let gone = all.filter(\.isElsewhere)

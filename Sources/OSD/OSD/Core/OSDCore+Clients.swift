@@ -11,7 +11,7 @@ extension OSDCore {
         rights.objection(to: request, on: session, in: map) == nil
     }
 
-    // MARK: For an epoch
+    // MARK: Waiting for an epoch
 
     /// Later requests on the session were sent under the same epoch or a newer one, so they may as well wait at the
     /// client.
@@ -32,7 +32,7 @@ extension OSDCore {
 
     /// Ends sessions of clients that name an epoch which never arrives: the client is wrong, unless this OSD is cut off
     /// from the monitors. Its held requests are dropped, and the client resends what it still wants.
-    func endHopeless() {
+    func closeTimedOutSessions() {
         while !isPaused, let oldest = early.oldestRequest,
             environment.nowMilliseconds - oldest.since >= OSDLimits.earlyMilliseconds
         {
@@ -42,7 +42,7 @@ extension OSDCore {
         }
     }
 
-    // MARK: For a group or an object
+    // MARK: Waiting for a PG or an object
 
     /// While too many requests wait in total, stops reading from clients that have more than their share of them. The
     /// waiting requests are counted anew each time: that costs other requests nothing, and the count cannot go wrong
@@ -57,15 +57,15 @@ extension OSDCore {
         var heavy: Set<SessionID> = []
         if waiting.values.reduce(0, +) > OSDLimits.waitingBytes {
             let share = OSDLimits.waitingBytes / waiting.count
-            // A client that has gone is not read from anyway.
+            // A disconnected client is not read from anyway.
             heavy = Set(waiting.filter { $0.value >= share && sessions.name(on: $0.key) != nil }.keys)
         }
-        let (stopped, resumed) = early.setCrowding(heavy)
+        let (stopped, resumed) = early.setThrottled(heavy)
         for session in stopped { environment.setReading(false, from: session) }
         for session in resumed { environment.setReading(true, from: session) }
     }
 
     public func isUnread(_ client: SessionID?) -> Bool {
-        isPaused || early.isCrowding(client)
+        isPaused || early.isThrottled(client)
     }
 }

@@ -6,8 +6,8 @@ import Wire
 /// Disks that hang, fail or return wrong data.
 extension OSDCore {
     /// Checks whether the disk hangs; call this every second. While it does, this OSD answers no heartbeats and does
-    /// not report that it is alive. So it is marked down, its groups continue on other OSDs, and it comes back by
-    /// itself when its disk does. Otherwise the writes of its groups would wait for its copy, and after the next change
+    /// not report that it is alive. So it is marked down, its PGs continue on other OSDs, and it comes back by
+    /// itself when its disk does. Otherwise the writes of its PGs would wait for its copy, and after the next change
     /// of a set the reads, too.
     func watchDisk() {
         let operation = environment.store.hangingOperation()
@@ -19,7 +19,7 @@ extension OSDCore {
             environment.warn("\(id): the disk hangs, and others go on without it: \(operation)")
         } else {
             environment.note("\(id): the disk works again")
-            sayAlive()
+            sendAlive()
         }
     }
 

@@ -3,7 +3,7 @@ import Wire
 
 /// What an administrator has suspended in the whole cluster, and pools that have reached their quota.
 extension OSDCore {
-    /// True while clients' requests must wait before they reach a group.
+    /// True while clients' requests must wait before they reach a PG.
     var isPaused: Bool { !flags.isDisjoint(with: .pause) }
 
     public func isAtQuota(_ pool: PoolID) -> Bool { !poolsAtQuota.isEmpty && poolsAtQuota.contains(pool) }

@@ -5,7 +5,7 @@ import Protocol
 import Storage
 import Wire
 
-/// The services that groups need from their OSD.
+/// The services that PGs need from their OSD.
 extension OSDCore: PGHost {
     public var osd: OSDID { id }
 
@@ -35,7 +35,7 @@ extension OSDCore: PGHost {
         return environment.store.canAccept(OSDLimits.headroom * (arrivals + 1), as: .recovery)
     }
 
-    public var mayBeFilled: Bool { !isFull && environment.store.fullness < .backfillfull }
+    public var acceptsBackfill: Bool { !isFull && environment.store.fullness < .backfillfull }
 
     public func reportSoon() { isReportDue = true }
 

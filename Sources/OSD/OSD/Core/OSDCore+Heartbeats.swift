@@ -2,7 +2,7 @@ import ClusterMap
 import Protocol
 import Wire
 
-/// What an OSD knows of the peers that it shares groups with: whether they are alive, and the leases between them.
+/// What an OSD knows of the peers that it shares PGs with: whether they are alive, and the leases between them.
 struct HeartbeatTable {
     struct Peer {
         var incarnation: UInt64
@@ -22,9 +22,9 @@ struct HeartbeatTable {
     var promises: [OSDID: UInt64] = [:]
     var lastPing: UInt64 = 0
     var lastTick: UInt64 = 0
-    /// When this OSD last ran again after it had stood still.
+    /// When this OSD last resumed after a stall.
     var resumed: UInt64 = 0
-    /// Peers that answer late, the latest first.
+    /// Peers that answer late, the slowest first.
     var slowPeers: [OSDStatistics.SlowPeer] {
         let slow = peers.filter(\.value.delay.isSlow)
             .map { OSDStatistics.SlowPeer(osd: $0.key, milliseconds: UInt32(min($0.value.delay.average ?? 0, 1e9))) }
@@ -32,12 +32,12 @@ struct HeartbeatTable {
         return Array(sorted.prefix(MonitorLimits.slowPeers))
     }
 
-    /// When this run began: leases from the previous run have ended one lease time later.
+    /// When this incarnation began. Leases given by the previous one end at most one lease time later.
     var begun: UInt64?
 }
 
 extension OSDCore {
-    /// The peers are the OSDs that this one shares groups with now, or did until it was marked down.
+    /// The peers are the OSDs that this one shares PGs with now, or did until it was marked down.
     func setHeartbeatPeers(_ osds: Set<OSDID>) {
         let now = environment.nowMilliseconds
         for osd in heartbeats.peers.keys where !osds.contains(osd) { heartbeats.peers[osd] = nil }
@@ -67,15 +67,15 @@ extension OSDCore {
         let now = environment.nowMilliseconds
         if heartbeats.begun == nil { heartbeats.begun = now }
         guard !isDiskHanging else { return }
-        // An OSD that did not run itself cannot tell whether others were silent.
-        if hasStoodStill(until: now) {
+        // An OSD that was stalled itself cannot tell whether others were silent.
+        if hasStalled(until: now) {
             heartbeats.resumed = now
             for osd in heartbeats.peers.keys { heartbeats.peers[osd]?.heard = now }
         }
         heartbeats.lastTick = now
         guard now - heartbeats.lastPing >= environment.times.heartbeat else { return }
         ping()
-        // Monitors do not believe an OSD that is down itself.
+        // Monitors ignore failure reports from an OSD that is down.
         guard isUpInMap else { return }
         for (osd, peer) in heartbeats.peers.sorted(by: { $0.key < $1.key })
         where now - peer.heard >= environment.times.silence {
@@ -84,7 +84,7 @@ extension OSDCore {
         }
     }
 
-    private func hasStoodStill(until now: UInt64) -> Bool {
+    private func hasStalled(until now: UInt64) -> Bool {
         now - heartbeats.lastTick > environment.times.heartbeat * 2
     }
 
@@ -111,8 +111,8 @@ extension OSDCore {
         else { return }
         peer.heard = now
         peer.hasAnswered = true
-        // If this OSD stood still while it waited for the answer, the delay is not the peer's fault.
-        if heartbeat.stamp >= heartbeats.resumed, !hasStoodStill(until: now) {
+        // If this OSD was stalled while it waited for the reply, the delay is not the peer's fault.
+        if heartbeat.stamp >= heartbeats.resumed, !hasStalled(until: now) {
             peer.delay.add(milliseconds: now - heartbeat.stamp)
         }
         // Counted from when the heartbeat was sent, and a little shorter than promised, because clocks run at different
@@ -135,7 +135,7 @@ extension OSDCore {
     }
 
     /// A lease from an OSD with a newer map says nothing about the intervals that this OSD knows. It is valid once this
-    /// OSD has that map, too, and the group's interval still continues.
+    /// OSD has that map, too, and the PG's interval still continues.
     public func leaseEnd(from members: [OSDID]) -> UInt64 {
         guard let epoch = map?.epoch, !hasLeft else { return 0 }
         var end = UInt64.max
@@ -164,9 +164,9 @@ extension OSDCore {
     }
 }
 
-/// What is known of the OSDs that had a number and have left the map.
+/// What is known of the removed OSDs that had a given id.
 struct RemovedOSD {
-    /// True when all their processes were proven to have ended before that.
+    /// True if all their processes were known to have ended before their removal.
     var isDead: Bool
     /// The last epoch that had an OSD with this number.
     var last: Epoch

@@ -4,10 +4,10 @@ import PlacementGroup
 import Protocol
 import Wire
 
-/// Advancing from epoch to epoch. The cost of an epoch depends on what it changes, and on the groups that are here.
+/// Advancing from epoch to epoch. The cost of an epoch depends on what it changes, and on the PGs that are here.
 extension OSDCore {
     /// The monitor has sent a map, and the increments from the previous map to it. The OSD goes through every epoch
-    /// that may have moved a group. It skips epochs that it knows already, which happens after it asked the monitor for
+    /// that may have moved a PG. It skips epochs that it knows already, which happens after it asked the monitor for
     /// everything again.
     public func mapsReceived(_ newest: OSDMap, increments: [OSDMap.Increment]) {
         guard let known = map else { return firstMaps(newest, increments) }
@@ -24,7 +24,7 @@ extension OSDCore {
         }
     }
 
-    /// Whether no epoch between the two can have moved a group.
+    /// Whether no epoch between the two can have moved a PG.
     private static func mayFollow(_ next: OSDMap, _ known: OSDMap) -> Bool {
         next.epoch == known.epoch.next || next.epoch > known.epoch && next.placesGroups(as: known)
     }
@@ -39,9 +39,9 @@ extension OSDCore {
     }
 
     /// The map of the next epoch. The first is that of the cluster's first epoch, and no epoch that may have moved a
-    /// group can be left out.
+    /// PG can be left out.
     ///
-    /// - Parameter increment: the changes in this map, if known. Then only the groups that they may move are placed
+    /// - Parameter increment: the changes in this map, if known. Then only the PGs that they may move are placed
     ///   again.
     public func mapReceived(_ next: OSDMap, _ increment: OSDMap.Increment? = nil) {
         guard !hasStopped else { return }
@@ -49,7 +49,7 @@ extension OSDCore {
             map.map { Self.mayFollow(next, $0) } ?? true, "epoch \(next.epoch) after \(map?.epoch ?? .none)")
         let before = map
         if let before {
-            strikeLost(before, next, increment)
+            forgetLostWitnesses(before, next, increment)
             endDeleted(before, next)
             if let increment { noteLost(increment, after: before) }
             for pool in next.poolsInOrder {
@@ -73,23 +73,23 @@ extension OSDCore {
         fence.follow(next)
         hasBlocklist = !blocklist.isEmpty || !fence.isEmpty
         if let before, increment?.mayMoveGroups(after: before) == false {
-            passOver(next)
+            skipEpoch(next)
         } else {
             moveGroups(next, after: before, increment)
         }
-        if isServing, let reason = deposition { return stop(because: reason) }
+        if isServing, let reason = reasonToStop { return stop(because: reason) }
         if !isServing, isUpInMap { beginService() }
-        // Epochs that move no group leave nothing else on this disk. While the OSD still goes through past epochs, the
+        // Epochs that move no PG leave nothing else on this disk. While the OSD still goes through past epochs, the
         // disk may already record a newer one.
         if isServing { environment.store.remember(epoch, checksum: KnownEpoch(next).checksum) }
-        sayAlive()
+        sendAlive()
         updateSessions(next)
-        if !lifted.isEmpty { for group in hosted.all { group.recoveryMayGoOn() } }
+        if !lifted.isEmpty { for group in hosted.all { group.recoveryMayResume() } }
         deliverEarly()
     }
 
-    /// Why this run of the OSD, which was up once, can never be up again.
-    private var deposition: String? {
+    /// Why this incarnation, which was up once, can never be up again.
+    private var reasonToStop: String? {
         guard let record = map?.osds[id], record.uuid == uuid else { return "\(id) was removed from the map" }
         guard record.isUp, record.incarnation != incarnation else { return nil }
         return "another process has come up as \(id) with the disk \(uuid): one of the two is a copy, keep one"
@@ -108,11 +108,11 @@ extension OSDCore {
         environment.store.forgetUnvouched()
     }
 
-    // MARK: Groups that stay
+    // MARK: PGs that do not move
 
-    /// An epoch does not move any group. Groups that have not begun need nothing from it: they get all news with the
-    /// epoch that brings this OSD up. So years of snapshots do not delay a start.
-    private func passOver(_ next: OSDMap) {
+    /// Handles an epoch that moves no PG. PGs that have not begun skip it: they get all changes with the epoch that
+    /// marks this OSD up. So years of snapshots do not delay a start.
+    private func skipEpoch(_ next: OSDMap) {
         guard isServing else { return }
         for id in hosted.ids.sorted() { stay(id, next) }
     }
@@ -123,7 +123,7 @@ extension OSDCore {
         group.advance(snapshots: next.pools[id.pool]?.snapshots, upThru: upThru)
     }
 
-    // MARK: Groups that move
+    // MARK: PGs that move
 
     private func moveGroups(_ next: OSDMap, after before: OSDMap?, _ increment: OSDMap.Increment?) {
         let moves = places.moves(from: before, to: next, by: increment)
@@ -140,7 +140,7 @@ extension OSDCore {
         }
     }
 
-    /// Advances a group, perhaps a new one, to an epoch that may have moved it.
+    /// Advances a PG, perhaps a new one, to an epoch that may have moved it.
     private func move(
         _ id: PGID, _ pool: Pool, _ next: OSDMap, after before: OSDMap?, _ buffer: inout OSDMap.PlacementBuffer
     ) {
@@ -149,7 +149,7 @@ extension OSDCore {
         if let group = hosted[id] {
             let upThru = next.upThru(of: placement.primary)
             group.advance(to: next.epoch, pool: pool, placement: placement, upThru: upThru)
-            // A group that has just split off, or was merged.
+            // A PG that has just split off, or was merged.
             if isServing, !group.hasBegun { group.begin() }
             return
         }
@@ -160,9 +160,9 @@ extension OSDCore {
         if isServing { group.begin() }
     }
 
-    // MARK: Groups that come and go
+    // MARK: Adding and removing PGs
 
-    /// Hosts a group: from now on it is more than its intervals.
+    /// Starts to host a PG, of which only the intervals were tracked so far.
     @discardableResult
     private func host(_ id: PGID, _ pool: Pool) -> Group {
         guard var intervals = distant[id] else { preconditionFailure("group \(id) is in no map") }
@@ -172,7 +172,7 @@ extension OSDCore {
         return group
     }
 
-    /// Hosts a group that is elsewhere, because another OSD asks what this one has of it.
+    /// Hosts a PG that is elsewhere, because another OSD asks what this one has of it.
     func hostForQuery(_ id: PGID, in interval: Epoch) -> Group? {
         guard let pool = map?.pools[id.pool], distant[id]?.current.first == interval else { return nil }
         let group = host(id, pool)
@@ -180,7 +180,7 @@ extension OSDCore {
         return group
     }
 
-    /// Stops hosting groups that are elsewhere and have nothing here.
+    /// Stops hosting PGs that are elsewhere and have nothing here.
     func dismissGroups() {
         for group in hosted.dismiss() {
             distant[group.id] = group.intervals
@@ -188,8 +188,8 @@ extension OSDCore {
         }
     }
 
-    /// Disks that are gone for good with this epoch, or are older copies, are no witnesses of what groups did before.
-    private func strikeLost(_ before: OSDMap, _ next: OSDMap, _ increment: OSDMap.Increment?) {
+    /// A disk that this epoch declares lost, or restored from an older copy, is no witness of past intervals.
+    private func forgetLostWitnesses(_ before: OSDMap, _ next: OSDMap, _ increment: OSDMap.Increment?) {
         for osd in increment?.changedOSDs ?? before.osds.keys {
             guard let record = before.osds[osd] else { continue }
             if let after = next.osds[osd], after.setBackAt != record.setBackAt {
@@ -206,7 +206,7 @@ extension OSDCore {
         }
     }
 
-    /// Groups of pools that are deleted with this epoch remove their data here. If the OSD was down, or did not finish,
+    /// PGs of pools that are deleted with this epoch remove their data here. If the OSD was down, or did not finish,
     /// it finds this epoch again when it goes through the past ones.
     private func endDeleted(_ before: OSDMap, _ next: OSDMap) {
         for pool in before.poolsInOrder where next.pools[pool.id] == nil {
@@ -215,7 +215,7 @@ extension OSDCore {
         }
     }
 
-    /// The next epoch gives a pool more groups: new ones split off from the old ones, with their part of the data here.
+    /// The next epoch gives a pool more PGs: new ones split off from the old ones, with their part of the data here.
     private func split(_ old: Pool, into pool: Pool, at epoch: Epoch) {
         var parts: [PGID: [Group]] = [:]
         for seed in old.groupCount..<pool.groupCount {
@@ -232,7 +232,7 @@ extension OSDCore {
         for (id, parts) in parts.sorted(by: { $0.key < $1.key }) { hosted[id]?.split(into: parts, pool, at: epoch) }
     }
 
-    /// The next epoch gives a pool fewer groups: some of them take over those that end, with all the data that these
+    /// The next epoch gives a pool fewer PGs: some of them take over those that end, with all the data that these
     /// have here.
     private func merge(_ old: Pool, into pool: Pool, at epoch: Epoch) {
         guard let merge = pool.merge, merge.epoch == epoch else {

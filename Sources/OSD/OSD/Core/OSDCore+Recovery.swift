@@ -2,7 +2,7 @@ import PlacementGroup
 import Protocol
 import Wire
 
-/// The OSD's limits on how much its groups recover at a time, so that clients keep their share.
+/// The OSD's limits on how much its PGs recover at a time, so that clients keep their share.
 struct RecoveryReservations {
     private struct Side {
         var waiting: [PGSlot] = []
@@ -11,11 +11,11 @@ struct RecoveryReservations {
 
     /// By the kind's number.
     private var sides = [Side](repeating: Side(), count: ReservationKind.allCases.count)
-    /// True when no group has or wants a turn.
+    /// True when no PG holds or wants a reservation.
     private var isIdle = true
     private var underway = 0
     private var starved: [PGSlot] = []
-    /// How much is allowed at a time.
+    /// The limits on concurrent work.
     var settings = OSDSettings()
     /// Client operations since the last tick.
     var clientOperations = 0
@@ -32,7 +32,7 @@ struct RecoveryReservations {
         set { sides[Int(kind.rawValue)] = newValue }
     }
 
-    /// A group that already has its turn is granted it again.
+    /// A PG that already holds its reservation is granted it again.
     mutating func request(_ kind: ReservationKind, _ slot: PGSlot) {
         isIdle = false
         self[kind].granted.remove(slot)
@@ -46,7 +46,7 @@ struct RecoveryReservations {
         isIdle = sides.allSatisfy { $0.granted.isEmpty && $0.waiting.isEmpty }
     }
 
-    /// The groups that get a turn now.
+    /// The PGs that get a reservation now.
     mutating func grant(_ kind: ReservationKind) -> [PGSlot] {
         var result: [PGSlot] = []
         let limit =
@@ -77,7 +77,7 @@ struct RecoveryReservations {
         precondition(underway >= 0, "more recoveries ended than begun")
     }
 
-    /// Groups that were refused because of the limit, and may try again.
+    /// PGs that were refused because of the limit, and may try again.
     mutating func takeStarved() -> [PGSlot] {
         guard !starved.isEmpty, underway < (isBusy ? settings.recoveries.busy : settings.recoveries.idle) else {
             return []
@@ -88,10 +88,10 @@ struct RecoveryReservations {
     }
 }
 
-/// Acting sets that this OSD's groups want, until an interval with them begins.
+/// Acting sets that this OSD's PGs want, until an interval with them begins.
 struct ActingRequests {
     var wanted: [PGID: [OSDID]] = [:]
-    /// False when the monitor has to be told.
+    /// False while a change has not been sent to the monitor.
     var isTold = true
 }
 
@@ -106,20 +106,20 @@ extension OSDCore {
         }
     }
 
-    /// Tells the monitor which acting sets the groups want, all in one message.
-    func tellActing() {
+    /// Sends all wanted acting sets to the monitor in one message.
+    func sendActingRequests() {
         guard !acting.isTold, !acting.wanted.isEmpty, isUpInMap else { return }
         acting.isTold = true
         let requests = acting.wanted.sorted { $0.key < $1.key }.map { ActingRequest(group: $0.key, osds: $0.value) }
         tellMonitor(.acting(id, incarnation: incarnation, requests))
     }
 
-    public func requestTurn(_ kind: ReservationKind, for group: PGSlot) { turns.request(kind, group) }
-    public func releaseTurn(_ kind: ReservationKind, for group: PGSlot) { turns.release(kind, group) }
+    public func requestReservation(_ kind: ReservationKind, for group: PGSlot) { turns.request(kind, group) }
+    public func releaseReservation(_ kind: ReservationKind, for group: PGSlot) { turns.release(kind, group) }
     public func beginRecovery(for group: PGSlot) -> Bool { turns.begin(group) }
     public func endRecovery() { turns.end() }
 
-    public var areClientsQuiet: Bool { !turns.isBusy }
+    public var areClientsIdle: Bool { !turns.isBusy }
 
     /// Under load, background work gets its share of the time, however long its parts take.
     public func pause(_ number: UInt32, after work: SharedWork, for group: PGSlot, took: UInt64) -> Bool {
@@ -141,16 +141,16 @@ extension OSDCore {
 
     public func occurred(_ branch: RareBranch) { environment.occurred(branch) }
 
-    /// At the end of a turn of the event loop, continues the groups that get their turn.
-    func grantTurns() {
+    /// At the end of a turn of the event loop, resumes the PGs that get a reservation.
+    func grantReservations() {
         guard isServing else { return }
         // Removals are not urgent: if clients are busy, they continue with the next tick.
-        for kind in ReservationKind.allCases where kind != .removing || !turns.isBusy { grantTurns(of: kind) }
-        for slot in turns.takeStarved() { hosted[slot]?.recoveryMayGoOn() }
+        for kind in ReservationKind.allCases where kind != .removing || !turns.isBusy { grantReservations(of: kind) }
+        for slot in turns.takeStarved() { hosted[slot]?.recoveryMayResume() }
         takeScrubSteps()
     }
 
-    func grantTurns(of kind: ReservationKind) {
-        for slot in turns.grant(kind) { hosted[slot]?.turnGranted(kind) }
+    func grantReservations(of kind: ReservationKind) {
+        for slot in turns.grant(kind) { hosted[slot]?.reservationGranted(kind) }
     }
 }

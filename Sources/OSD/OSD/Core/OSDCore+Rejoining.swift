@@ -2,20 +2,19 @@ import Wire
 
 /// How an OSD comes up again after it was marked down while it was alive.
 struct Rejoining {
-    /// The OSDs that it shared groups with until then.
+    /// The OSDs that it shared PGs with until then.
     var peers: Set<OSDID> = []
     /// When a map last showed it up, and when one last showed it down.
     var upSince: UInt64 = 0
     var downSince: UInt64 = 0
     /// It does not announce itself before this time.
     var earliest: UInt64 = 0
-    /// How long it stays away the next time, if it was up only briefly.
+    /// The delay before its next boot, if it was up only briefly.
     var pause: UInt64 = 0
 }
 
 extension OSDCore {
-    /// The map now shows this run of the OSD up, or no longer does. If it does not, its peers are asked again whether
-    /// they hear it.
+    /// The map has marked this incarnation up or down. If down, its peers are probed again with heartbeats.
     func upChanged() {
         let now = environment.nowMilliseconds
         guard !isUpInMap else {
@@ -25,7 +24,7 @@ extension OSDCore {
             return
         }
         rejoining.downSince = now
-        if now - rejoining.upSince >= OSDLimits.lastingUp { rejoining.pause = 0 }
+        if now - rejoining.upSince >= OSDLimits.stableUptime { rejoining.pause = 0 }
         rejoining.earliest = now + rejoining.pause
         rejoining.pause = min(max(2 * rejoining.pause, OSDLimits.absence.first), OSDLimits.absence.longest)
         rejoining.peers = Set(heartbeats.peers.keys)
@@ -34,9 +33,8 @@ extension OSDCore {
         environment.warn("\(id) was marked down and lives: it comes back when all that it shared groups with answer")
     }
 
-    /// True unless this OSD would probably be marked down again: its groups would wait for it until then, each time. So
-    /// the OSDs that it shared groups with must answer, as far as they are up. If they answer but cannot reach this
-    /// OSD, it stays away longer each time.
+    /// True unless this OSD would probably be marked down again, which would stall its PGs each time. So all its former
+    /// peers that are up must answer. If they answer but cannot reach this OSD, it backs off longer each time.
     var mayComeUp: Bool {
         // No other OSD is there to wait for it.
         if heartbeats.peers.isEmpty { return true }
@@ -47,7 +45,7 @@ extension OSDCore {
         return heartbeats.peers.values.allSatisfy { $0.hasAnswered && now - $0.heard < environment.times.silence }
     }
 
-    /// True when a group that this OSD has a copy of cannot serve without it.
+    /// True when a PG that this OSD has a copy of cannot serve without it.
     private var isMissed: Bool {
         hosted.current.contains { !$0.info.isEmpty && !$0.intervals.current.mayServe }
     }

@@ -2,7 +2,7 @@ import PlacementGroup
 import Protocol
 import Wire
 
-/// Groups that have work to do in steps, so that no turn of the event loop takes long.
+/// PGs that have work to do in steps, so that no turn of the event loop takes long.
 struct ScrubSteps {
     /// These continue with the next turn, because writes may wait for them.
     var urgent: [PGSlot] = []
@@ -35,6 +35,6 @@ extension OSDCore {
             slots += scrubSteps.deferrable.filter { !slots.contains($0) }
             scrubSteps.deferrable.removeAll()
         }
-        for slot in slots { hosted[slot]?.scrubMayGoOn() }
+        for slot in slots { hosted[slot]?.scrubMayResume() }
     }
 }

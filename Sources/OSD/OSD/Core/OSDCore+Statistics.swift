@@ -2,10 +2,10 @@ import PlacementGroup
 import Protocol
 import Wire
 
-/// What the monitor was last told of the groups.
+/// The PG statistics that were last sent to the monitor.
 struct ReportedStatistics {
     var groups: [PGID: PGStatistics] = [:]
-    /// When it was last told of all groups.
+    /// When the last full report was sent.
     var wholeAt: UInt64?
 }
 
@@ -35,8 +35,8 @@ extension OSDCore {
         (statistics.reads, statistics.writes) = (requests.reads, requests.writes)
     }
 
-    /// What the monitor does not know yet: the state of the OSD, and the groups that have changed. At intervals, all
-    /// groups are included, because earlier reports may have been lost with a session.
+    /// What the monitor does not know yet: the state of the OSD, and the PGs that have changed. At intervals, all
+    /// PGs are included, because earlier reports may have been lost with a session.
     func news(at now: UInt64) -> OSDStatistics {
         if isUpInMap, told.wholeAt != nil { toldJournalEnd = environment.store.journalEnd }
         var news = statistics

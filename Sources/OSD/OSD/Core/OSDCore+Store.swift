@@ -3,7 +3,7 @@ import ObjectStore
 import Protocol
 import Wire
 
-/// What the OSD decides for its store: how much memory it gets, and when it converts.
+/// The OSD's control of its store: the memory target, and when the store converts its format.
 extension OSDCore {
     /// The monitor lets the store convert to the newest format. The permission ends unless it is repeated.
     public func allowConversion() {
@@ -13,7 +13,7 @@ extension OSDCore {
     }
 
     /// To be called every second.
-    func tendStore() {
+    func maintainStore() {
         if environment.nowMilliseconds >= conversionEnd { environment.store.allowConversion(false) }
         guard let hostMemory = environment.hostMemory else { return }
         let target = turns.settings.memoryTarget ?? defaultMemoryTarget(hostMemory: hostMemory)

@@ -11,12 +11,12 @@ import Wire
 /// ticks. It calls `storeCompleted` after polling the store, `endOfTurn` at the end of a turn of the loop, and
 /// `turnSent` when the messages of the turn have been sent.
 ///
-/// The OSD hosts the groups that it has or should have a copy of. Of all other groups it follows only the intervals.
+/// The OSD hosts the PGs that it has or should have a copy of. Of all other PGs it follows only the intervals.
 /// When it becomes a member of one of them, these tell it which OSDs to ask.
 public final class OSDCore<Environment: OSDEnvironment> {
     public let id: OSDID
     public let uuid: UniqueID
-    /// This run of the daemon.
+    /// Identifies this start of the daemon.
     public let incarnation: UInt64
     public let endpoint: Endpoint
     /// The address for its peers, if it is a different one.
@@ -32,7 +32,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
     /// The map's epoch. This and the following values are needed for every message, and reading them from the map would
     /// copy it.
     public internal(set) var epoch = Epoch.none
-    /// Whether the map shows this run of the OSD up.
+    /// Whether the map shows this incarnation up.
     var isUpInMap = false
     /// The work that the map suspends.
     public internal(set) var flags: MapFlags = []
@@ -48,47 +48,47 @@ public final class OSDCore<Environment: OSDEnvironment> {
     var hosted = HostedPGs<OSDCore<Environment>>()
     var distant = DistantPGs()
     var places = PlacementIndex()
-    /// Groups of which this run has found data on its disk.
+    /// PGs for which this incarnation has found data on its disk.
     var stored: Set<PGID> = []
-    /// True once a map has shown this run of the OSD up: the groups have begun.
+    /// True once a map has shown this incarnation up, and the PGs have begun.
     public internal(set) var isServing = false
 
     var sessions = PeerSessions()
     /// The sessions that get the present write. The array is reused.
     var recipients: [SessionID] = []
     var rights = ClientRights()
-    /// What waits for an epoch that this OSD does not have yet.
+    /// Messages that wait for an epoch that this OSD does not have yet.
     var early = EarlyMessages()
     private var lastStatistics: UInt64 = 0
-    /// True when the monitor waits for the state of a group.
+    /// True when the monitor waits for the state of a PG.
     var isReportDue = false
     private var lastBoot: UInt64?
     /// Epochs that arrived since the last tick.
     var newEpochs = 0
-    /// The newest epoch for which a group needs this OSD to be recorded as alive.
+    /// The newest epoch for which a PG needs this OSD to be recorded as alive.
     private var wantedUpThru = Epoch.none
-    /// When the monitor was last told that, and for which epoch.
+    /// When the last `alive` message was sent, and for which epoch.
     private var lastAlive: (at: UInt64, epoch: Epoch)?
     var turns = RecoveryReservations()
     var pace = PerformanceTracker()
     var requests = RequestClock()
     var heartbeats = HeartbeatTable()
     var rejoining = Rejoining()
-    /// True once the monitor was told that this OSD is leaving: it answers no one any more.
+    /// True once this OSD has announced that it is leaving. It answers no more requests.
     private(set) var hasLeft = false
     /// True once it cannot continue: it sends and writes nothing more. The process takes a moment to end, and until
-    /// then its groups treat data that the store could not read as absent.
+    /// then its PGs treat data that the store could not read as absent.
     public private(set) var hasStopped = false
     var acting = ActingRequests()
     var scrubSteps = ScrubSteps()
     var told = ReportedStatistics()
-    /// How far the journal of the store has come, as the monitors were told last; at first, when the store was opened.
+    /// The journal position last reported to the monitors; initially the position when the store was opened.
     ///
-    /// A machine can be set back with its memory, as a running virtual machine is by a snapshot. Its OSD does not
-    /// notice, but its sessions break. So the first report to a monitor that is found again repeats this number, and so
-    /// does a boot. Monitors that have heard a higher one know that the disk is an older copy.
+    /// A machine can be rolled back with its memory, as a running virtual machine is by a snapshot. Its OSD does not
+    /// notice, but its sessions break. So a boot message, and the first report after reconnecting to a monitor, repeat
+    /// this position. Monitors that have seen a higher one know that the disk is an older copy.
     var toldJournalEnd: UInt64
-    /// Copies of objects that groups of this primary recovered, and their bytes, since the OSD started.
+    /// Copies of objects that PGs of this primary recovered, and their bytes, since the OSD started.
     var recovered = (objects: UInt64(0), bytes: UInt64(0))
     /// The first lost epoch, while the OSD goes through the lost ones: see `noteLost`.
     var lostSince: Epoch?
@@ -96,7 +96,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
     private var lastSecond: UInt64 = 0
     /// See `watchDisk`.
     var isDiskHanging = false
-    /// Damaged copies that were found on the disk in this run.
+    /// The number of damaged copies that this incarnation has found on its disk.
     var repairs: UInt64 = 0
     /// When the store's permission to convert ends.
     var conversionEnd: UInt64 = 0
@@ -120,37 +120,37 @@ public final class OSDCore<Environment: OSDEnvironment> {
 
     // MARK: The monitor
 
-    /// A monitor answers again: it has to learn of this run of the OSD.
+    /// A monitor answers again. It must learn of this incarnation.
     public func monitorFound() {
         lastBoot = nil
         lastAlive = nil
         told = ReportedStatistics()
         if isServing { isReportDue = true }
-        sayAlive()
+        sendAlive()
     }
 
-    /// A group asks for `up_thru`; one message covers all groups of an epoch.
+    /// A PG asks for `up_thru`; one message covers all PGs of an epoch.
     func wantUpThru(_ epoch: Epoch) {
         wantedUpThru = max(wantedUpThru, epoch)
-        sayAlive()
+        sendAlive()
     }
 
-    /// Tells the monitor that this OSD is alive, if a group waits for that and the monitor was not told recently.
-    func sayAlive() {
+    /// Sends `alive` to the monitor, if a PG waits for that and none was sent recently.
+    func sendAlive() {
         guard !isDiskHanging, isUpInMap, let map, let record = map.osds[id], record.upThru < wantedUpThru else {
             lastAlive = nil
             return
         }
         let now = environment.nowMilliseconds
         if let last = lastAlive, last.epoch >= wantedUpThru, now - last.at < OSDLimits.aliveInterval { return }
-        // Names the newest epoch: then this also covers the intervals of other groups that have begun by now.
+        // Names the newest epoch: then this also covers the intervals of other PGs that have begun by now.
         lastAlive = (now, map.epoch)
         tellMonitor(.alive(id, incarnation: incarnation, epoch: map.epoch))
     }
 
     // MARK: Sessions
 
-    /// Keeps a session to every OSD that shares a group with this one, so that the end of its process is noticed
+    /// Keeps a session to every OSD that shares a PG with this one, so that the end of its process is noticed
     /// without traffic.
     func updateSessions(_ map: OSDMap) {
         let outdated = sessions.removeOutdated { osd in
@@ -195,7 +195,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
         if let proven { rights.opened(session, by: proven) }
         let other = osd(of: peer, proven)
         sessions.opened(session, by: peer, as: other)
-        // An OSD is also a client when it looks something up for a client of Ceph's.
+        // An OSD is also a client when it does a lookup for a Ceph client.
         if other == nil, proven?.entity.hasPrefix("osd.") != true { fence.opened(session, at: addresses) }
     }
 
@@ -256,10 +256,10 @@ public final class OSDCore<Environment: OSDEnvironment> {
         deliverEarlyRequests()
     }
 
-    /// Takes a request, which may have waited outside for so many milliseconds.
+    /// Accepts a request that was held for `milliseconds`.
     func receive(_ request: OperationRequest, _ session: SessionID, after milliseconds: UInt64 = 0) {
-        // What was sent under a map older than the group's interval is sent again by its client: doing a late copy now could
-        // put it between newer ones.
+        // A client resends a request that it sent under a map older than the PG's interval. Executing the stale copy
+        // now could reorder it with newer requests.
         guard !hasLeft else { return }
         if !rights.isEmpty, let objection = rights.objection(to: request, on: session, in: map) {
             let reply = OperationReply(
@@ -315,10 +315,10 @@ public final class OSDCore<Environment: OSDEnvironment> {
 
     /// The turn of the event loop is over: sends the remaining messages.
     public func endOfTurn() {
-        grantTurns()
+        grantReservations()
         storeCompleted()
-        tellActing()
-        if isReportDue { tellStatistics() }
+        sendActingRequests()
+        if isReportDue { sendStatistics() }
         requests.endOfTurn()
     }
 
@@ -339,25 +339,25 @@ public final class OSDCore<Environment: OSDEnvironment> {
         let now = environment.nowMilliseconds
         pace.tick(now: now)
         heartbeatTick()
-        endHopeless()
+        closeTimedOutSessions()
         boundWaiting()
         if isServing {
             takeScrubSteps(isTick: true)
-            grantTurns(of: .removing)
+            grantReservations(of: .removing)
         }
         for group in hosted.all {
             group.leaseTick()
             group.watchTick()
         }
-        // Once it is up, others wait for its answers, and it can give none before it has gone through all past epochs.
-        let isInPast = newEpochs >= OSDLimits.epochsOfPast
+        // Once the OSD is up, others wait for its replies. It cannot reply before it has processed all past epochs.
+        let isCatchingUp = newEpochs >= OSDLimits.catchUpEpochs
         newEpochs = 0
-        let mayBoot = map != nil && !isUpInMap && !hasLeft && !isInPast && !isDiskHanging && mayComeUp
+        let mayBoot = map != nil && !isUpInMap && !hasLeft && !isCatchingUp && !isDiskHanging && mayComeUp
         if mayBoot, lastBoot.map({ now - $0 >= OSDLimits.bootInterval }) ?? true {
             lastBoot = now
             tellMonitor(announcement)
         }
-        sayAlive()
+        sendAlive()
         if isServing, now - lastGroupTick >= OSDLimits.groupTick {
             lastGroupTick = now
             turns.tick()
@@ -368,23 +368,23 @@ public final class OSDCore<Environment: OSDEnvironment> {
         if isServing, now - lastSecond >= 1000 {
             lastSecond = now
             environment.store.secondPassed()
-            tendStore()
+            maintainStore()
             pace.secondPassed(now: now)
             watchDisk()
         }
-        if isServing, now - lastStatistics >= OSDLimits.statisticsInterval { tellStatistics() }
+        if isServing, now - lastStatistics >= OSDLimits.statisticsInterval { sendStatistics() }
     }
 
     /// Announces that this OSD wants to be up. If its disk records a newer epoch than the monitor has sent, it reports
     /// that epoch instead. Either the newer epochs are still to come, or the monitor has lost them, and learns of that
-    /// by this report. Under older maps the groups would write versions older than their logs, and lost pools would
+    /// by this report. Under older maps the PGs would write versions older than their logs, and lost pools would
     /// come back under the numbers of new ones.
     private var announcement: MonitorMessage {
         let known = isServing ? Epoch.none : storedEpoch
         guard known <= epoch else { return .alive(id, incarnation: incarnation, epoch: known) }
         var boot = OSDBoot(
             id: id, uuid: uuid, incarnation: incarnation, endpoint: endpoint, clusterEndpoint: clusterEndpoint)
-        // Monitors compare it with theirs. Those of release 0.1 could not read it.
+        // Monitors compare the epoch with their own. Monitors of release 0.1 cannot decode it.
         if let map, map.level >= .second {
             boot.known = isServing ? KnownEpoch(map) : storedContent
             boot.journalEnd = toldJournalEnd
@@ -392,14 +392,14 @@ public final class OSDCore<Environment: OSDEnvironment> {
         return .boot(boot)
     }
 
-    /// The newest epoch that an earlier run of this OSD received, with its checksum.
+    /// The newest epoch that an earlier incarnation received, with its checksum.
     private var storedContent: KnownEpoch? {
         let stored = ask { () throws(StoreError) in try environment.store.rememberedContent() }
         guard let stored, let checksum = stored.checksum else { return nil }
         return KnownEpoch(epoch: stored.epoch, checksum: checksum)
     }
 
-    /// The newest epoch that the store records: one that an earlier run of this OSD received, or one from copies that
+    /// The newest epoch that the store records. It was received by an earlier incarnation, or comes from copies that
     /// were imported since, even of pools that are in no map yet.
     private var storedEpoch: Epoch {
         let told: Epoch = ask { () throws(StoreError) in try environment.store.rememberedEpoch() } ?? .none
@@ -407,34 +407,34 @@ public final class OSDCore<Environment: OSDEnvironment> {
         return stored.reduce(told) { max($0, Group.newestEpoch(of: $1, in: self)) }
     }
 
-    private func tellStatistics() {
+    private func sendStatistics() {
         guard !isDiskHanging else { return }
         lastStatistics = environment.nowMilliseconds
         isReportDue = false
         tellMonitor(.statistics(news(at: lastStatistics)))
     }
 
-    /// Whether a version of a group is on this OSD's disk, for tests; true for a version of an older interval.
+    /// Whether a version of a PG is on this OSD's disk, for tests; true for a version of an older interval.
     package func hasStored(_ version: Version, of group: PGID) -> Bool {
         hosted[group]?.hasStored(version) ?? true
     }
 
-    /// The intervals of a group, as this OSD knows them, for tests.
+    /// The intervals of a PG, as this OSD knows them, for tests.
     package func intervals(of group: PGID) -> IntervalHistory? { hosted[group]?.intervals ?? distant[group] }
 
-    /// Whether it orders the operations of a group.
+    /// Whether this OSD is the PG's primary.
     func leads(_ group: PGID) -> Bool { isUpInMap && hosted[group]?.isPrimary == true }
 
-    /// In which epoch a group has begun anew as what it is, whose operations this OSD orders; nil for any other.
+    /// The first epoch of a PG's current interval, if this OSD is its primary; otherwise nil.
     func interval(ofLed group: PGID) -> Epoch? { leads(group) ? hosted[group]?.intervals.current.first : nil }
 
-    /// How many groups it hosts, for tests.
+    /// How many PGs it hosts, for tests.
     package var hostedCount: Int { hosted.all.count }
 
-    /// The state of each group that this OSD leads or has a copy of, in one line each, for traces and failing tests.
+    /// The state of each PG that this OSD leads or has a copy of, in one line each, for traces and failing tests.
     public var groupSummaries: [String] { hosted.all.filter { $0.isPrimary || !$0.info.isEmpty }.map(\.summary) }
 
-    /// The state of the OSD, and of the groups that it leads.
+    /// The state of the OSD, and of the PGs that it leads.
     public var statistics: OSDStatistics {
         let usage = environment.store.usage
         var result = OSDStatistics(
@@ -454,10 +454,10 @@ public final class OSDCore<Environment: OSDEnvironment> {
         return result
     }
 
-    /// Tells the monitor that this OSD is leaving, so that no other OSD waits for it.
+    /// Announces to the monitor that this OSD is leaving, so that no other OSD waits for it.
     public func leave() {
-        // The monitors store how far its journal has come.
-        if isServing { tellStatistics() }
+        // The monitors record its journal position.
+        if isServing { sendStatistics() }
         // Others take this as proof that it has ended, so from now on it may not even answer a read that waits.
         hasLeft = true
         for group in hosted.all { group.giveUpLease() }
@@ -471,7 +471,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
         if !hasStopped { environment.send(message, to: session) }
     }
 
-    /// Tells the monitor something, unless this OSD has stopped.
+    /// Sends a message to the monitor, unless this OSD has stopped.
     func tellMonitor(_ message: MonitorMessage) {
         if !hasStopped { environment.tellMonitor(message) }
     }
@@ -483,7 +483,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
         environment.stop(because: reason)
     }
 
-    /// The store's answer, or nil when it failed: then the OSD stops, because nothing it says can be trusted.
+    /// Returns the store's result, or nil if it failed. The OSD then stops, because its replies cannot be trusted.
     func ask<Value>(_ body: () throws(StoreError) -> Value?) -> Value? {
         do throws(StoreError) {
             return try body()

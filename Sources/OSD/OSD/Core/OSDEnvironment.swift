@@ -15,9 +15,9 @@ public protocol OSDEnvironment: AnyObject {
     var store: ObjectStore<Device, Keys> { get }
     /// The object classes that requests can call.
     var classes: ObjectClasses { get }
-    /// The times that control when the OSD acts.
+    /// The heartbeat interval and the failure timeouts.
     var times: FailureTimeouts { get }
-    /// How much a group keeps and does at a time.
+    /// How much a PG keeps and does at a time.
     var tuning: PGTuning { get }
     /// A monotonic clock.
     var nowMilliseconds: UInt64 { get }
@@ -29,7 +29,7 @@ public protocol OSDEnvironment: AnyObject {
     /// Bytes of memory of the machine; nil leaves the store's caches as they are.
     var hostMemory: UInt64? { get }
 
-    /// What Ceph's clients do with images here, see `OSDStatistics.images`.
+    /// Image statistics of Ceph clients. See `OSDStatistics.images`.
     var imageUse: Bytes { get }
 
     /// Sends a message; it is dropped if the session is gone.
@@ -64,7 +64,7 @@ extension OSDEnvironment {
     public var classes: ObjectClasses { .standard }
     /// For simulations.
     public var hostMemory: UInt64? { nil }
-    /// For environments that Ceph's clients do not reach.
+    /// For environments that Ceph clients do not reach.
     public var imageUse: Bytes { .empty }
 }
 
@@ -82,26 +82,26 @@ public enum OSDLimits {
     public static let earlyMessages = 65536
     /// Milliseconds that a client may wait for an epoch that does not arrive, before its session ends.
     public static let earlyMilliseconds: UInt64 = 60_000
-    /// Bytes of clients' requests that wait for groups and objects before some clients are not read from: more than a client
-    /// has in flight on one pool.
+    /// Bytes of waiting client requests above which some clients are throttled. This is more than a client has in
+    /// flight on one pool.
     public static let waitingBytes = 512 << 20
-    /// The minimum number of bytes that each of them counts as, so that this limit is reached before a group refuses
+    /// The minimum number of bytes that each of them counts as, so that this limit is reached before a PG refuses
     /// more.
     public static let waitingRequest = 64 << 10
-    /// Client instances of each entity whose owner an OSD remembers.
-    public static let knownRuns = 65536
+    /// For each entity, the number of client instances whose owner an OSD remembers.
+    public static let knownInstances = 65536
     /// Milliseconds between two reports to the monitor.
     public static let statisticsInterval: UInt64 = 1000
-    /// Milliseconds after which the monitor is told of all groups again, not only of those that have changed.
+    /// Milliseconds between two full reports, which include unchanged PGs.
     public static let wholeStatisticsInterval: UInt64 = 15_000
-    /// Epochs between two ticks that show that an OSD is still going through the past. Monitors cannot create so many
-    /// for long, because all changes that arrive while one epoch is stored form the next.
-    public static let epochsOfPast = 64
+    /// An OSD that gets this many epochs between two ticks is still catching up. Monitors cannot create so many for
+    /// long, because all changes that arrive while one epoch is stored form the next.
+    public static let catchUpEpochs = 64
     /// Milliseconds after which a boot that the map does not show is announced again.
     public static let bootInterval: UInt64 = 2000
     /// Milliseconds that an OSD must have been up to come back at once after it was marked down while alive.
-    public static let lastingUp: UInt64 = 60_000
-    /// Otherwise it stays away for so many milliseconds, then twice as long each time.
+    public static let stableUptime: UInt64 = 60_000
+    /// Otherwise it waits for `first` milliseconds, and then twice as long each time.
     public static let absence = (first: UInt64(1000), longest: UInt64(300_000))
     /// Milliseconds after which the monitor is asked again to commit that this OSD is alive.
     public static let aliveInterval: UInt64 = 1000
@@ -113,12 +113,12 @@ public enum OSDLimits {
     /// While clients are busy, a scrub pauses this many times as long as a window took: so it gets a quarter of the
     /// time.
     public static let pausePerWindow: UInt64 = 3
-    /// Client operations a second from which on clients count as busy.
+    /// Clients count as busy at this many operations a second.
     public static let busyOperations = 20
-    /// Heartbeat delay of a peer, in milliseconds, from which on the monitor is told: Ceph's default, a twentieth of
-    /// its grace.
+    /// The heartbeat delay in milliseconds at which a peer is reported as slow: Ceph's default, a twentieth of its
+    /// grace.
     public static let slowPing: Double = 1000
-    /// Milliseconds between two ticks of the groups, in which they repeat messages that may have been lost.
+    /// Milliseconds between two ticks of the PGs, in which they repeat messages that may have been lost.
     public static let groupTick: UInt64 = 1000
     /// Seconds that a new OSD looks for a monitor before it gives up; a busy machine may take long to start one.
     public static let registrationSeconds: Int64 = 60

@@ -1,11 +1,11 @@
 import PlacementGroup
 import Protocol
 
-/// An OSD's settings by administrators, in a form that is cheap to read often.
+/// The settings that administrators have made for an OSD, in a form that is cheap to read often.
 struct OSDSettings {
-    /// How many groups of this OSD backfill others at a time, and how many copies on this OSD are backfilled at a time.
+    /// How many PGs of this OSD backfill others at a time, and how many copies on this OSD are backfilled at a time.
     let fills: Int
-    /// How many groups of this OSD are scrubbed at a time, and how many copies on this OSD are compared for others at a
+    /// How many PGs of this OSD are scrubbed at a time, and how many copies on this OSD are compared for others at a
     /// time.
     let scrubs: Int
     /// Objects that are recovered at a time while clients are idle, and while they are busy.
@@ -14,7 +14,7 @@ struct OSDSettings {
     let pausePerPart: UInt64
     /// Milliseconds after which a write that some member has not committed counts as slow.
     let slowWrite: UInt64
-    /// Seconds after which groups are scrubbed again, and deep-scrubbed again; nil without a setting.
+    /// Seconds after which PGs are scrubbed again, and deep-scrubbed again; nil without a setting.
     let scrubInterval: UInt64?
     let deepScrubInterval: UInt64?
     /// Bytes of memory; nil for the default.

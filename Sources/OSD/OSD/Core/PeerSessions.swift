@@ -12,13 +12,13 @@ struct PeerSessions {
     /// Sessions that OSDs opened to this one without sending a message on them yet. If the opener was looking for
     /// another OSD, which had this one's address before, it never sends one: it notices its mistake when the session is
     /// already open here.
-    private var unspoken: Set<SessionID> = []
+    private var unused: Set<SessionID> = []
     /// The names that peers gave themselves when they opened a session to this OSD.
     private var names: [SessionID: PeerName] = [:]
     /// The OSDs at the other ends of all these sessions.
     private var osds: [SessionID: OSDID] = [:]
 
-    // MARK: Questions
+    // MARK: Queries
 
     /// The session that this OSD opened to another.
     func session(to osd: OSDID) -> SessionID? { outgoing[osd]?.session }
@@ -26,7 +26,7 @@ struct PeerSessions {
     /// The session on which this OSD answers another.
     func sessionForAnswers(to osd: OSDID) -> SessionID? { incoming[osd] }
 
-    /// True when this OSD opened the session to this run of another.
+    /// True if this OSD opened the session to this incarnation of a peer.
     func leads(_ session: SessionID, to osd: OSDID, _ incarnation: UInt64) -> Bool {
         outgoing[osd].map { $0.session == session && $0.incarnation == incarnation } ?? false
     }
@@ -44,7 +44,7 @@ struct PeerSessions {
 
     // MARK: Sessions begin and end
 
-    /// This OSD opens a session to a run of another.
+    /// This OSD opens a session to an incarnation of a peer.
     mutating func open(_ session: SessionID, to osd: OSDID, _ incarnation: UInt64) {
         outgoing[osd] = (session, incarnation)
         osds[session] = osd
@@ -65,7 +65,7 @@ struct PeerSessions {
     mutating func opened(_ session: SessionID, by peer: PeerName, as osd: OSDID?) {
         names[session] = peer
         guard let osd else { return }
-        unspoken.insert(session)
+        unused.insert(session)
         osds[session] = osd
     }
 
@@ -73,7 +73,7 @@ struct PeerSessions {
     mutating func closed(_ session: SessionID) {
         guard case .osd(let osd, _)? = names.removeValue(forKey: session) else { return }
         osds[session] = nil
-        unspoken.remove(session)
+        unused.remove(session)
         if incoming[osd] == session { incoming[osd] = nil }
     }
 
@@ -85,7 +85,7 @@ struct PeerSessions {
     /// The OSD that a message on this session is from; nil for any other sender.
     mutating func sender(on session: SessionID) -> OSDID? {
         guard let osd = osds[session] else { return nil }
-        if !unspoken.isEmpty, unspoken.remove(session) != nil { incoming[osd] = session }
+        if !unused.isEmpty, unused.remove(session) != nil { incoming[osd] = session }
         return osd
     }
 }

@@ -38,7 +38,7 @@ struct PerformanceTracker {
 
     mutating func secondPassed(now: UInt64) {
         var latest = measured.count > 0 ? measured.sum / measured.count : 0
-        // A commit that does not end says more than those before it. It may have begun after the tick.
+        // A stuck commit matters more than the completed ones. It may have begun after the tick.
         if let sample, now > sample.since { latest = max(latest, Double(now - sample.since)) }
         commitMilliseconds += (latest - commitMilliseconds) / 4
         measured = (0, 0)

@@ -1,16 +1,16 @@
 import Protocol
 import Wire
 
-/// How long requests of clients take, from when they come to their answer. The clock is read once in a turn of the loop, and a request
-/// has no memory of its own: where two fall on one place, the first is not counted.
+/// Measures the latency of client requests, from arrival to reply. The clock is read once in each turn of the loop.
+/// Requests share a fixed table: if two map to the same slot, the first is not counted.
 package struct RequestClock {
     private struct Place {
         var session: SessionID
         var number: UInt64
-        /// Microseconds; 0 for an empty place.
+        /// Microseconds; 0 for an empty slot.
         var since: UInt64
         var isWrite: Bool
-        /// What it waited for, and for how long until it was begun.
+        /// The cause of its wait. `waited` is the time until it started.
         var cause = RequestTimes.Cause.nothing
         var waited: UInt32 = 0
     }
@@ -24,7 +24,7 @@ package struct RequestClock {
 
     /// More than the number of requests in progress on a busy OSD.
     private static let size = 4096
-    /// Microseconds from which on a request is long enough to be told of.
+    /// Requests that take at least this many microseconds are reported with their stages.
     private static let long: UInt64 = 1000
 
     package init() {}
@@ -48,7 +48,7 @@ package struct RequestClock {
             session: session, number: number, since: time(clock), isWrite: isWrite)
     }
 
-    /// Where a request is that is measured.
+    /// The slot of a request that is being measured.
     private func place(_ number: UInt64, on session: SessionID) -> Int? {
         let index = index(session, number)
         guard places[index].since != 0, places[index].number == number, places[index].session == session else {
@@ -57,28 +57,28 @@ package struct RequestClock {
         return index
     }
 
-    /// It waits. Of several causes the first is told.
+    /// Records that a request waits. Only the first cause is kept.
     package mutating func waits(_ number: UInt64, on session: SessionID, for cause: RequestTimes.Cause) {
         guard let index = place(number, on: session), places[index].cause == .nothing else { return }
         places[index].cause = cause
     }
 
-    /// It has waited until now.
+    /// Records that a request's wait ends now.
     package mutating func begins(_ number: UInt64, on session: SessionID, _ clock: @autoclosure () -> UInt64) {
         guard let index = place(number, on: session) else { return }
         let now = time(clock)
         places[index].waited = UInt32(clamping: now - min(now, places[index].since))
     }
 
-    /// It came so many microseconds ago, and waited elsewhere.
+    /// Records that a request arrived `microseconds` ago, and has waited for a map since.
     package mutating func came(_ microseconds: UInt64, ago number: UInt64, on session: SessionID) {
         guard let index = place(number, on: session) else { return }
         places[index].since -= min(microseconds, places[index].since - 1)
         (places[index].cause, places[index].waited) = (.map, UInt32(clamping: microseconds))
     }
 
-    /// Returns where the time of a request went, if it took long. `osd` is this one, where reads are done; of a write the reply says whose
-    /// disk was the last.
+    /// Returns the stage times of a slow request. `osd` is this OSD, which serves reads. For a write, the reply names
+    /// the OSD that committed last.
     package mutating func ended(
         _ reply: OperationReply, to session: SessionID, at osd: OSDID, _ clock: @autoclosure () -> UInt64
     ) -> RequestTimes? {

@@ -10,17 +10,17 @@ import Protocol
 import SecureTransport
 import Wire
 
-/// The door for Ceph's clients, on this OSD's own port. What they want is the business of `CephClientHandler`. Confined to
-/// the OSD's event loop.
+/// Listens for Ceph clients on this OSD's own port, and passes their requests to `CephClientHandler`. Confined to the
+/// OSD's event loop.
 final class CephFront {
     private unowned let messenger: Messenger<OSDShell>
     private let gatekeeper: TicketGatekeeper
     private let lookups: (any CephLookups)?
     private let logger: Logger
-    private var door: CephListener!
+    private var listener: CephListener!
     private(set) var guests: CephClientHandler<OSDShell>!
 
-    /// Opens the door.
+    /// Starts to accept connections.
     init(
         _ core: OSDCore<OSDShell>, _ messenger: Messenger<OSDShell>, gatekeeper: TicketGatekeeper,
         lookups: (any CephLookups)?, logger: Logger
@@ -28,37 +28,39 @@ final class CephFront {
         self.lookups = lookups
         (self.messenger, self.gatekeeper, self.logger) = (messenger, gatekeeper, logger)
         guests = CephClientHandler(core, self)
-        door = CephListener(
+        listener = CephListener(
             of: CephDaemon(
                 .osd, number: Int64(core.id.rawValue), nonce: CephOSDMap.nonce(of: core.incarnation),
                 seals: messenger.sealsFrames),
             gatekeeper: self, owner: self,
             on: messenger.loop, logger: logger)
-        messenger.guest = ForeignProtocol(firstByte: CephListener.firstByte) { [unowned door] in try door!.accept($0) }
+        messenger.guest = ForeignProtocol(firstByte: CephListener.firstByte) { [unowned listener] in
+            try listener!.accept($0)
+        }
     }
 
     /// Ends all connections.
     func close() {
         messenger.guest = nil
-        door.shutdown()
+        listener.shutdown()
     }
 
-    func setReading(_ isReading: Bool, from session: SessionID) { door.setReading(isReading, from: session) }
+    func setReading(_ isReading: Bool, from session: SessionID) { listener.setReading(isReading, from: session) }
 
     /// To be called several times a second.
     func tick() {
-        door.endInvalid()
+        listener.endInvalid()
         guests.tick()
     }
 
-    /// Has everything go out that clients were sent in this turn.
-    func flush() { door.flush() }
+    /// Flushes the messages that were sent to clients in this turn.
+    func flush() { listener.flush() }
 }
 
 extension CephFront: CephConnections {
-    func send(_ message: CephMessage, to session: SessionID) { door.send(message, to: session) }
+    func send(_ message: CephMessage, to session: SessionID) { listener.send(message, to: session) }
 
-    func close(_ session: SessionID) { door.close(session) }
+    func close(_ session: SessionID) { listener.close(session) }
 
     func lookUp(_ lookup: CephLookup, _ ticket: CephRequests.Ticket) {
         let result = messenger.loop.makeFutureWithTask { [lookups] in
@@ -76,7 +78,7 @@ extension CephFront: CephConnections {
 
 extension CephFront: CephListenerOwner {
     func opened(_ session: SessionID, by client: CephClient) {
-        if !guests.opened(session, by: client) { door.close(session) }
+        if !guests.opened(session, by: client) { listener.close(session) }
     }
 
     func received(_ message: CephMessage, from session: SessionID) {

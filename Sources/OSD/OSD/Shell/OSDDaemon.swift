@@ -26,7 +26,7 @@ public struct OSDConfiguration: Sendable {
     public var lastPort: UInt16?
     /// The same as those of Ceph's OSDs. On the loopback interface, the system chooses instead.
     static let usualPorts: ClosedRange<UInt16> = 6800...7568
-    /// The address that clients are told, instead of the one where it listens.
+    /// The address that is announced to clients instead of the listening address.
     public var announced: Endpoint?
     /// The address where it listens for its peers, if it is a different one.
     public var clusterListen: Endpoint?
@@ -123,7 +123,7 @@ public final class OSDDaemon: Sendable {
             }
             let directory = try StoreDirectory(configuration.directory)
             guard try !directory.isFormatted() else { return (directory, nil) }
-            // Before it is registered.
+            // Check before the OSD is registered.
             try directory.checkPlace(options: options)
             return (directory, try directory.reservedID())
         }.get()
@@ -264,8 +264,8 @@ public final class OSDDaemon: Sendable {
     /// Returns the reason when the OSD cannot continue.
     public func whenFailed() async throws -> String { try await failure.get() }
 
-    /// Tells the cluster, and ends every session. The store needs no clean shutdown: everything acknowledged is in its
-    /// journal.
+    /// Notifies the cluster and closes every session. The store needs no clean shutdown: everything acknowledged is in
+    /// its journal.
     public func stop() async throws {
         let shell = shell
         try await loop.flatSubmit { shell.value.stop() }.get()

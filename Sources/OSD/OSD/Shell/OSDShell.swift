@@ -32,9 +32,9 @@ final class OSDShell {
     private(set) var monitor: MonitorClient<OSDShell>!
     private(set) var core: OSDCore<OSDShell>!
     private(set) var classes = ObjectClasses.standard
-    /// Nil while Ceph's clients are not let in.
+    /// Nil while Ceph clients are disabled.
     private var ceph: CephFront?
-    /// Reads other objects for Ceph's clients.
+    /// Reads other objects for Ceph clients.
     private(set) var lookups: (any CephLookups)?
     /// Called once, when a map has shown this OSD up.
     var whenServing: (() -> Void)?
@@ -116,7 +116,7 @@ final class OSDShell {
         messenger.requestTurnEnd()
     }
 
-    /// Tells the monitor, has the store write a commit point for its last records, then ends every session.
+    /// Notifies the monitor, has the store write a commit point for its last records, and then closes every session.
     func stop() -> EventLoopFuture<Void> {
         guard !isStopped else { return loop.makeSucceededVoidFuture() }
         core.leave()
@@ -188,7 +188,7 @@ extension OSDShell: OSDEnvironment {
     func stop(because reason: String) {
         guard !isStopped else { return }
         isStopped = true
-        // The monitor is to hear why, before peers tell it that the connections are gone.
+        // The monitor must get the reason before peers report the lost connections.
         messenger.requestTurnEnd()
         loop.assumeIsolated().scheduleTask(in: .milliseconds(100)) { [self] in whenStopped?(reason) }
     }

@@ -2,7 +2,7 @@ import Glibc
 import Protocol
 
 extension StoreLocation {
-    /// The place of a store's directory, without links; nil when the system does not tell.
+    /// The location of a store's directory, with links resolved; nil if it cannot be determined.
     init?(of path: String) {
         var status = stat()
         guard let place = realpath(path, nil) else { return nil }

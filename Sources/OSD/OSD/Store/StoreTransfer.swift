@@ -13,7 +13,7 @@ public struct TransferSummary: Hashable, Sendable, Codable {
     public var objects: UInt64 = 0
     /// Bytes of objects' data, without holes.
     public var dataBytes: UInt64 = 0
-    /// Keys of objects' omaps and of groups.
+    /// Keys of objects' omaps and of PGs.
     public var keys: UInt64 = 0
 }
 
@@ -22,7 +22,7 @@ extension StoreDirectory {
     /// Reads and verifies every block, and throws at the first that does not verify: a copy that does not verify is of
     /// no use.
     ///
-    /// Replays the journal and changes nothing else. Throws `notFound` when the store does not have the group.
+    /// Replays the journal and changes nothing else. Throws `notFound` when the store does not have the PG.
     public func export(
         only: PGID?, progress: (UInt64) -> Void = { _ in }, to write: @escaping (Bytes) throws(StoreError) -> Void
     ) throws(StoreError) -> TransferSummary {
@@ -38,13 +38,13 @@ extension StoreDirectory {
         return try export.finish()
     }
 
-    /// Puts the groups of an `ExportStream` into the store. `open` begins to read the stream, and is called twice:
+    /// Puts the PGs of an `ExportStream` into the store. `open` begins to read the stream, and is called twice:
     /// nothing is written before the whole stream was read and verified, and is known to fit.
     ///
     /// Throws when the stream is truncated, damaged, of a newer version or of another cluster. Also throws when the
-    /// store already has one of its groups, or another group that covers some of its objects (`exists`), or not enough
-    /// space. A group appears in one step, with its last transaction. An import that was cut off leaves objects that
-    /// belong to no group; the next import of that group replaces them.
+    /// store already has one of its PGs, or another PG that covers some of its objects (`exists`), or not enough
+    /// space. A PG appears in one step, with its last transaction. An import that was cut off leaves objects that
+    /// belong to no PG; the next import of that PG replaces them.
     public func importGroups(
         progress: (UInt64) -> Void = { _ in },
         from open: () throws(StoreError) -> (Int) throws(StoreError) -> Bytes
@@ -61,7 +61,7 @@ extension StoreDirectory {
     }
 }
 
-/// The owner of a store that has nothing else to do: it waits for what it has requested.
+/// Drives a store that has no other work, and waits for each of its requests.
 struct TransferOwner {
     let store: DiskStore
     /// Transactions in flight at a time.
@@ -125,7 +125,7 @@ struct TransferOwner {
     }
 }
 
-/// Writes groups into a stream.
+/// Writes PGs into a stream.
 struct PGExport {
     var owner: TransferOwner
     let ownership: PGOwnership
@@ -202,7 +202,7 @@ struct PGExport {
         }
     }
 
-    /// Writes the runs of a piece that are not zeros, in units.
+    /// Writes the nonzero extents of a piece, in whole units.
     private mutating func write(_ piece: Bytes, at offset: UInt64) throws(StoreError) {
         var start = 0
         while start < piece.count {
@@ -228,9 +228,9 @@ struct ImportCheck {
     let identity: StoreIdentity
     let path: String
     private(set) var groups: [PGID] = []
-    /// What each of the groups covers.
+    /// What each of the PGs covers.
     private var ranges: [ObjectRange] = []
-    /// Bytes of the places that the objects' data takes.
+    /// The disk space that the objects' data takes, in bytes.
     private(set) var space: UInt64 = 0
     private var objects: UInt64 = 0
     /// Bytes of the largest set of keys that goes into the store in one step.
@@ -253,7 +253,7 @@ struct ImportCheck {
         var lastUnit: UInt64?
         /// The size of the object, if it is small enough to share a unit.
         var small: UInt64?
-        // How many of the lowest bits the hashes of all objects of the group share with its number. This is what its
+        // How many of the lowest bits the hashes of all objects of the PG share with its number. This is what its
         // range requires, or more.
         var sharedBits = 0
         while true {
@@ -288,7 +288,7 @@ struct ImportCheck {
             case .keys(let entries):
                 guard let found = group else { throw Self.disordered("keys") }
                 measure(entries)
-                // Exports by earlier versions do not contain the range. The group covers at least what its objects
+                // Exports by earlier versions do not contain the range. The PG covers at least what its objects
                 // need.
                 let said = entries.first { $0.key == ObjectRange.groupKey }
                 ranges.append(
@@ -322,9 +322,9 @@ struct ImportCheck {
         }
     }
 
-    /// Throws when a group of the store covers objects of a group to be imported, because `pg_num` was changed between
+    /// Throws when a PG of the store covers objects of a PG to be imported, because `pg_num` was changed between
     /// the two. These objects would be overwritten. And at the epoch of that change, the OSD would split or merge the
-    /// older group once more, on top of the newer one. A group that an earlier version has stored does not record what
+    /// older PG once more, on top of the newer one. A PG that an earlier version has stored does not record what
     /// it covers, and may cover everything that its seed allows.
     private func compareRanges(with store: DiskStore, _ present: [PGID], _ path: String) throws(StoreError) {
         for other in present {
@@ -341,7 +341,7 @@ struct ImportCheck {
         }
     }
 
-    /// Throws when the store cannot take the groups.
+    /// Throws when the store cannot take the PGs.
     func compare(with store: DiskStore, _ path: String) throws(StoreError) {
         let present = try store.groups()
         if let group = groups.first(where: { present.contains($0) }) {
@@ -365,7 +365,7 @@ struct ImportCheck {
     }
 }
 
-/// Puts the groups of a checked stream into a store.
+/// Puts the PGs of a checked stream into a store.
 struct PGImport {
     var owner: TransferOwner
     private var summary = TransferSummary()

@@ -3,7 +3,7 @@ import Protocol
 import Wire
 
 /// The results of requests, by client and number. A client numbers its requests in the order it sends them, so nearly
-/// every request is newer than all that its group knows. It is appended at the end, and a look at the end shows that it
+/// every request is newer than all that its PG knows. It is appended at the end, and a look at the end shows that it
 /// is no resend.
 struct KnownRequests: Sendable {
     fileprivate struct Known {

@@ -32,7 +32,6 @@ public struct PGLog: Sendable {
         /// The requests, oldest first.
         public var requests: [RecordedRequest]
 
-        /// A batch of these requests.
         public init(upTo: Version, requests: [RecordedRequest]) {
             self.upTo = upTo
             self.requests = requests
@@ -51,8 +50,8 @@ public struct PGLog: Sendable {
         for entry in entries { append(entry) }
     }
 
-    /// The history as seen by one of the groups that this group was split into. Operations on other groups' objects
-    /// keep their places, so that members agree on versions as before, but their entries have no meaning any more.
+    /// The history of one of the PGs that this PG was split into. Entries for the other PGs' objects keep their
+    /// positions, so that members agree on versions as before, but they no longer have any effect.
     public func part(where isOwn: (ObjectID) -> Bool) -> PGLog {
         var part = PGLog(tail: tail)
         for batch in trimmed { part.remember(batch) }

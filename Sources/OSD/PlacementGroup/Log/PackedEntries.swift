@@ -77,7 +77,7 @@ package struct PackedEntries: Sendable {
         newest.removeLast()
     }
 
-    // MARK: Looking
+    // MARK: Lookups
 
     /// Index of the first entry after `version`.
     func index(after version: Version) -> Int {

@@ -5,7 +5,7 @@ import Wire
 public enum Authority {
     /// The member whose log is authoritative, or nil when no complete copy qualifies.
     ///
-    /// The newest known activation comes from two sources: what all members know of the group's history, and what
+    /// The newest known activation comes from two sources: what all members know of the PG's history, and what
     /// complete members have stored themselves. A candidate must be complete and must have stored that activation. Its
     /// log then has every write that was acknowledged before the activation, and every one since. Among the candidates,
     /// the newest last update wins, then the longest log, then a copy that lacks nothing, then `me`.

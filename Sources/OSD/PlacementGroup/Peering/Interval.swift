@@ -10,22 +10,22 @@ public struct Interval: Hashable, Sendable {
     public var acting: [OSDID]
     public var size: UInt8
     public var minSize: UInt8
-    /// How many of the lowest bits of the hash the group's objects share: more after the group was split, fewer after
-    /// other groups were merged into it.
+    /// How many of the lowest bits of the hash the PG's objects share: more after the PG was split, fewer after
+    /// other PGs were merged into it.
     public var bits: UInt8
-    /// True while the group writes nothing because it is about to be merged.
+    /// True while the PG writes nothing because it is about to be merged.
     public var isPausedForMerge: Bool
 
-    /// The OSD that orders the group's operations.
+    /// The OSD that orders the PG's operations.
     public var primary: OSDID?
     /// The newest epoch in which, according to the maps of this interval, its primary was alive (`up_thru`).
     public var upThru: Epoch
 
-    /// True when the group serves in this interval once it has peered: there are `min_size` members. The `min_size` is
+    /// True when the PG serves in this interval once it has peered: there are `min_size` members. The `min_size` is
     /// the pool's at the time of the interval, not today's.
     public var mayServe: Bool { acting.count >= Int(minSize) }
 
-    /// True when the monitors have committed that the primary was alive in this interval. No group serves before that,
+    /// True when the monitors have committed that the primary was alive in this interval. No PG serves before that,
     /// so an interval for which this is false had no writes.
     public var isProvenAlive: Bool { upThru >= first }
 
@@ -43,15 +43,15 @@ public struct PastInterval: Hashable, Sendable {
     public var primary: OSDID?
     /// Its other members, whose disks are permanently gone.
     public var struck: [OSDID] = []
-    /// Members whose disks were set back to older copies since: they do not know what they took.
+    /// Members whose disks were restored from older copies since. They may have forgotten writes.
     public var doubted: [OSDID] = []
-    /// True where nobody knows who served: each of these OSDs may have, and alone.
+    /// True if the acting set is unknown. Any of these OSDs may have served, even alone.
     public var isLost = false
 
     /// All members that it had.
     var members: [OSDID] { acting + struck }
 
-    /// Whom a group waits for that has heard these OSDs: nobody once one of them knows what was written, or when all are heard.
+    /// The OSDs that the PG still waits for. None once a reliable member has answered, or once all have.
     func awaited(heard: (OSDID) -> Bool) -> [OSDID] {
         if !isLost, acting.contains(where: { heard($0) && !doubted.contains($0) }) { return [] }
         return acting.filter { !heard($0) }
@@ -68,10 +68,10 @@ public struct IntervalHistory: Sendable {
     public private(set) var past: [PastInterval] = []
     /// Every OSD that was in the up or the acting set, with the last epoch in which it was.
     private var members: [OSDID: Epoch] = [:]
-    /// True when the group no longer exists.
+    /// True when the PG no longer exists.
     private(set) var isOver = false
 
-    /// The history of a group at the epoch that created its pool.
+    /// The history of a PG at the epoch that created its pool.
     ///
     /// - Parameter upThru: `up_thru` of the placement's primary in that epoch's map.
     public init(group: PGID, pool: Pool, placement: OSDMap.Placement, upThru: Epoch = .none) {
@@ -79,7 +79,7 @@ public struct IntervalHistory: Sendable {
     }
 
     /// Every OSD that was in the up or the acting set, with the last epoch in which it was. This includes intervals in
-    /// which the group did not serve, and OSDs that may have been members in lost epochs. All of them may have copies
+    /// which the PG did not serve, and OSDs that may have been members in lost epochs. All of them may have copies
     /// of what was written until then: an OSD that is being backfilled takes no writes alone, but still has objects.
     public var holders: [OSDID: Epoch] {
         past.lazy.filter(\.isLost).reduce(into: members) { holders, past in
@@ -128,7 +128,7 @@ public struct IntervalHistory: Sendable {
     /// The interval continues under a later map, with this `up_thru` of its primary.
     public mutating func stands(upThru: Epoch) { current.upThru = max(current.upThru, upThru) }
 
-    /// The group no longer exists and has no members.
+    /// The PG no longer exists and has no members.
     mutating func end() {
         isOver = true
         past.removeAll()
@@ -144,8 +144,8 @@ public struct IntervalHistory: Sendable {
                 first: epochs.lowerBound, last: epochs.upperBound, acting: osds, primary: nil, isLost: true))
     }
 
-    /// Removes an OSD from every past interval: its disk is permanently gone, so it cannot tell what it once wrote, and
-    /// neither can a new disk under its number. An interval without members blocks nothing.
+    /// Removes an OSD from every past interval. Its disk is permanently gone, so it cannot report its writes, and
+    /// neither can a new disk with its id. An interval without members blocks nothing.
     public mutating func forgetWitness(_ osd: OSDID) {
         for index in past.indices where past[index].acting.contains(osd) {
             past[index].acting.removeAll { $0 == osd }
@@ -155,14 +155,14 @@ public struct IntervalHistory: Sendable {
         members[osd] = nil
     }
 
-    /// An OSD has come back with an older copy of its disk. What that has is as good as before, but it is no witness any more.
+    /// An OSD has returned with an older copy of its disk. Its data is still valid, but it is no longer a witness.
     public mutating func doubt(_ osd: OSDID) {
         for index in past.indices where past[index].acting.contains(osd) && !past[index].doubted.contains(osd) {
             past[index].doubted.append(osd)
         }
     }
 
-    /// Forgets intervals that ended before `epoch`, in which the group was clean: they have no copy that is needed.
+    /// Forgets intervals that ended before `epoch`, in which the PG was clean: they have no copy that is needed.
     public mutating func forget(before epoch: Epoch) {
         past.removeAll { $0.last < epoch }
         members = members.filter { $1 >= epoch }

@@ -2,9 +2,9 @@ import Protocol
 import Storage
 import Wire
 
-/// What the primary has found out about the group's members in this interval.
+/// What the primary has found out about the PG's members in this interval.
 ///
-/// Only this type changes that record. It calls nothing outside: the group asks the members, and reports their answers.
+/// Only this type changes that record. It calls nothing outside: the PG asks the members, and reports their answers.
 struct Peering {
     typealias History = (entries: [LogEntry], missing: MissingSet)
 
@@ -24,13 +24,13 @@ struct Peering {
     private(set) var mustChooseAgain = false
     /// Objects that no participant has, but that absent OSDs may have.
     private(set) var sought: Set<ObjectID> = []
-    /// These absent OSDs: the group does not serve until all of them have been asked or are permanently gone, or all
+    /// These absent OSDs: the PG does not serve until all of them have been asked or are permanently gone, or all
     /// objects are found.
     private(set) var holders: Set<OSDID> = []
     /// OSDs whose disks were declared permanently gone since the interval began.
     private(set) var gone: Set<OSDID> = []
 
-    // MARK: Questions and answers
+    // MARK: Queries and replies
 
     /// These OSDs are asked, and their answers awaited.
     mutating func ask(_ osds: Set<OSDID>) { awaiting = osds }
@@ -59,7 +59,7 @@ struct Peering {
         for info in infos.values where info.isComplete { started = max(started, info.lastEpochStarted) }
     }
 
-    /// The history of this OSD is the group's.
+    /// The history of this OSD is the PG's.
     mutating func choose(_ osd: OSDID) { authority = osd }
 
     /// The log of the authority is known.
@@ -77,7 +77,7 @@ struct Peering {
         authorityLog = PGLog()
     }
 
-    // MARK: Who serves
+    // MARK: Activation
 
     /// The members store the history. Another set should serve after that if one of them needs backfill.
     mutating func activate(_ participants: [OSDID], mustChooseAgain: Bool) {

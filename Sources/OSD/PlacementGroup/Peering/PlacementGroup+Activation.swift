@@ -34,10 +34,10 @@ extension PlacementGroup {
         where !merges.values.contains(where: { $0.position.covers(object) && $0.missing[object] == nil }) {
             for past in past where past.last >= lacking.need.epoch {
                 let away = unheard(in: past)
-                let spoilt = past.acting.count {
+                let unreliable = past.acting.count {
                     mayHaveLost(lacking, $0, merges) || (past.doubted.contains($0) && peering.infos[$0] != nil)
                 }
-                guard past.struck.count + away.count + spoilt >= min(2, past.members.count) else { continue }
+                guard past.struck.count + away.count + unreliable >= min(2, past.members.count) else { continue }
                 peering.seek(object, on: away)
             }
         }
@@ -45,8 +45,8 @@ extension PlacementGroup {
     }
 
     /// True when an OSD that has answered may once have had the needed version, but may have lost it. A bad copy keeps
-    /// its version, and other members do not report that version. What copies outside the sets are worth only shows
-    /// when they are asked for the object.
+    /// its version, and other members do not report that version. Whether a stray's copy is usable shows only when the
+    /// object is pulled from it.
     private func mayHaveLost(_ lacking: MissingObject, _ osd: OSDID, _ merges: [OSDID: LogMerge]) -> Bool {
         let object = lacking.object
         if osd == me { return version(of: object) == lacking.need }
@@ -184,7 +184,7 @@ extension PlacementGroup {
         commit(Transaction([step]), .note)
     }
 
-    /// A copy outside the sets has reported: it is removed once the group is clean; until then it may have objects that
+    /// A copy outside the sets has reported: it is removed once the PG is clean; until then it may have objects that
     /// others lack.
     func strayAppeared(_ osd: OSDID) {
         guard peering.infos[osd]?.isEmpty == false, host.isUp(osd) else { return }
@@ -207,9 +207,9 @@ extension PlacementGroup {
         send(.info(info, leases: promises(before: primary)), to: primary)
     }
 
-    /// Removes this copy. The first step turns it into an empty copy that is being backfilled: whatever happens before
-    /// the last step, it is never mistaken for a valid copy. Each of the other steps waits for a turn, so that an OSD
-    /// that removes many copies has time for its other work.
+    /// Removes this copy. The first step turns it into an empty copy that is being backfilled, so it is never mistaken
+    /// for a valid copy if the removal is interrupted. Each later step waits for a reservation, so that an OSD that
+    /// removes many copies has time for its other work.
     func startRemoval() {
         guard phase == .stray, !isRemoving, !info.isEmpty else { return }
         isRemoving = true
@@ -220,16 +220,16 @@ extension PlacementGroup {
     /// A part of the copy has been removed.
     func removalStored() {
         guard isRemoving, phase == .stray else { return endRemoval() }
-        host.requestTurn(.removing, for: slot)
+        host.requestReservation(.removing, for: slot)
     }
 
     /// Nothing is left of the copy, or the OSD needs it again.
     func endRemoval() {
         isRemoving = false
-        host.releaseTurn(.removing, for: slot)
+        host.releaseReservation(.removing, for: slot)
     }
 
-    /// The OSD has granted the turn for the next step.
+    /// The OSD has granted the reservation for the next step.
     func continueRemoval() {
         guard isRemoving, phase == .stray else { return endRemoval() }
         let objects = host.objects(in: range, after: nil, limit: PGLimits.removals)
@@ -258,7 +258,7 @@ extension PlacementGroup {
             scrubTick()
             markWrites()
             if recovery.isWorking {
-                tryRoom()
+                retryFullMembers()
                 recovery.searchForNextUnfound()
                 continueRecovery()
             }

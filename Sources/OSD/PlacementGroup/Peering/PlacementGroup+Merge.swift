@@ -4,22 +4,22 @@ import Protocol
 import Storage
 import Wire
 
-/// Merging groups when their pool's `pg_num` is lowered.
+/// Merging PGs when their pool's `pg_num` is lowered.
 ///
 /// As with splits, every OSD merges the copies that it has, when it reaches the epoch that lowers `pg_num`. Objects are
-/// stored in the order of their hashes, so none of them moves. The groups were paused before the merge, and their
+/// stored in the order of their hashes, so none of them moves. The PGs were paused before the merge, and their
 /// primaries have reported the version that every member had reached. If an OSD has all parts, and they end at these
 /// versions, they form a complete copy. Otherwise the merged copy is compared object by object, like any copy whose log
 /// is of no use. The merged log is empty except for remembered requests. It begins with a version that is newer than
 /// all of the parts, and the same on every OSD.
 extension PlacementGroup {
-    /// True while the group is paused for a merge and writes nothing.
+    /// True while the PG is paused for a merge and writes nothing.
     var isPausedForMerge: Bool { intervals.current.isPausedForMerge }
 
-    /// True when all members have the group's newest version, and keep it until the merge.
+    /// True when all members have the PG's newest version, and keep it until the merge.
     var isReadyToMerge: Bool { isPausedForMerge && isClean && writes.isEmpty }
 
-    /// Merges the groups that end with the epoch into this one; call it before the epoch's `advance`. While the OSD
+    /// Merges the PGs that end with the epoch into this one; call it before the epoch's `advance`. While the OSD
     /// goes through past maps, copies that are already newer on disk stay as they are.
     ///
     /// On disk, one transaction changes the copies. After a crash before it, the merge is done again.
@@ -86,7 +86,7 @@ extension PlacementGroup {
         }
     }
 
-    /// The requests that the parts remember, up to the limit for one group: the newest of each part.
+    /// The requests that the parts remember, up to the limit for one PG: the newest of each part.
     private static func remembered(by parts: [PlacementGroup]) -> [RecordedRequest] {
         let share = PGLimits.requestsMerged / max(1, parts.count)
         let all = parts.flatMap { part in
@@ -99,7 +99,7 @@ extension PlacementGroup {
         return all.filter { known.insert($0.request).inserted }.sorted { $0.version < $1.version }
     }
 
-    /// Ends the group in memory. Its copy has been merged, or belongs to a newer group with the same number.
+    /// Ends the PG in memory. Its copy has been merged, or belongs to a newer PG with the same number.
     private func end() {
         intervals.end()
         copy = LocalCopy(of: id, cutAt: interval)
@@ -108,7 +108,7 @@ extension PlacementGroup {
         if hasBegun { enterInterval() }
         scrub = Scrub()
         damage = KnownDamage(of: id)
-        // Transactions in progress belong to the merged group now: nobody is to be told of them.
+        // Pending transactions now belong to the merged PG, so their completions trigger nothing.
         commits = Deque(repeating: .note, count: commits.count)
     }
 }

@@ -22,7 +22,7 @@ extension PlacementGroup {
         if asked.isEmpty { infosComplete() }
     }
 
-    /// True when there are `min_size` members. With fewer, the group recovers what members lack, and clients wait.
+    /// True when there are `min_size` members. With fewer, the PG recovers what members lack, and clients wait.
     var mayServe: Bool { intervals.current.mayServe }
 
     /// True when clients are served in this interval: there are enough members, and they have the objects that the
@@ -62,7 +62,7 @@ extension PlacementGroup {
             noteLeases(leases)
             if peering.awaiting.isEmpty { infosComplete() }
         } else if isActivated, !acting.contains(osd), !up.contains(osd) {
-            // A stray repeats its report every second, so only a change is news. If it has nothing, unfound objects no
+            // A stray repeats its report every second, so only a change matters. If it has nothing, unfound objects no
             // longer wait for it.
             if peering.note(info, of: osd) { searchAgain() }
             strayAppeared(osd)

@@ -3,24 +3,24 @@ import Protocol
 import Storage
 import Wire
 
-/// Splitting a group when its pool's `pg_num` is raised.
+/// Splitting a PG when its pool's `pg_num` is raised.
 ///
 /// Every OSD splits all copies that it has when it reaches the epoch that raises `pg_num`, even if it comes up much
 /// later and goes through past maps. Objects are stored in the order of their hashes, so none of them moves: each new
-/// group takes a part of the range. All histories keep their versions: operations on other groups' objects become
+/// PG takes a part of the range. All histories keep their versions: operations on other PGs' objects become
 /// entries without meaning. So members that were ahead of others are still ahead by the same entries, and peering
 /// reaches the same agreement as it would have before.
 extension PlacementGroup {
     /// True when the copy has data that has not gone through the splits and merges of this epoch.
     public func isCut(before epoch: Epoch) -> Bool { !info.isEmpty && info.cutAt < epoch }
 
-    /// Gives the groups that split off their parts; call it before the epoch's `advance`.
+    /// Gives the PGs that split off their parts; call it before the epoch's `advance`.
     ///
-    /// On disk, the last transaction changes this group and completes the split. After a crash before it, the split is
+    /// On disk, the last transaction changes this PG and completes the split. After a crash before it, the split is
     /// done again.
     ///
     /// A part that is already here as of this epoch or later stays as it is. Either it was complete before a crash, or
-    /// this group is an older copy that was imported beside it. An import is refused if the copy has objects of the
+    /// this PG is an older copy that was imported beside it. An import is refused if the copy has objects of the
     /// part.
     public func split(into parts: [PlacementGroup], _ pool: Pool, at epoch: Epoch) {
         precondition(isCut(before: epoch), "group \(id) is split already: \(info)")
@@ -32,7 +32,7 @@ extension PlacementGroup {
         cut(to: pool, at: epoch)
     }
 
-    /// Becomes this group's part of `whole`.
+    /// Becomes this PG's part of `whole`.
     private func takePart(of whole: PlacementGroup, _ pool: Pool, at epoch: Epoch) {
         func isOwn(_ object: ObjectID) -> Bool { pool.group(ofHash: object.hash) == id }
         copy = whole.copy.part(of: id, at: epoch, where: isOwn)
@@ -49,8 +49,8 @@ extension PlacementGroup {
         commit(Transaction([.setGroupKeys(id, entries: keys)]), .note)
     }
 
-    /// Adds a part of another group's snapshot index, in pieces that fit a transaction. These keys have no meaning
-    /// without the group's info, which comes last.
+    /// Adds a part of another PG's snapshot index, in pieces that fit a transaction. These keys have no meaning
+    /// without the PG's info, which comes last.
     func addToIndex(_ keys: some Sequence<Bytes>) {
         var rest = keys.map { KeyValue($0, .empty) }[...]
         while !rest.isEmpty {
@@ -66,7 +66,7 @@ extension PlacementGroup {
         }
     }
 
-    /// Operations that remove all keys except the group's own. For each snapshot, the keys of other groups are
+    /// Operations that remove all keys except the PG's own. For each snapshot, the keys of other PGs are
     /// adjacent, because keys are in the order of hashes. One operation for each key might not fit into a transaction.
     private func removals(fromIndex keys: [(key: Bytes, isOwn: Bool)]) -> [Transaction.Operation] {
         keys.split(whereSeparator: \.isOwn).map { run in
@@ -74,7 +74,7 @@ extension PlacementGroup {
         }
     }
 
-    /// Drops everything that other groups have taken over.
+    /// Drops everything that other PGs have taken over.
     private func cut(to pool: Pool, at epoch: Epoch) {
         func isOwn(_ object: ObjectID) -> Bool { pool.group(ofHash: object.hash) == id }
         var steps: [Transaction.Operation] = []

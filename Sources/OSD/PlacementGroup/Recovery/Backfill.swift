@@ -17,7 +17,7 @@ struct Backfill {
     fileprivate(set) var isOpen = false
     /// Where the window ends; nil when it reaches the end.
     fileprivate(set) var boundary: ObjectID?
-    /// True when all that is left is to have the member say that its copy is complete.
+    /// True when the only remaining step is for the member to record that its copy is complete.
     fileprivate(set) var isEnding = false
     /// Objects of the window that the member still has to get, including those that no OSD has.
     fileprivate(set) var pending: Set<ObjectID> = []
@@ -55,7 +55,7 @@ struct Backfills {
 
     init(of targets: [OSDID] = []) { (self.targets, untried) = (targets, targets.count) }
 
-    // MARK: Questions
+    // MARK: Queries
 
     /// True when the object has to be sent to the member that is being backfilled.
     func isPending(_ object: ObjectID) -> Bool { current?.pending.contains(object) == true }
@@ -80,13 +80,13 @@ struct Backfills {
     /// The member to backfill next.
     var next: OSDID? { current == nil && untried > 0 ? targets.first : nil }
 
-    /// Begins with the next member, whose copy is valid up to the cursor. This member waits for a turn.
+    /// Begins with the next member, whose copy is valid up to the cursor. This member waits for a reservation.
     mutating func begin(after cursor: ObjectID?) {
         untried -= 1
         current = Backfill(target: targets.removeFirst(), cursor: cursor)
     }
 
-    /// The backfill that waited for a turn may not begin now. It is the next to begin.
+    /// The backfill that waited for a reservation may not begin now. It stays first in line.
     mutating func withdraw() {
         guard let target = current?.target else { return }
         current = nil
@@ -94,10 +94,10 @@ struct Backfills {
         untried += 1
     }
 
-    /// This member has its turn, and asks for one on the target.
-    mutating func turnGranted() { current?.stage = .waitingThere }
+    /// This member has its reservation, and requests one from the target.
+    mutating func reservationGranted() { current?.stage = .waitingThere }
 
-    /// The target has granted its turn.
+    /// The target has granted its reservation.
     mutating func run() {
         guard let target = current?.target else { return }
         full.remove(target)
@@ -112,7 +112,7 @@ struct Backfills {
         targets.append(target)
     }
 
-    /// The target has run out of space: it is asked for a turn again, and then the window is compared again.
+    /// The target has run out of space. It is asked for a reservation again, and then the window is compared again.
     mutating func pause() {
         guard let paused = current else { return }
         current = Backfill(target: paused.target, stage: .waitingThere, cursor: paused.cursor)

@@ -9,48 +9,48 @@ extension PlacementGroup {
         var cursor: ObjectID?
         if case .upTo(let object)? = members[target]?.position { cursor = object }
         backfills.begin(after: cursor)
-        host.requestTurn(.filling, for: slot)
+        host.requestReservation(.filling, for: slot)
     }
 
-    /// The OSD grants this group a turn of this kind.
-    public func turnGranted(_ kind: ReservationKind) {
+    /// The OSD grants this PG a reservation of this kind.
+    public func reservationGranted(_ kind: ReservationKind) {
         switch kind {
-        case .scrubbing, .beingScrubbed: scrubTurnGranted(kind)
+        case .scrubbing, .beingScrubbed: scrubReservationGranted(kind)
         case .removing: continueRemoval()
         case .filling:
             guard isActivated, let backfill = backfills.current, backfill.stage == .waitingHere else {
-                return host.releaseTurn(.filling, for: slot)
+                return host.releaseReservation(.filling, for: slot)
             }
             guard mayBeginBackfill else {
-                // Other groups may have the turn; this group asks for another when backfill is allowed again.
+                // Release the reservation for other PGs. This PG requests another when backfill is allowed again.
                 backfills.withdraw()
-                return host.releaseTurn(.filling, for: slot)
+                return host.releaseReservation(.filling, for: slot)
             }
-            backfills.turnGranted()
+            backfills.reservationGranted()
             send(.reserve, to: backfill.target)
         case .beingFilled:
             guard case .replica = phase, let primary else {
-                return host.releaseTurn(.beingFilled, for: slot)
+                return host.releaseReservation(.beingFilled, for: slot)
             }
             let hasRoom = mayBeBackfilled
             if !hasRoom { backfills.refuse() }
             send(.reserved(hasRoom), to: primary)
-            if !hasRoom { host.releaseTurn(.beingFilled, for: slot) }
+            if !hasRoom { host.releaseReservation(.beingFilled, for: slot) }
         }
     }
 
     func receivedReservation(_ isGranted: Bool, from osd: OSDID) {
         guard backfills.current(of: osd, at: .waitingThere) != nil else { return }
-        guard isGranted else { return putOffBackfill() }
+        guard isGranted else { return postponeBackfill() }
         backfills.run()
         scanForBackfill()
     }
 
     /// The member has no space at present. It is asked again from time to time. Meanwhile, neither other members nor
-    /// the OSD's other groups wait for it.
-    private func putOffBackfill() {
+    /// the OSD's other PGs wait for it.
+    private func postponeBackfill() {
         backfills.putOff()
-        host.releaseTurn(.filling, for: slot)
+        host.releaseReservation(.filling, for: slot)
         // Only full members are left to backfill: members that were backfilled before them now serve without them.
         if backfills.areAllFull,
             members.contains(where: { $0.isComplete && !acting.contains($0.osd) })
@@ -60,11 +60,11 @@ extension PlacementGroup {
         continueRecovery()
     }
 
-    /// A member has run out of space during its backfill. When no objects are on their way to it any more, it is asked
-    /// for a reservation, as at the beginning. This also makes it give its turn back.
+    /// A member has run out of space during its backfill. Once no pushes to it are in flight, it is asked for a
+    /// reservation, as at the beginning. This also makes it release the one that it holds.
     func pauseBackfill(of osd: OSDID) {
         guard let backfill = backfills.current(of: osd, at: .running),
-            backfill.pending.contains(where: { recovery.lacksRoom(for: $0, on: osd) }), !recovery.sends(to: osd)
+            backfill.pending.contains(where: { recovery.lacksSpace(for: $0, on: osd) }), !recovery.sends(to: osd)
         else { return }
         recovery.forget(unlessLacking: backfill.pending)
         // The window is compared again.
@@ -131,7 +131,7 @@ extension PlacementGroup {
             theirs.first.map({ first in before.cursor.map { first.object > $0 } ?? true }) ?? true
         else { return }
         let (mine, mineMore) = localObjects(after: before.cursor, limit: host.tuning.scan)
-        // That an object is absent from a list means something only as far as both lists reach.
+        // An object's absence from a list is meaningful only within the range that both lists cover.
         let ends = [more ? theirs.last?.object : nil, mineMore ? mine.last?.object : nil].compactMap { $0 }
         let boundary = ends.min()?.head
         backfills.openWindow(through: boundary)
@@ -159,7 +159,7 @@ extension PlacementGroup {
     func finishWindow() {
         guard let backfill = backfills.current, backfill.stage == .running, backfill.isOpen,
             backfill.pending.allSatisfy({
-                recovery.unfound.isGivenUpOn($0) || recovery.lacksRoom(for: $0, on: me)
+                recovery.unfound.isGivenUpOn($0) || recovery.lacksSpace(for: $0, on: me)
             }),
             let index = members.index(of: backfill.target),
             members[index].missing.count + backfill.pending.count <= PGLimits.missingObjects
@@ -216,7 +216,7 @@ extension PlacementGroup {
         host.occurred(.backfillFinished)
         setPosition(of: osd, .complete)
         backfills.finish()
-        host.releaseTurn(.filling, for: slot)
+        host.releaseReservation(.filling, for: slot)
         wakeWriters(without: osd)
         // Unfound objects, or members without space, keep recovery from ending. Its end would choose the acting set
         // again.
@@ -230,7 +230,7 @@ extension PlacementGroup {
     /// Whether this incomplete copy may accept objects that it does not have yet. Clients need the remaining space. But
     /// if too few copies are complete, clients need this copy more. Then it accepts when it is asked for the second
     /// time, because another member may have had space.
-    var mayBeBackfilled: Bool { host.mayBeFilled || (!mayServe && backfills.wasRefused && !host.isFull) }
+    var mayBeBackfilled: Bool { host.acceptsBackfill || (!mayServe && backfills.wasRefused && !host.isFull) }
 
     /// This copy is correct up to an object, except for the objects in `lacking`.
     func noteProgress(_ object: ObjectID, lacking: [MissingObject]) {
@@ -243,7 +243,7 @@ extension PlacementGroup {
     /// The copy has every object except those that it is known to lack: it is complete, and reports so from now on.
     func completeBackfill(lacking: [MissingObject], primary: OSDID) {
         guard phase == .replica(activated: true), lacking.allSatisfy(mayLack) else { return }
-        host.releaseTurn(.beingFilled, for: slot)
+        host.releaseReservation(.beingFilled, for: slot)
         commit(
             Transaction([copy.fill(to: .complete, lacking: lacking)]),
             .backfillStored(interval: interval, primary: primary))

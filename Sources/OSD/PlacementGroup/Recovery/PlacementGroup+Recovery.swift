@@ -19,7 +19,7 @@ extension PlacementGroup {
     /// Ends all recovery in progress, because the interval ends.
     func leaveRecovery() {
         for _ in 0..<recovery.counted { host.endRecovery() }
-        host.releaseTurn(.filling, for: slot)
+        host.releaseReservation(.filling, for: slot)
         recovery = Recovery()
         backfills = Backfills()
         transfers = Transfers()
@@ -27,7 +27,7 @@ extension PlacementGroup {
     }
 
     /// The OSD allows more objects in recovery.
-    public func recoveryMayGoOn() {
+    public func recoveryMayResume() {
         continueRecovery()
         continueTrimming()
     }
@@ -49,24 +49,23 @@ extension PlacementGroup {
             recovery.dequeue()
             recover(object, isCounted: true)
         }
-        guard recovery.isAtItsEnd, backfills.current == nil else { return }
+        guard recovery.isExhausted, backfills.current == nil else { return }
         if backfills.targets.isEmpty {
-            // Members may still have to be told of the last object's removal.
+            // The last object's removal may still be withheld from members.
             if !isWithholding, recovery.lacking.isEmpty { recoveryDone() }
         } else if let next = backfills.next, mayBeginBackfill {
             beginBackfill(of: next)
         }
     }
 
-    /// True while an administrator has stopped this kind of work. Objects that clients wait for are recovered all the
-    /// same.
+    /// True while an administrator has stopped this kind of work. Objects that clients wait for are still recovered.
     private func isStopped(backfill: Bool) -> Bool {
         let flags = host.flags
         return flags.contains(.noRecover) || backfill && flags.contains(.noBackfill)
     }
 
-    /// False while no backfill may begin. A backfill in progress continues under `noRebalance`, because groups with too
-    /// few copies wait for the turns that it holds.
+    /// False while no backfill may begin. A backfill in progress continues under `noRebalance`, because PGs with too
+    /// few copies wait for the reservations that it holds.
     var mayBeginBackfill: Bool {
         let isRebalance = acting.count >= Int(intervals.current.size)
         return !isStopped(backfill: true) && !(isRebalance && host.flags.contains(.noRebalance))
@@ -82,7 +81,7 @@ extension PlacementGroup {
 
     /// True when a write must wait for its object. If enough members have the object, a write need not wait: members
     /// that lack it get only the log entry, until the last part of the object is sent. The write is then as safe as in
-    /// a group of only the members that have it.
+    /// a PG of only the members that have it.
     private func mustWait(_ request: OperationRequest) -> Bool {
         let object = request.object
         if copy.missing[object] != nil || recovery.awaitsWrites(of: object) { return true }
@@ -110,7 +109,7 @@ extension PlacementGroup {
             && (request.context.isNone || request.context.sequence <= snapSet(of: request.object).sequence)
     }
 
-    /// True when enough members of the acting set have the object: as many as the group needs to serve, and at least
+    /// True when enough members of the acting set have the object: as many as the PG needs to serve, and at least
     /// two if there are two.
     private func isHeldWidely(_ object: ObjectID) -> Bool {
         guard recovery.lacking.contains(object) else { return true }
@@ -162,7 +161,7 @@ extension PlacementGroup {
         host.occurred(.waitedForObject)
         guard recovery.underway[object] == nil else { return expediteTransfer(of: object) }
         if recovery.awaitsWrites(of: object) { return }
-        if !recovery.unfound.isGivenUpOn(object), !recovery.lacksRoom(for: object) {
+        if !recovery.unfound.isGivenUpOn(object), !recovery.lacksSpace(for: object) {
             recover(object, isCounted: false)
         }
     }
@@ -200,7 +199,7 @@ extension PlacementGroup {
                 notFound(object)
                 finishWindow()
                 askOthers()
-                guard !mayStillCome(lacking), restoreOwnCopy(of: object) else { return }
+                guard !hasUnheardWitness(lacking), restoreOwnCopy(of: object) else { return }
                 if !isToBeSent(object) {
                     // This is the only copy, or what is left of it.
                     recovery.acceptOwnCopy(of: object)
@@ -257,7 +256,7 @@ extension PlacementGroup {
     }
 
     /// True while a member of an interval that may have written this version has not answered.
-    private func mayStillCome(_ lacking: MissingObject) -> Bool {
+    private func hasUnheardWitness(_ lacking: MissingObject) -> Bool {
         intervals.past.contains { $0.last >= lacking.need.epoch && !unheard(in: $0).isEmpty }
     }
 
@@ -269,7 +268,7 @@ extension PlacementGroup {
     /// The object is where it has to be, or now has to be sent from here to members that lack it.
     private func objectDone(_ object: ObjectID) {
         guard let work = recovery.end(object) else { return }
-        if recovery.lacksRoom(for: object) {
+        if recovery.lacksSpace(for: object) {
             // It is here, and could be read.
             if copy.missing[object] == nil { recovery.found(object) }
             if work.isCounted { host.endRecovery() }
@@ -295,7 +294,7 @@ extension PlacementGroup {
         guard isActivated, recovery.underway[object]?.source != nil, copy.missing[object] == nil else { return }
         host.recovered(bytes: host.size(of: object) ?? 0)
         copyReplaced(object, on: me)
-        recovery.roomFound(on: me)
+        recovery.spaceFound(on: me)
         wake(object.head)
         objectDone(object)
         reconsiderHolders()
@@ -321,7 +320,7 @@ extension PlacementGroup {
         copyReplaced(object, on: osd)
         backfills.have(object, on: osd)
         // Members accept an object without data even if they are full.
-        if size > 0 { recovery.roomFound(on: osd) }
+        if size > 0 { recovery.spaceFound(on: osd) }
         if recovery.isSent(object) { objectDone(object) }
     }
 
@@ -344,18 +343,18 @@ extension PlacementGroup {
     }
 
     /// Tries again to send objects to members that had no space for them, and to backfill members that had none.
-    func tryRoom() {
+    func retryFullMembers() {
         backfills.retryAll()
-        recovery.tryRoom()
+        recovery.retryFullMembers()
         // Clients may have removed the data of such objects, which need no space now.
-        for object in recovery.nextWithoutRoom()
-        where host.size(of: object) == 0 && !recovery.lacksRoom(for: object, on: me) {
+        for object in recovery.nextWithoutSpace()
+        where host.size(of: object) == 0 && !recovery.lacksSpace(for: object, on: me) {
             recovery.retry(object)
         }
         // If an object was being sent only to other members when backfill reached it, it still has to be sent to the
         // member that is being backfilled.
         if let backfill = backfills.current {
-            recovery.tryRoom(for: backfill.pending, on: backfill.target, from: me)
+            recovery.retryFullMembers(for: backfill.pending, on: backfill.target, from: me)
         }
     }
 

@@ -32,8 +32,8 @@ extension PlacementGroup {
         nextRead &+= 1
         let key = PushKey(target: target, object: object)
         let size = host.size(of: object) ?? 0
-        // Nobody writes to an object while the primary fetches it. An object that fits into one part needs no check: it
-        // is not sent if it cannot be read.
+        // An object is not written while the primary pulls it. An object that fits into one part needs no check: it is
+        // not sent if it cannot be read.
         let push = OutgoingPush(
             version: version, size: size, serial: nextRead, isLocked: !isPrimary,
             isChecked: isOnlyCopy && size > host.tuning.part)
@@ -75,8 +75,8 @@ extension PlacementGroup {
         }
     }
 
-    /// True while the member may not have been told of the newest writes to the object. When it stores the first part,
-    /// it notes which version it lacks, and its log must name that version. Otherwise, if this disk alone had the
+    /// True while the newest writes to the object may be withheld from the member. When it stores the first part, it
+    /// records which version it lacks, and its log must name that version. Otherwise, if this disk alone had the
     /// version and is lost, the member would lack it permanently.
     private func isWithheld(_ key: PushKey) -> Bool {
         isWritten(key.object) && members[key.target]?.withheld != nil
@@ -174,7 +174,7 @@ extension PlacementGroup {
 
     /// True when the next part need not wait for the confirmation of the last one.
     private func maySendNext(_ key: PushKey, _ push: OutgoingPush) -> Bool {
-        push.unanswered < (isUrgent(key, push) || host.areClientsQuiet ? PGLimits.partsInFlight : 1)
+        push.unanswered < (isUrgent(key, push) || host.areClientsIdle ? PGLimits.partsInFlight : 1)
     }
 
     /// The member has stored a part: the next follows, after a pause if clients need the time and none of them waits
@@ -190,7 +190,7 @@ extension PlacementGroup {
     }
 
     /// This member has stored a part: it asks for the next, after a pause under the same conditions.
-    func tellStored(_ object: ObjectID, to osd: OSDID) {
+    func acknowledgePart(_ object: ObjectID, to osd: OSDID) {
         if isPrimary, let work = recovery.underway[object], !work.isUrgent {
             nextRead &+= 1
             let took = host.nowMilliseconds - work.partAsked
@@ -217,7 +217,7 @@ extension PlacementGroup {
     public func pauseEnded(_ number: UInt32) {
         guard let work = transfers.endPause(number) else { return }
         switch work {
-        case .scrub: scrubMayGoOn()
+        case .scrub: scrubMayResume()
         case .push(let key):
             if transfers[key]?.serial == number { continuePush(key) }
         case .confirmation(let object, let osd):
@@ -227,7 +227,7 @@ extension PlacementGroup {
 
     // MARK: Receiving
 
-    /// False when the part has an attribute that this group must be able to read, but cannot.
+    /// False when the part has an attribute that this PG must be able to read, but cannot.
     private func isReadable(_ part: ObjectPart) -> Bool {
         part.attributes.allSatisfy { attribute in
             switch attribute.name {

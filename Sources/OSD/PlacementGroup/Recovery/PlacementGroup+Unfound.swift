@@ -11,7 +11,7 @@ struct UnfoundResolution {
     private(set) var counts = UnfoundCounts()
     /// Entries that some member has not committed yet.
     private var ordered: Set<Version> = []
-    /// Entries among these after which this copy's object is made the version that the entry names.
+    /// For some of these entries, the object whose local copy then takes the entry's version.
     private var making: [Version: ObjectID] = [:]
 
     init(_ decision: UnfoundDecision, for request: RequestID, from client: SessionID) {
@@ -33,13 +33,13 @@ struct UnfoundResolution {
 
     mutating func ordered(_ version: Version) { ordered.insert(version) }
 
-    /// When every member has stored this version, this copy's object is made that version.
+    /// When every member has stored this version, the local copy of the object takes it.
     mutating func make(_ object: ObjectID, at version: Version) { making[version] = object }
 
     /// Every member has stored the entry. False if it is not one of these.
     mutating func stored(_ version: Version) -> Bool { ordered.remove(version) != nil }
 
-    /// The object that is made this version now, if any.
+    /// The object that takes this version now, if any.
     mutating func made(at version: Version) -> ObjectID? { making.removeValue(forKey: version) }
 }
 
@@ -126,7 +126,7 @@ extension PlacementGroup {
         // for recently.
         let now = host.nowMilliseconds
         recovery.searchForUnfound(notSince: now - min(now, PGLimits.lookBeforeGivingUp))
-        // The fate of a version depends on those beside it: they must be present, and not in use.
+        // The outcome for a version depends on its neighbours, which must be present and not in use.
         let coming = Set(
             recovery.lacking.union(backfills.current?.pending ?? []).filter { !recovery.unfound.isGivenUpOn($0) }
                 .map(\.head))
@@ -165,7 +165,7 @@ extension PlacementGroup {
                 first[entry.object] = entry.prior == here || entry.prior == .zero ? entry.version : here
             }
         }
-        // If an object is older than the log and not here, nobody knows when its first change was lost.
+        // If an object is older than the log and not here, its first lost change is unknown.
         return first.filter { $1 != .zero }
     }
 
@@ -316,7 +316,7 @@ extension PlacementGroup {
         orderChange(.modify, head, changes.operations)
     }
 
-    // MARK: When members have stored them
+    // MARK: Completion
 
     /// Every member has committed an entry that no client asked for. Call this before requests for its object continue.
     func gaveUp(_ version: Version) {

@@ -7,7 +7,7 @@ import Wire
 /// logs or their backfill. It fetches those that it lacks itself, and sends them to the others. Clients are served
 /// meanwhile, and objects that they wait for come first.
 ///
-/// Only this type changes what is recorded of these objects. It calls nothing outside: the group asks what comes next,
+/// Only this type changes what is recorded of these objects. It calls nothing outside: the PG asks what comes next,
 /// and reports what has happened.
 struct Recovery {
     /// False when every member has everything.
@@ -30,7 +30,7 @@ struct Recovery {
     /// The last of these objects that was checked because it might no longer need space.
     private var lookedAt: ObjectID?
     /// Members that had no space for some object.
-    private var roomless: Set<OSDID> = []
+    private var fullMembers: Set<OSDID> = []
     /// OSDs that could not send an object.
     private var failed: [ObjectID: Set<OSDID>] = [:]
 
@@ -52,7 +52,6 @@ struct Recovery {
         fileprivate init(isCounted: Bool) { (self.isCounted, isUrgent) = (isCounted, !isCounted) }
     }
 
-    /// Nothing has to be recovered.
     init() {}
 
     /// Members lack these objects, or have to be backfilled.
@@ -62,7 +61,7 @@ struct Recovery {
         queue = Deque(lacking.sorted())
     }
 
-    // MARK: Questions
+    // MARK: Queries
 
     /// How many objects count against the OSD's limit.
     var counted: Int { underway.values.count(where: \.isCounted) + delayed.values.count { $0 } }
@@ -74,12 +73,12 @@ struct Recovery {
     func hasFailed(_ osd: OSDID, toSend object: ObjectID) -> Bool { failed[object]?.contains(osd) == true }
 
     /// True when some member has no space for some object.
-    var lacksRoom: Bool { !noRoom.isEmpty }
+    var lacksSpace: Bool { !noRoom.isEmpty }
 
     /// True when some member has no space for the object.
-    func lacksRoom(for object: ObjectID) -> Bool { noRoom[object] != nil }
+    func lacksSpace(for object: ObjectID) -> Bool { noRoom[object] != nil }
 
-    func lacksRoom(for object: ObjectID, on osd: OSDID) -> Bool { noRoom[object]?.contains(osd) == true }
+    func lacksSpace(for object: ObjectID, on osd: OSDID) -> Bool { noRoom[object]?.contains(osd) == true }
 
     /// True while some recovery waits for writes in progress.
     var awaitsWrites: Bool { !delayed.isEmpty || !locking.isEmpty }
@@ -93,7 +92,7 @@ struct Recovery {
     }
 
     /// True when nothing is left that could be recovered now.
-    var isAtItsEnd: Bool {
+    var isExhausted: Bool {
         queue.isEmpty && underway.isEmpty && delayed.isEmpty && unfound.count + noRoom.count >= lacking.count
             && lacking.allSatisfy { unfound.isGivenUpOn($0) || noRoom[$0] != nil }
     }
@@ -296,7 +295,7 @@ struct Recovery {
         queue.append(object)
     }
 
-    /// Notes that an OSD is asked, because of unfound objects, whether it has a copy of the group. False if it was
+    /// Notes that an OSD is asked, because of unfound objects, whether it has a copy of the PG. False if it was
     /// asked before.
     mutating func ask(_ osd: OSDID) -> Bool { unfound.ask(osd) }
 
@@ -308,11 +307,11 @@ struct Recovery {
     /// The member has no space for the object.
     mutating func leave(_ object: ObjectID, without osd: OSDID) {
         noRoom[object, default: []].insert(osd)
-        roomless.insert(osd)
+        fullMembers.insert(osd)
     }
 
     /// For each member, tries one of the objects that it had no space for. So a member that stays full delays no other.
-    mutating func tryRoom() {
+    mutating func retryFullMembers() {
         var tried = Set<OSDID>()
         for object in noRoom.keys.sorted() {
             guard let osds = noRoom[object], !osds.isSubset(of: tried) else { continue }
@@ -324,15 +323,15 @@ struct Recovery {
     /// Sends objects to a member that is being backfilled, if only other members had no space for them.
     ///
     /// - Parameter me: this member, from which they are sent.
-    mutating func tryRoom(for objects: Set<ObjectID>, on target: OSDID, from me: OSDID) {
+    mutating func retryFullMembers(for objects: Set<ObjectID>, on target: OSDID, from me: OSDID) {
         for object in objects.sorted() where underway[object] == nil {
             guard let osds = noRoom[object], !osds.contains(me), !osds.contains(target) else { continue }
             retry(object)
         }
     }
 
-    /// Some of the objects that members had no space for, in turn: they may be empty by now.
-    mutating func nextWithoutRoom() -> [ObjectID] {
+    /// The next batch of objects that members had no space for. They may be empty by now.
+    mutating func nextWithoutSpace() -> [ObjectID] {
         let objects = noRoom.keys.filter { object in lookedAt.map { $0 < object } ?? true }.sorted()
         let some = Array(objects.prefix(PGLimits.emptiedLooks))
         lookedAt = some.count < objects.count ? some.last : nil
@@ -340,8 +339,8 @@ struct Recovery {
     }
 
     /// The member has space again: all objects that it lacks may be sent.
-    mutating func roomFound(on osd: OSDID) {
-        guard roomless.remove(osd) != nil else { return }
+    mutating func spaceFound(on osd: OSDID) {
+        guard fullMembers.remove(osd) != nil else { return }
         for object in noRoom.filter({ $0.value.contains(osd) }).keys.sorted() { retry(object) }
     }
 }

@@ -16,7 +16,7 @@ struct UnfoundObjects {
     private var probe: ObjectID?
     /// Seconds until the next such search, and the length of the whole wait.
     private var probeWait = (left: 0, all: 0)
-    /// OSDs that were asked whether they have a copy of the group.
+    /// OSDs that were asked whether they have a copy of the PG.
     private var asked: Set<OSDID> = []
 
     var isEmpty: Bool { all.isEmpty }
@@ -26,7 +26,7 @@ struct UnfoundObjects {
     /// True when no OSD has the object, and none is being asked for it.
     func isGivenUpOn(_ object: ObjectID) -> Bool { all.contains(object) && !sought.contains(object) }
 
-    /// True for the object of the last search that had no reason.
+    /// True for the object of the last periodic probe.
     func isProbe(_ object: ObjectID) -> Bool { object == probe }
 
     // MARK: One object

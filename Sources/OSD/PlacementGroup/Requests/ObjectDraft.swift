@@ -20,7 +20,7 @@ struct ObjectDraft {
     /// The outputs of the steps for the client.
     var outputs: [Bytes] = []
 
-    /// What the group knows of the stored object.
+    /// What the PG knows of the stored object.
     let flags: ObjectFlags
 
     init(_ object: ObjectID, exists: Bool, flags: ObjectFlags = []) {
@@ -118,7 +118,7 @@ extension PlacementGroup {
         return draft.isStored ? host.attribute(name, of: draft.object) : nil
     }
 
-    /// All attributes, including the group's own.
+    /// All attributes, including the PG's own.
     func attributes(in draft: ObjectDraft) -> [Name: Bytes] {
         var result: [Name: Bytes] = [:]
         if draft.isStored {

@@ -48,12 +48,12 @@ struct ObjectQueue {
     }
 
     private var activities: [ObjectID: Activity] = [:]
-    /// Requests that arrived before the group served, or while too many writes were in progress.
+    /// Requests that arrived before the PG served, or while too many writes were in progress.
     private(set) var early: Deque<Waiting> = []
     /// Objects with reads that wait for the lease.
     private var awaitingLease: Set<ObjectID> = []
 
-    // MARK: Questions
+    // MARK: Queries
 
     /// True when the object has no work in progress, and no waiting requests, that would stop the request from
     /// beginning.

@@ -2,9 +2,9 @@ import Protocol
 import Storage
 import Wire
 
-/// Commands of administrators to one group.
+/// Commands of administrators to one PG.
 extension PlacementGroup {
-    /// Executes a command, in any state of the group.
+    /// Executes a command, in any state of the PG.
     func administer(_ command: PGCommand, _ request: OperationRequest, _ client: SessionID) {
         guard request.steps.count == 1 else { return answer(request, client, errno: Errno.invalid) }
         var output = Bytes.empty

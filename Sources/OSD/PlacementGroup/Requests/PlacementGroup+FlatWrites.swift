@@ -2,7 +2,7 @@ import Protocol
 import Storage
 import Wire
 
-/// The short path of the plain overwrite: a single write within an object's size that creates no clone, in a group whose
+/// The short path of the plain overwrite: a single write within an object's size that creates no clone, in a PG whose
 /// members all have the object. It needs no draft and no list of operations, and stores the same bytes as the general
 /// path. Admission, resends and completion are the same for both.
 extension PlacementGroup {

@@ -3,8 +3,8 @@ import Storage
 import Wire
 
 extension PlacementGroup {
-    /// The group's objects, for a request with no other steps: names, where to continue, and how many bits of the hash
-    /// the objects share, which tells how far the answer reaches.
+    /// Lists the PG's objects, for a request with no other steps. The output has the names, the cursor, and the number
+    /// of hash bits that the objects share, which defines the range that the listing covers.
     func list(
         _ request: OperationRequest, _ client: SessionID, after: ObjectID?, prefix: Bytes, limit: UInt32
     ) {

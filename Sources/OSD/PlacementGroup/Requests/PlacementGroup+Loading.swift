@@ -3,10 +3,10 @@ import Storage
 import Wire
 
 /// Reads and writes that need something from the disk before they can be applied. The OSD's event loop does not wait
-/// for that, so other objects and groups go on.
+/// for that, so other objects and PGs go on.
 ///
 /// On the primary, such a request holds its object, and begins again when the store has loaded what it needs. On another
-/// member, the write and all later messages of the group wait in the backlog.
+/// member, the write and all later messages of the PG wait in the backlog.
 extension PlacementGroup {
     /// True if the store has the need in memory. Otherwise `loadCompleted` follows.
     func load(_ need: StoreNeed, for purpose: @autoclosure () -> PendingRead.Purpose) -> Bool {
@@ -42,7 +42,7 @@ extension PlacementGroup {
 
     /// True if the request can go on. Otherwise it has changed nothing, and begins again later.
     func isLoaded(_ need: StoreNeed, for request: OperationRequest, _ client: SessionID) -> Bool {
-        // The group's own changes cannot begin again.
+        // The PG's own changes cannot begin again.
         if request.id == .none || load(need, for: .load(request, client)) { return true }
         hold(request.object)
         return false

@@ -101,7 +101,7 @@ extension PlacementGroup {
                 return settleFailed(draft.object)
             }
             // There may be nothing to change because of writes that are not durable yet, and a resend must not find
-            // something to change. So the request gets its place in the order, like any other write.
+            // something to change. So the request is logged, like any other write.
             return order(
                 [], kind: .error, prior: prior, outputs: draft.outputs, errno: 0, for: request, from: client)
         }
@@ -134,8 +134,8 @@ extension PlacementGroup {
     /// Adds a step to the draft.
     func applyStep(_ step: ObjectOperation, in execution: inout Execution) -> StepOutcome {
         let object = execution.draft.object
-        let mayTakeRoom = step.addsData || (step.cutsBlock && execution.mayShareData)
-        if mayTakeRoom, !hasSpace, !overwrites(step, in: execution),
+        let mayNeedSpace = step.addsData || (step.cutsBlock && execution.mayShareData)
+        if mayNeedSpace, !hasSpace, !overwrites(step, in: execution),
             !(step.isSmall && (execution.draft.exists || step.isCreation) && execution.request.triesWhenFull)
         {
             if execution.request.dialect?.waitsForSpace == true { return .failed(errno: Errno.awaitsSpace) }
@@ -144,7 +144,7 @@ extension PlacementGroup {
         switch step {
         case .create(let exclusive):
             if exclusive, execution.draft.exists { return .failed(errno: Errno.exists) }
-            // Ceph's clients take the version in the reply for the object's, so it must get that version.
+            // Ceph clients treat the version in the reply as the object's, so the object must get that version.
             if !execution.draft.exists || execution.request.dialect != nil { execution.draft.append(.touch(object)) }
         case .write(let offset, let data):
             execution.draft.append(.write(object, offset: offset, data: data))

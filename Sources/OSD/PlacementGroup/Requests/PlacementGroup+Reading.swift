@@ -6,7 +6,7 @@ import Wire
 struct PendingRead {
     enum Purpose {
         case push(PushKey, serial: UInt32)
-        /// For the answer with this number to a primary's question.
+        /// A read for the scrub reply with this number.
         case scrub(UInt32)
         /// The `step` of a client's request.
         case request(OperationRequest, SessionID, outputs: [Bytes], step: Int)
@@ -64,7 +64,8 @@ struct Execution {
         if !fetched.isEmpty { fetched = [] }
     }
 
-    /// The present step has failed. True if it is optional: then the request continues after its run.
+    /// The current step has failed. Returns true if it is optional: the request then continues after its optional
+    /// range.
     mutating func toleratesFailure(_ errno: Int32) -> Bool {
         guard let run = request.dialect?.optionalRun(of: step) else { return false }
         draft.outputs += repeatElement(RequestDialect.output(.empty, errno: errno), count: run.upperBound - step)
@@ -232,7 +233,7 @@ extension PlacementGroup {
         case .call(let call):
             return self.call(call, in: execution).outcome
         case .compareExtent where execution.request.dialect != nil && execution.request.isWrite:
-            // For Ceph's clients, a write compares a missing object with zeros.
+            // For Ceph clients, a write compares a missing object with zeros.
             return evaluateData(step, in: execution)
         default:
             return draft.exists ? evaluateExisting(step, in: execution) : .failed(errno: Errno.noEntry)
@@ -268,7 +269,7 @@ extension PlacementGroup {
         case .getOmap(let keys):
             return omapValues(keys, in: execution)
         case .listOmap(let after, let prefix, let limit):
-            guard omapRoom(in: execution) > 0 else { return .failed(errno: Errno.tooLarge) }
+            guard omapBudget(in: execution) > 0 else { return .failed(errno: Errno.tooLarge) }
             var page = omap(in: draft, after: after, prefix: prefix, limit: Int(limit) + 1)
             if page.entries.count > Int(limit) { page.entries.removeLast() }
             return .done(
@@ -282,7 +283,7 @@ extension PlacementGroup {
     }
 
     private func omapValues(_ keys: [Bytes], in execution: Execution) -> StepOutcome {
-        var (entries, room): ([KeyValue], Int) = ([], omapRoom(in: execution))
+        var (entries, room): ([KeyValue], Int) = ([], omapBudget(in: execution))
         for key in keys {
             guard let value = omapValue(in: execution.draft, key) else { continue }
             room -= key.count + value.count
@@ -293,7 +294,7 @@ extension PlacementGroup {
     }
 
     /// How many bytes of omap entries the request may still get after the earlier steps.
-    private func omapRoom(in execution: Execution) -> Int {
+    private func omapBudget(in execution: Execution) -> Int {
         zip(execution.request.steps, execution.draft.outputs).reduce(OperationLimits.omapSize) { room, given in
             switch given.0 {
             case .getOmap, .listOmap: room - given.1.count
@@ -355,7 +356,7 @@ extension PlacementGroup {
         }
     }
 
-    /// True for attributes that clients may name; the group keeps attributes of its own beside them.
+    /// True for attributes that clients may name; the PG keeps attributes of its own beside them.
     func isClients(_ name: Name) -> Bool {
         name != ObjectInfo.attribute && name != Self.watchersAttribute && name != Self.snapshotsAttribute
     }

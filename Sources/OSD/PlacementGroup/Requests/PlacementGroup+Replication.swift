@@ -123,7 +123,7 @@ extension PlacementGroup {
         if !whole.isEmpty { host.send(message, to: whole) }
     }
 
-    /// True while some member has not been told of writes because other members do not have the data yet.
+    /// True while writes are withheld from some member because other members do not have the data yet.
     package var isWithholding: Bool { recovery.isWorking && members.contains { $0.withheld != nil } }
 
     /// Sends the writes that were withheld from members until others have the data.
@@ -173,7 +173,7 @@ extension PlacementGroup {
     /// True when a full member would have to store the data that a write adds.
     var hasFullMember: Bool { members.contains { $0.isFull && !getsLogOnly($0) } }
 
-    /// True for a full member that gets only log entries: it is still being backfilled, so the group does not depend on
+    /// True for a full member that gets only log entries: it is still being backfilled, so the PG does not depend on
     /// its copy. The objects that it lacks for this reason must fit into a message. At the end of its backfill it must
     /// have what the others have, so it is no longer spared.
     private func getsLogOnly(_ member: Member) -> Bool {
@@ -280,7 +280,7 @@ extension PlacementGroup {
         apply(operations, entries, trimTo: trimTo, .replica(last, interval: interval, primary: osd))
     }
 
-    /// True for operations that a write may contain: changes to objects of the group, and to its index of snapshots.
+    /// True for operations that a write may contain: changes to objects of the PG, and to its index of snapshots.
     private func mayApply(_ operation: Transaction.Operation) -> Bool {
         switch operation {
         case .setGroupKeys(id, let entries):
@@ -304,7 +304,7 @@ extension PlacementGroup {
     /// A member has committed everything up to `version`; requests that all members have committed are answered.
     func memberCommitted(_ osd: OSDID, _ version: Version, isFull: Bool) {
         guard let index = members.index(of: osd) else { return }
-        noteRoom(of: index, isFull: isFull)
+        noteFullness(of: index, isFull: isFull)
         // A version that was never ordered cannot have been committed, so such a message is ignored.
         guard version <= copy.info.lastUpdate, members[index].commit(through: version) else { return }
         if isWithholding {
@@ -317,19 +317,19 @@ extension PlacementGroup {
         if backfills.current?.isEnding == true { finishWindow() }
     }
 
-    /// An OSD has reported whether it is full, without having been sent a write. A removal in another group may have
+    /// An OSD has reported whether it is full, without having been sent a write. A removal in another PG may have
     /// freed space. Without this report, a write here would have to be refused first to find that out.
     public func heard(from osd: OSDID, isFull: Bool) {
-        if let index = members.index(of: osd) { noteRoom(of: index, isFull: isFull) }
+        if let index = members.index(of: osd) { noteFullness(of: index, isFull: isFull) }
     }
 
     /// Records whether a member is full. Writes no longer wait for a member that gets only log entries from now on.
-    private func noteRoom(of index: Int, isFull: Bool) {
+    private func noteFullness(of index: Int, isFull: Bool) {
         guard members[index].note(isFull: isFull) else { return }
         if getsLogOnly(members[index]) { wakeWriters(without: members[index].osd) }
     }
 
-    /// Answers what all members have on disk; `osd` was the last to say so.
+    /// Replies to the writes that all members have committed. `osd` was the last to acknowledge.
     private func completeWrites(after osd: OSDID) {
         let everywhere = leastCommitted
         // Checked and then removed, not copied.

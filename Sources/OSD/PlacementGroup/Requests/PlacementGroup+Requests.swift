@@ -8,7 +8,7 @@ extension PlacementGroup {
     public func request(_ request: OperationRequest, from client: SessionID) {
         precondition(isPrimary, "group \(id): \(me) is not the primary of \(acting)")
         if case .administer(let command)? = request.steps.first { return administer(command, request, client) }
-        // A request does not overtake earlier ones that wait. In a group that is paused for a merge, all requests wait,
+        // A request does not overtake earlier ones that wait. In a PG that is paused for a merge, all requests wait,
         // including reads: after the merge another OSD may be the primary of these objects, and it does not wait for
         // this one's leases to end.
         if phase == .active, requests.early.isEmpty, !isPausedForMerge,
@@ -62,13 +62,14 @@ extension PlacementGroup {
         if mayBlock, isBlocked(request) { expedite(request) }
     }
 
-    /// Why a request has to wait, for people.
+    /// Why a request has to wait, for diagnostics.
     private func cause(of request: OperationRequest) -> RequestTimes.Cause {
         if mayBlock, isBlocked(request) { return scrub.isBlocking ? .scrub : .recovery }
         return request.isWrite || mayRead() ? .object : .lease
     }
 
-    /// Answers a resend of a write that is known, to where the client is now: when it is committed. False when it is new.
+    /// Handles a resend of a known write. The reply goes to the client's current session once the write is committed.
+    /// Returns false for a new request.
     private func isRepeated(_ request: OperationRequest, _ client: SessionID) -> Bool {
         guard let known = copy.log.outcome(of: request.id) else { return false }
         host.occurred(.duplicateAnswered)

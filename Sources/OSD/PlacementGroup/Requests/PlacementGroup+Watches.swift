@@ -16,7 +16,7 @@ struct WatchState {
     var timeout: UInt64
     /// The client's session; nil until the client has renewed its watch with this primary.
     var client: SessionID?
-    /// The client has been told that the watch has ended.
+    /// The client has been notified that the watch has ended.
     var isOver = false
 }
 

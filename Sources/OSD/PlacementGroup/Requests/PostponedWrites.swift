@@ -1,7 +1,7 @@
 import Protocol
 import Storage
 
-/// Writes of Ceph's clients that were refused for now, and that the OSD will submit again. A later write or ordered read
+/// Writes of Ceph clients that were refused for now, and that the OSD will submit again. A later write or ordered read
 /// of the same client to the same object may be on its way already. It is refused, too, so that it does not overtake.
 struct PostponedWrites {
     private struct Key: Hashable {
@@ -26,7 +26,7 @@ struct PostponedWrites {
             number: request.id.number, errno: errno, since: now)
     }
 
-    /// The errno of an earlier write that this request must wait for. A write that has none is no longer postponed.
+    /// The errno of an earlier write that this request must wait for. If there is none, a write is no longer postponed.
     mutating func obstacle(to request: OperationRequest) -> Int32? {
         guard !firsts.isEmpty, let dialect = request.dialect, request.watch == nil,
             request.isWrite || dialect.followsWrites

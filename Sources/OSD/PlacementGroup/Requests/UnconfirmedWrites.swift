@@ -21,7 +21,7 @@ struct UnconfirmedWrites {
     private var listed = Deque<Write>()
     /// The newest write that was dropped from the list.
     private var unlisted = Version.zero
-    /// Nil until the primary has confirmed anything in this interval, which it does only while the group serves.
+    /// Nil until the primary has confirmed anything in this interval, which it does only while the PG serves.
     private var confirmation: Confirmation?
     private var isAsking = false
 
@@ -35,7 +35,7 @@ struct UnconfirmedWrites {
         while let first = listed.first, first.version <= new.committed { listed.removeFirst() }
     }
 
-    /// True if the group serves, and the replica has received all writes that were ordered before the primary had the
+    /// True if the PG serves, and the replica has received all writes that were ordered before the primary had the
     /// epoch. Among them are the last writes of the clients that the epoch blocklists.
     func knowsWrites(before epoch: Epoch, received: Version) -> Bool {
         confirmation.map { $0.epoch >= epoch && $0.ordered <= received } ?? false
@@ -54,6 +54,6 @@ struct UnconfirmedWrites {
         return true
     }
 
-    /// The question or its answer may have been lost.
+    /// The query or its reply may have been lost.
     mutating func forgetQuestion() { isAsking = false }
 }

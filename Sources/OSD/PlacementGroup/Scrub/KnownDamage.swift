@@ -2,7 +2,7 @@ import Protocol
 import Storage
 import Wire
 
-/// When the group was scrubbed, and the objects whose copies are damaged. Every member stores this.
+/// When the PG was scrubbed, and the objects whose copies are damaged. Every member stores this.
 ///
 /// A method that changes it returns the operations that have to be stored with the change, and calls nothing outside.
 struct KnownDamage {
@@ -10,12 +10,12 @@ struct KnownDamage {
     private(set) var record = ScrubRecord()
     private(set) var objects: [ObjectID: InconsistentObject] = [:]
 
-    /// A group that was never scrubbed.
+    /// A PG that was never scrubbed.
     init(of group: PGID) { self.group = group }
 
     /// The record as it is stored.
     ///
-    /// - Parameter keys: the group's keys in a range, in order.
+    /// - Parameter keys: the PG's keys in a range, in order.
     init(of group: PGID, stored keys: (_ from: Bytes, _ to: Bytes) -> [KeyValue]) throws(WireError) {
         self.group = group
         for pair in keys(PGKeys.scrub, PGKeys.scrubEnd) {
@@ -69,21 +69,21 @@ struct KnownDamage {
 
     // MARK: Scrubs
 
-    /// The schedule of a new group begins now, because it has nothing to compare yet.
+    /// The schedule of a new PG begins now, because it has nothing to compare yet.
     mutating func beginSchedule(at seconds: UInt64) -> Transaction.Operation {
         record.last.seconds = seconds
         record.lastDeep.seconds = seconds
         return keepingRecord()
     }
 
-    /// A scrub has compared the whole group.
+    /// A scrub has compared the whole PG.
     mutating func scrubbed(
         _ stamp: ScrubRecord.Stamp, isDeep: Bool, unlisted: UInt32, in interval: Epoch
     ) -> Transaction.Operation {
         record.last = stamp
         if isDeep { record.lastDeep = stamp }
         record.unlisted = unlisted
-        // This scrub covered the whole group, so its record outranks that of an earlier primary, however often that one
+        // This scrub covered the whole PG, so its record outranks that of an earlier primary, however often that one
         // changed.
         record.serial = max(record.serial, UInt64(interval.rawValue) << 24)
         return keepingRecord()
@@ -96,7 +96,7 @@ struct KnownDamage {
 
     // MARK: Splits and merges
 
-    /// The part that belongs to a group that splits off.
+    /// The part that belongs to a PG that splits off.
     func part(of group: PGID, where isOwn: (ObjectID) -> Bool) -> KnownDamage {
         var part = KnownDamage(of: group)
         part.record = record
@@ -104,11 +104,11 @@ struct KnownDamage {
         return part
     }
 
-    /// Drops everything that belongs to other groups from now on.
+    /// Drops everything that belongs to other PGs from now on.
     mutating func cut(where isOwn: (ObjectID) -> Bool) { objects = objects.filter { isOwn($0.key) } }
 
-    /// Takes up the damage of all parts of a merged group. The scrub times are those of the part that was scrubbed
-    /// longest ago.
+    /// Combines the damage of all parts of a merged PG. The scrub times are those of the part that was scrubbed longest
+    /// ago.
     mutating func join(_ parts: [KnownDamage]) {
         self = KnownDamage(of: group)
         if let first = parts.first {
@@ -120,6 +120,6 @@ struct KnownDamage {
 }
 
 extension InconsistentObject {
-    /// False when all copies are what they should be again.
+    /// False when all copies are intact again.
     var hasErrors: Bool { !errors.isEmpty || shards.contains { !$0.errors.isEmpty } }
 }

@@ -7,8 +7,8 @@ import Wire
 extension PlacementGroup {
     // MARK: The list
 
-    /// Adds findings to the list and removes objects from it, durably, on this member. The others are told at the end
-    /// of a scrub.
+    /// Durably adds findings to this member's list, and removes objects from it. The other members get the list at the
+    /// end of a scrub.
     func noteDamage(_ findings: [InconsistentObject], forget gone: [ObjectID]) {
         guard !findings.isEmpty || !gone.isEmpty else { return }
         commit(Transaction(damage.list(findings, forget: gone)), .note)

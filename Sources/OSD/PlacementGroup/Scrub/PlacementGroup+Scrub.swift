@@ -5,9 +5,9 @@ import Wire
 /// Compares the copies, a window of objects at a time, in storage order. New writes to the window wait, and earlier
 /// ones are completed on every member. Then each member reports what it has, and the next window follows.
 extension PlacementGroup {
-    // MARK: When
+    // MARK: Scheduling
 
-    /// Orders a scrub of the group, which begins as soon as possible.
+    /// Orders a scrub of the PG, which begins as soon as possible.
     func orderScrub(_ kind: Scrub.Kind) {
         scrub.order(kind)
         scrubTick()
@@ -28,10 +28,10 @@ extension PlacementGroup {
             guard let kind = scrub.ordered ?? dueScrub else { return }
             scrub.begin(kind, at: info.lastUpdate)
         }
-        host.requestTurn(.scrubbing, for: slot)
+        host.requestReservation(.scrubbing, for: slot)
     }
 
-    /// The scrub that is due by the schedule. The interval depends on the group's name, so that not all groups are due
+    /// The scrub that is due by the schedule. The interval depends on the PG's name, so that not all PGs are due
     /// at once.
     private var dueScrub: Scrub.Kind? {
         guard isClean else { return nil }
@@ -43,32 +43,32 @@ extension PlacementGroup {
         }
         let (tuning, flags) = (host.tuning, host.flags)
         func isDue(_ stamp: ScrubRecord.Stamp, _ interval: UInt64) -> Bool {
-            // A date in the future comes from a wrong clock: nobody knows how long ago the last scrub was.
+            // A date in the future comes from a wrong clock, so the time of the last scrub is unknown.
             now < stamp.seconds || now >= stamp.seconds + interval + interval / 2 * UInt64(spread) / 1024
         }
         if !flags.contains(.noDeepScrub), isDue(damage.record.lastDeep, tuning.deepScrubInterval) { return .deep }
         return !flags.contains(.noScrub) && isDue(damage.record.last, tuning.scrubInterval) ? .shallow : nil
     }
 
-    /// 0 ... 1023, from the group's name.
+    /// 0 ... 1023, from the PG's name.
     private var spread: UInt32 {
         let name = Bytes.encoding(capacity: 16) { id.encode(into: &$0) }
         return Checksum.crc32c(name) >> 22
     }
 
-    // MARK: Turns
+    // MARK: Reservations
 
-    /// The OSD has granted a turn: for this group's own scrub, or for the scrub of another primary.
-    func scrubTurnGranted(_ kind: ReservationKind) {
+    /// The OSD has granted a reservation, for this PG's own scrub or for that of another primary.
+    func scrubReservationGranted(_ kind: ReservationKind) {
         if kind == .scrubbing {
             guard mayScrub, scrub.stage == .waitingHere else {
-                return host.releaseTurn(.scrubbing, for: slot)
+                return host.releaseReservation(.scrubbing, for: slot)
             }
             reserve(after: nil)
         } else if case .replica = phase, let primary {
             send(.scrub(.reserved), to: primary)
         } else {
-            host.releaseTurn(.beingScrubbed, for: slot)
+            host.releaseReservation(.beingScrubbed, for: slot)
         }
     }
 
@@ -86,8 +86,8 @@ extension PlacementGroup {
         if scrub.stage != .idle, scrub.run != nil { host.occurred(.scrubPreempted) }
         scrub.leaveInterval(isPrimary: isPrimary)
         scrubAnswers = ScrubAnswers()
-        host.releaseTurn(.scrubbing, for: slot)
-        host.releaseTurn(.beingScrubbed, for: slot)
+        host.releaseReservation(.scrubbing, for: slot)
+        host.releaseReservation(.beingScrubbed, for: slot)
     }
 
     /// Members must recover objects, which takes precedence. Writes that waited continue.
@@ -95,12 +95,12 @@ extension PlacementGroup {
         guard scrub.stage != .idle else { return }
         if scrub.run != nil { host.occurred(.scrubPreempted) }
         let window = scrub.interrupt()
-        releaseTurns()
+        releaseReservations()
         if let window { unblock(window) }
     }
 
-    /// Leaves clients their share of the time after a window. The turns are kept during the pause, even after the last
-    /// window. Otherwise groups with few windows would hardly pause.
+    /// Leaves clients their share of the time after a window. The reservations are kept during the pause, even after
+    /// the last window. Otherwise PGs with few windows would hardly pause.
     private func pauseBetweenWindows(took: UInt64) {
         scrub.pause()
         nextRead &+= 1
@@ -111,9 +111,9 @@ extension PlacementGroup {
         }
     }
 
-    private func releaseTurns() {
-        scrub.endTurns()
-        host.releaseTurn(.scrubbing, for: slot)
+    private func releaseReservations() {
+        scrub.endReservations()
+        host.releaseReservation(.scrubbing, for: slot)
         for osd in others { send(.scrub(.release), to: osd) }
     }
 
@@ -126,8 +126,8 @@ extension PlacementGroup {
         }
         if osd == primary, case .replica = phase {
             switch message {
-            case .reserve: host.requestTurn(.beingScrubbed, for: slot)
-            case .release: host.releaseTurn(.beingScrubbed, for: slot)
+            case .reserve: host.requestReservation(.beingScrubbed, for: slot)
+            case .release: host.releaseReservation(.beingScrubbed, for: slot)
             case .examine(let serial, let window, let isDeep):
                 guard phase == .replica(activated: true) else { return }
                 examine(serial: serial, window, isDeep: isDeep, for: osd)
@@ -147,7 +147,7 @@ extension PlacementGroup {
         }
     }
 
-    /// The session to a member was started anew: repeats what was outstanding.
+    /// The session to a member was reset: resends the outstanding messages.
     func repeatScrub(to osd: OSDID) {
         switch scrub.stage {
         case .idle, .waitingHere: send(.scrub(.release), to: osd)
@@ -164,14 +164,14 @@ extension PlacementGroup {
     // MARK: Windows
 
     /// The OSD has time for a step: of the answers that this member compiles, or for the next window.
-    public func scrubMayGoOn() {
+    public func scrubMayResume() {
         continueCounting()
         continueAnswers()
         if scrub.stage == .pausing { nextWindow() }
     }
 
     private func nextWindow() {
-        guard mayScrub, let run = scrub.run else { return releaseTurns() }
+        guard mayScrub, let run = scrub.run else { return releaseReservations() }
         let limit = host.tuning.scrubObjects
         var objects = host.objects(in: range, after: run.cursor, limit: limit)
         var isLast = objects.count < limit
@@ -243,7 +243,7 @@ extension PlacementGroup {
         guard let examination = scrub.window, case .range(let after, let end) = examination.window else {
             preconditionFailure("group \(id): no window is compared: \(scrub.stage)")
         }
-        // That an object is absent from an answer means something only as far as all answers reach.
+        // An object's absence from a reply is meaningful only within the range that all replies cover.
         let reached = [examination.through, end].compactMap { $0 }.min()
         let window = ScrubWindow.range(after: after, through: reached)
         var changed: [InconsistentObject] = []
@@ -298,7 +298,7 @@ extension PlacementGroup {
         continueTrimming()
     }
 
-    /// The whole group is compared. Its turns are given back after the pause.
+    /// The whole PG is compared. Its reservations are released after the pause.
     private func scrubDone(_ run: Scrub.Run) {
         let stamp = ScrubRecord.Stamp(version: run.version, seconds: host.wallNanoseconds / 1_000_000_000)
         scrub.finish()

@@ -2,9 +2,9 @@ import Protocol
 import Storage
 import Wire
 
-/// The scrub of a group, on its primary: when it runs, and which objects are being compared. Writes to these wait.
+/// The scrub of a PG, on its primary: when it runs, and which objects are being compared. Writes to these wait.
 ///
-/// Only this type changes that state. It calls nothing outside: the group asks the members, and reports their answers.
+/// Only this type changes that state. It calls nothing outside: the PG asks the members, and reports their answers.
 struct Scrub {
     /// A scrub was ordered that has not begun.
     private(set) var ordered: Kind?
@@ -37,7 +37,7 @@ struct Scrub {
         var isDeep: Bool { self != .shallow }
     }
 
-    /// A scrub of the whole group.
+    /// A scrub of the whole PG.
     struct Run {
         let kind: Kind
         /// The newest write when it began.
@@ -49,12 +49,12 @@ struct Scrub {
 
     enum Stage: Hashable {
         case idle
-        /// Waits for one of this OSD's turns.
+        /// Waits for a reservation on this OSD.
         case waitingHere
-        /// Waits for a member to grant its turn. Members are asked in the order of their numbers, so two primaries
+        /// Waits for a member to grant its reservation. Members are asked in the order of their ids, so two primaries
         /// never wait for each other.
         case reserving(OSDID)
-        /// Waits until the OSD has time for the next window, or for another group after the last one.
+        /// Waits until the OSD has time for the next window, or for another PG after the last one.
         case pausing
         case comparing
     }
@@ -86,29 +86,29 @@ struct Scrub {
         }
     }
 
-    // MARK: When
+    // MARK: Scheduling
 
     /// A scrub is to begin as soon as possible.
     mutating func order(_ kind: Kind) { ordered = max(ordered ?? kind, kind) }
 
-    /// Begins a scrub, which waits for its turn. One that was interrupted begins again, and is at least as thorough.
+    /// Begins a scrub, which waits for its reservation. An interrupted scrub restarts, and is at least as thorough.
     mutating func begin(_ kind: Kind, at version: Version) {
         run = Run(kind: max(kind, run?.kind ?? kind), version: version)
         ordered = nil
         stage = .waitingHere
     }
 
-    /// The scrub that was interrupted waits for its turn.
+    /// The interrupted scrub waits for its reservation.
     mutating func resume() { stage = .waitingHere }
 
-    /// Waits for the turn of a member.
+    /// Waits for a member's reservation.
     mutating func reserve(_ osd: OSDID) { stage = .reserving(osd) }
 
     /// Waits for time for the next window.
     mutating func pause() { stage = .pausing }
 
-    /// The turns are given back. The run is kept if it has not ended.
-    mutating func endTurns() { stage = .idle }
+    /// The reservations are released. An unfinished scrub is kept.
+    mutating func endReservations() { stage = .idle }
 
     /// Members must recover objects, which takes precedence. Returns the window whose comparison ends.
     mutating func interrupt() -> ScrubWindow? {
@@ -117,7 +117,7 @@ struct Scrub {
         return window?.window
     }
 
-    /// Ends all comparisons, because the interval ends. A primary keeps the run.
+    /// Ends all comparisons, because the interval ends. A primary keeps its unfinished scrub.
     mutating func leaveInterval(isPrimary: Bool) {
         var next = Scrub()
         if isPrimary { (next.run, next.ordered) = (run, ordered) }
@@ -125,7 +125,7 @@ struct Scrub {
         self = next
     }
 
-    /// Forgets everything but an order, because the group is another one now.
+    /// Forgets everything but a requested scrub, because the PG now covers other objects.
     mutating func beginAnew() {
         let ordered = ordered
         self = Scrub()
@@ -163,7 +163,7 @@ struct Scrub {
         return inspections.contains { $0.value.window.touches(object) }
     }
 
-    /// Begins the examinations whose writes are on every member, and returns them. The group then has to name the OSDs
+    /// Begins the examinations whose writes are on every member, and returns them. The PG then has to name the OSDs
     /// that are asked.
     ///
     /// - Parameter committed: the version up to which every member has everything on disk.
@@ -216,7 +216,7 @@ struct Scrub {
     /// Only these OSDs are still waited for.
     mutating func awaitOnly(_ osds: Set<OSDID>, for object: ObjectID) { inspections[object]?.awaiting = osds }
 
-    /// The window is compared up to an object, or to its end. Returns the run as it is now.
+    /// The window is compared up to an object, or to its end. Returns the scrub's updated progress.
     mutating func closeWindow(through cursor: ObjectID?, unlisted: UInt32) -> Run {
         guard var run else { preconditionFailure("a window is compared, but no scrub is running") }
         window = nil
@@ -226,7 +226,7 @@ struct Scrub {
         return run
     }
 
-    /// The whole group is compared.
+    /// The whole PG is compared.
     mutating func finish() { run = nil }
 
     /// An object that could not be read is compared. Another failed read is an error until the next `scrubTick`.

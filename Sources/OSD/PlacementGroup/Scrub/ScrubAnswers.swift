@@ -4,7 +4,7 @@ import Wire
 
 /// The answers that this member compiles for primaries, itself included, which compare the copies of some objects.
 ///
-/// Only this type changes them. It calls nothing outside: the group asks for the next step, and reports what it read.
+/// Only this type changes them. It calls nothing outside: the PG asks for the next step, and reports what it read.
 struct ScrubAnswers {
     private var all: [Answer] = []
 

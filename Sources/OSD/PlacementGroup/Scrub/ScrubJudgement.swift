@@ -33,7 +33,7 @@ struct ScrubJudgement {
         let verified = shards.filter(\.errors.isEmpty)
         let differing = isUnexpected ? [] : differences(verified.compactMap(\.entry))
         guard !differing.isEmpty || verified.count < shards.count else { return nil }
-        // Several copies verify, but differ: nothing tells which is right.
+        // If several copies verify but differ, there is no way to choose between them.
         let good = differing.isEmpty && !isUnexpected ? verified.first { $0.entry != nil }?.osd : nil
         return InconsistentObject(
             object: object, version: isUnexpected ? nil : version, errors: differing, shards: shards, good: good,

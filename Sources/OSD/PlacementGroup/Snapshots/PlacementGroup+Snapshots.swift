@@ -85,8 +85,8 @@ extension PlacementGroup {
         return .encoding { result.encode(into: &$0) }
     }
 
-    /// Of stored objects, those that exist now, or existed at a snapshot; as heads. For no snapshot, all that have any
-    /// version. Objects that this copy lacks count as existing.
+    /// Selects the heads of the objects that exist now, or existed at a snapshot. For `.none`, selects all that have
+    /// any version. Objects that this copy lacks count as existing.
     func existing(_ objects: [ObjectID], at snap: SnapID) -> [ObjectID] {
         if snap == .none { return objects.filter { $0.snap == .head } }
         let hasClones = !host.groupKeys(
@@ -188,7 +188,7 @@ extension PlacementGroup {
         return nil
     }
 
-    /// Refuses a change because its clone cannot be created. A refusal that invites a retry is not remembered.
+    /// Refuses a change because its clone cannot be created. A refusal with EAGAIN is not logged.
     private func refuse(_ request: OperationRequest, _ client: SessionID, errno: Int32, prior: Version) {
         guard errno == Errno.tryAgain else {
             return order([], kind: .error, prior: prior, outputs: [], errno: errno, for: request, from: client)
@@ -274,7 +274,7 @@ extension PlacementGroup {
 
     // MARK: The index
 
-    /// Removes a clone from the index that this copy has, or is about to replace.
+    /// Removes a clone that this copy has, or is about to replace, from the index.
     func removalFromIndex(of object: ObjectID) -> [Transaction.Operation] {
         guard object.snap != .head, let record = record(of: object) else { return [] }
         return record.snaps.map { removalFromIndex(of: object, $0) }
@@ -284,7 +284,7 @@ extension PlacementGroup {
         PGKeys.removal(of: PGKeys.snap(snap, clone), in: id)
     }
 
-    /// Adds a clone that another member sends to the index.
+    /// Indexes a clone that another member sends.
     func additionToIndex(of part: ObjectPart) -> [Transaction.Operation] {
         guard part.object.snap != .head, part.exists,
             let value = part.attributes.first(where: { $0.name == Self.snapshotsAttribute })?.value,

@@ -3,8 +3,8 @@ import Protocol
 import Storage
 import Wire
 
-/// The removal of what deleted snapshots have left behind: clone after clone, found by the snapshot's index. So the
-/// cost depends on what was changed while the snapshot existed.
+/// Removes the clones of deleted snapshots one by one, using the snapshot index. So the cost depends on what was
+/// changed while the snapshot existed.
 struct Trimming {
     /// Snapshots of which this copy, while it was primary, has found nothing left. If a part of this is lost, these
     /// snapshots are checked again, and nothing is found.
@@ -20,9 +20,9 @@ extension PlacementGroup {
         return wanted.subtracting(trimming.trimmed)
     }
 
-    /// Deleted snapshots that have left nothing here: as many as the monitor is told of at a time, because they pile up
-    /// while one group is not clean. Every group trims the oldest first, so in time all groups report these. When the
-    /// map contains them, the next follow.
+    /// Deleted snapshots that have left nothing here, up to the limit of one report, because they pile up while one PG
+    /// is not clean. Every PG trims the oldest first, so in time all PGs report the same ones. When the map contains
+    /// them, the next follow.
     var snapsTrimmed: SnapIntervals {
         guard isPrimary, let wanted = snapshots?.trimming, !wanted.isEmpty else { return SnapIntervals() }
         return wanted.intersection(trimming.trimmed).prefix(MonitorLimits.trimmedRuns)
@@ -51,7 +51,7 @@ extension PlacementGroup {
     }
 
     /// The oldest deleted snapshot that may have left something. Those before it are recorded as trimmed: some now, the
-    /// others with the next ticks. There may be many of them after the group was not clean for long, and the OSD
+    /// others with the next ticks. There may be many of them after the PG was not clean for long, and the OSD
     /// answers no requests during this work.
     private func nextToTrim() -> SnapID? {
         let left = snapsToTrim
@@ -88,7 +88,7 @@ extension PlacementGroup {
     /// Every member has removed everything of these snapshots.
     private func noteTrimmed(_ emptied: [ClosedRange<UInt64>]) {
         for run in emptied { trimming.trimmed.insert(run) }
-        // Each run is merged with its neighbours: a run that followed it no longer has its own key.
+        // Each range is merged with its neighbours, so a range that followed it loses its own key.
         var steps = emptied.map { PGKeys.removal(of: PGKeys.trimmed($0.upperBound + 1), in: id) }
         let runs = emptied.compactMap { trimming.trimmed.run(of: SnapID($0.lowerBound)) }
         steps.append(.setGroupKeys(id, entries: runs.map { PGKeys.trimmed($0) }))

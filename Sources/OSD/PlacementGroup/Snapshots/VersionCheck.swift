@@ -3,14 +3,14 @@ import Protocol
 import Storage
 import Wire
 
-/// Checks that the snapshot data in a group's copy is consistent: heads and their clones, the index, and deleted
+/// Checks that the snapshot data in a PG's copy is consistent: heads and their clones, the index, and deleted
 /// snapshots.
 package enum VersionCheck {
     /// The inconsistencies in a copy at rest; empty for a correct one.
     ///
     /// - Parameters:
     ///   - attributes: of every object.
-    ///   - keys: all of the group.
+    ///   - keys: all of the PG.
     ///   - trimmed: snapshots of which nothing may be left.
     package static func problems(
         attributes: [ObjectID: [Name: Bytes]], keys: [KeyValue], trimmed: SnapIntervals

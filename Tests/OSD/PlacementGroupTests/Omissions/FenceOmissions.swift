@@ -3,8 +3,8 @@ import Protocol
 import Testing
 import Wire
 
-/// What loses data when a dead owner is not shut out before its lock is given to another, by the numbers of the replication
-/// rules.
+/// Omissions that lose data, numbered as in the replication rules: a dead owner must be fenced before its lock is
+/// reassigned.
 @Suite struct FenceOmissions {
     private let old: UInt64 = 71
     private let new: UInt64 = 72
@@ -13,8 +13,8 @@ import Wire
         script.request([ObjectLock.take(.init("l", .exclusive, cookie: ""))], client: client)
     }
 
-    /// The owner's write waits at the OSD when the owner is blocklisted: from when the OSD has that map nothing of the owner
-    /// begins, and what the next owner asks under that map waits until the OSD has it.
+    /// The owner's write is waiting at the OSD when the owner is blocklisted. Once the OSD has that map, it starts no
+    /// request of the owner. The next owner's requests under that map wait until the OSD has it.
     @Test func omission15ALockIsBrokenOnlyWhenTheFenceIsInForceAtTheOSDs() {
         let script = Script()
         script.write("start")
@@ -38,13 +38,13 @@ import Wire
         #expect(script.answers[broken]?.outcome == .done(errno: 0))
         #expect(script.answers[late]?.outcome == .done(errno: 108))
         for osd in [Int32(0), 1, 2] { #expect(script.read(osd) == "new") }
-        // Neither what it sends now nor a repetition of what it had done before is answered otherwise.
+        // New requests and resends of the old owner are refused alike.
         #expect(script.errno([.writeFull(data: Bytes("later"))], client: old) == 108)
         #expect(script.errno([.read(offset: 0, length: 1)], client: old) == 108)
         #expect(script.read(0) == "new" && script.isClean)
     }
 
-    @Test func aChangeOfAFencedClientThatWaitsForDataIsNotMade() {
+    @Test func fencedClientsWriteWaitingForDataIsRefused() {
         let script = Script()
         script.write("start")
         script.drain()

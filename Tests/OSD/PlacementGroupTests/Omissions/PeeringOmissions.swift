@@ -5,7 +5,7 @@ import Storage
 import Testing
 import Wire
 
-/// What loses data when it is left out, by the numbers of the replication rules: finding out who has the newest history.
+/// Omissions that lose data, numbered as in the replication rules: finding the newest history.
 @Suite struct PeeringOmissions {
     let group = PGID(pool: PoolID(1), seed: 0)
     func info(_ update: UInt64, les: UInt32, _ position: BackfillPosition = .complete) -> PGInfo {
@@ -16,7 +16,7 @@ import Wire
         return info
     }
 
-    @Test func omission01NobodyServesBeforeUpThruIsCommitted() {
+    @Test func omission01PGDoesNotServeBeforeUpThruIsCommitted() {
         let script = Script()
         script.monitorsAnswer = false
         script.kill(2)
@@ -30,7 +30,7 @@ import Wire
         #expect(script.primary.phase == .active && script.answers[write]?.outcome == .done(errno: 0))
     }
 
-    /// {A,B} → {B} → {} → {A}: A goes on alone when B was never proven alive, and waits for B when it was.
+    /// {A,B} → {B} → {} → {A}: A continues alone if B's `upThru` was never committed, and waits for B otherwise.
     @Test(arguments: [false, true]) func omission01AnIntervalWithoutUpThruNeedsNoWitness(isProven: Bool) {
         var pool = Pool(id: PoolID(1), name: "p", size: 2, minSize: 1, groupCount: 1, rule: 0, created: Epoch(1))
         func placement(_ osds: [Int32]) -> OSDMap.Placement {
@@ -78,18 +78,18 @@ import Wire
         let alone = OSDMap.Placement(up: [OSDID(1)], acting: [OSDID(1)])
         let both = OSDMap.Placement(up: [OSDID(0), OSDID(1)], acting: [OSDID(0), OSDID(1)])
         var history = IntervalHistory(group: group, pool: pool, placement: alone, upThru: Epoch(1))
-        // Today two are needed; then one was enough, and it may have taken writes.
+        // `min_size` is now 2. It was 1 in the old interval, which may therefore have accepted writes.
         pool.minSize = 2
         _ = history.advance(to: Epoch(2), of: group, pool: pool, placement: both, upThru: Epoch(1))
         #expect(history.past.map(\.acting) == [[OSDID(1)]])
-        // And the other way round: what had too few then took none, whatever is enough today.
+        // Conversely, an interval below its own `min_size` accepted no writes, whatever `min_size` is now.
         _ = history.advance(to: Epoch(3), of: group, pool: pool, placement: alone, upThru: Epoch(3))
         pool.minSize = 1
         _ = history.advance(to: Epoch(4), of: group, pool: pool, placement: both, upThru: Epoch(3))
         #expect(!history.past.contains { $0.first == Epoch(3) })
     }
 
-    @Test func omission08ACopyThatIsBeingFilledIsNoAuthority() {
+    @Test func omission08BackfillTargetIsNoAuthority() {
         let object = ObjectID(pool: PoolID(1), hash: 1, name: ObjectName("o"))
         let infos = [OSDID(0): info(5, les: 6), OSDID(1): info(9, les: 6, .upTo(object))]
         #expect(Authority.choose(infos, preferring: OSDID(1)) == OSDID(0))
@@ -101,7 +101,7 @@ import Wire
 
     @Test func omission10IntervalsAreKeptUntilTheGroupIsClean() {
         let script = Script.withSuccessorThatLacksObjects()
-        // It serves, and has not brought the new member what it lacks.
+        // The PG serves, but has not recovered the new member yet.
         #expect(script.primary.phase == .active && !script.isClean, script.summary)
         #expect(script.member(0).intervals.past.contains { $0.acting.contains(OSDID(2)) })
         script.held = []
@@ -110,8 +110,8 @@ import Wire
         #expect(script.member(0).intervals.past.allSatisfy { $0.last >= script.member(0).info.historyLastEpochClean })
     }
 
-    /// A disk that came under the number of one that is gone is no witness of what that one took.
-    @Test func aNewDiskUnderAnOldNumberIsNoWitness() {
+    /// A new disk that reuses a lost OSD's id is not a witness of that OSD's writes.
+    @Test func newDiskWithOldIDIsNoWitness() {
         let script = Script(osds: 4)
         script.write("x")
         script.drain()
@@ -125,8 +125,8 @@ import Wire
         #expect(script.primary.phase == .blocked([OSDID(1), OSDID(2)]))
     }
 
-    /// It would serve what it had before, in the place of newer writes.
-    @Test(arguments: [true, false]) func aDiskThatWasSetBackIsNoWitness(isKnown: Bool) {
+    /// Otherwise it would serve old data instead of newer writes.
+    @Test(arguments: [true, false]) func restoredDiskIsNoWitness(isKnown: Bool) {
         let script = Script(osds: 4)
         script.write("older")
         script.drain()
@@ -147,7 +147,7 @@ import Wire
     }
 
     /// Nothing newer is left.
-    @Test func whereAllWereSetBackTheNewestCopyCounts() {
+    @Test func newestCopyWinsWhenAllDisksWereRestored() {
         let script = Script(osds: 3)
         let copies = ["older", "newer", "newest"].map { text in
             script.write(text)
@@ -166,15 +166,15 @@ import Wire
         #expect(script.isClean && script.read(2) == "newer", script.summary)
     }
 
-    /// A primary waits until one before it, which may not know yet that it was deposed, can serve no more reads.
-    @Test func aNewPrimaryWaitsForTheLeaseOfTheOldOne() {
+    /// A new primary waits until its predecessor, which may not know that it was replaced, can no longer serve reads.
+    @Test func newPrimaryWaitsForLeaseOfOldPrimary() {
         let script = Script(osds: 3)
         script.write("x")
         script.drain()
-        script.cluster.undead = [OSDID(0)]
+        script.cluster.possiblyAlive = [OSDID(0)]
         for osd in [Int32(1), 2] { script.host(osd).promises[OSDID(0)] = 3000 }
         script.held = [[0, 1], [0, 2], [1, 0], [2, 0]]
-        // It is marked down and goes on.
+        // It is marked down but keeps running.
         script.cluster.newEpoch { $0.up.remove(OSDID(0)) }
         script.host(0).isRunning = false
         let write = script.write("y")
@@ -188,7 +188,7 @@ import Wire
         #expect(script.member(1).phase == .active && script.answers[write]?.outcome == .done(errno: 0))
     }
 
-    @Test func aDeadPrimaryIsNotWaitedFor() {
+    @Test func deadPrimaryIsNotAwaited() {
         let script = Script(osds: 3)
         script.write("x")
         script.drain()

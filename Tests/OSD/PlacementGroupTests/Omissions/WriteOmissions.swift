@@ -5,9 +5,9 @@ import Storage
 import Testing
 import Wire
 
-/// What loses data when it is left out, by the numbers of the replication rules: taking writes, and bringing copies back.
+/// Omissions that lose data, numbered as in the replication rules: writes and recovery.
 @Suite struct WriteOmissions {
-    @Test func omission05TheWholeActingSetCommitsBeforeTheClientHears() {
+    @Test func omission05WholeActingSetCommitsBeforeReply() {
         let script = Script()
         script.slowDisks = [2]
         let write = script.write("x")
@@ -28,11 +28,12 @@ import Wire
             #expect(pending.count == 3)
             for (transaction, _) in pending {
                 #expect(transaction.operations.contains { if case .write = $0 { true } else { false } })
-                // Where the log ends says the last entry; the info goes with it when anything else in it has changed.
+                // The last entry marks the end of the log. The info is written too only if another of its fields has
+                // changed.
                 #expect(transaction.logEntry?.entry.key.array.first == UInt8(ascii: "l"))
             }
         }
-        // Whatever of them a crash leaves, log and object agree.
+        // Whichever transactions survive a crash, the log and the object agree.
         script.kill(0, keeping: 2)
         script.start(0)
         #expect(script.read(0) == "b")
@@ -63,7 +64,7 @@ import Wire
         script.held = [[0, 3]]
         script.drain()
         #expect(!script.isClean && script.read(2) == "x", script.summary)
-        // Until the new member is filled the old ones serve.
+        // The old members serve until the new one is backfilled.
         #expect(script.placement.acting == [OSDID(0), OSDID(1), OSDID(2)])
         let write = script.write("y")
         script.held = []
@@ -73,7 +74,7 @@ import Wire
         #expect(script.read(2) == nil && script.member(2).info.isEmpty)
     }
 
-    /// Also when another has taken its place already, and lacks objects still.
+    /// This also holds when its successor is already in the acting set but still lacks objects.
     @Test func omission09AStrayStaysWhileItsSuccessorLacksObjects() {
         let script = Script.withSuccessorThatLacksObjects()
         #expect(script.placement.acting == [OSDID(0), OSDID(1), OSDID(3)] && !script.isClean, script.summary)
@@ -84,7 +85,7 @@ import Wire
         #expect(script.read(2) == nil && script.member(2).info.isEmpty)
     }
 
-    /// Part of an object has the version of nothing, in a copy that is filled and in one that is missing it.
+    /// A partly pushed object has no version, both in backfill and in recovery.
     @Test func omission11HalfAnObjectIsNoObject() {
         let script = Script(osds: 5)
         let big = script.objects[0]
@@ -104,7 +105,7 @@ import Wire
         #expect(target.store.durable.objects[big] == script.host(0).store.durable.objects[big])
     }
 
-    @Test func omission12WordsOfAnOlderIntervalAreDropped() {
+    @Test func omission12MessagesOfOlderIntervalAreDropped() {
         let script = Script()
         script.write("x")
         script.drain()
@@ -162,9 +163,9 @@ import Wire
         #expect(script.answers[failing.id.number]?.outcome == .done(errno: 17))
     }
 
-    /// The first copy is refused for want of room, and its resend comes when there is room again: the client may have been told
-    /// of the first (seed 51 of the whole cluster).
-    @Test func aRefusalForWantOfRoomIsRememberedToo() {
+    /// A request is refused for lack of space, and is resent when there is space again. The client may have seen the
+    /// refusal (seed 51 of the cluster simulation).
+    @Test func noSpaceRefusalIsRememberedForResends() {
         let script = Script()
         script.write("older")
         script.drain()
@@ -177,7 +178,7 @@ import Wire
         script.send(refused)
         script.drain()
         #expect(script.answers[refused.id.number]?.outcome == .done(errno: 28) && script.read(0) == "older")
-        // And a member that was full is known to have room again, by its acknowledgements alone.
+        // Acknowledgements alone are enough to show that a full member has space again.
         script.hasHeartbeats = false
         script.host(1).isFull = true
         script.write("fills it")
@@ -193,8 +194,8 @@ import Wire
         #expect(script.answers[taken]?.outcome == .done(errno: 0) && script.read(0) == "newest")
     }
 
-    /// How long writes wait for a member is known to a second or so, and nothing is said of those that wait no more.
-    @Test func writesThatTakeLongAreCounted() {
+    /// The age of waiting writes is accurate to about a second. Completed writes are not reported.
+    @Test func slowWritesAreCounted() {
         let script = Script()
         func pass(_ seconds: Int) {
             for _ in 0..<seconds {
@@ -225,9 +226,9 @@ import Wire
         #expect(script.member(0).slowWrites(after: 0) == nil)
     }
 
-    /// A member that comes up on a full disk says so before the first write, which it could only have stopped at (seed 169 of the
-    /// whole cluster).
-    @Test func aMemberThatComesUpFullIsKnownToBe() {
+    /// A member that starts on a full disk reports this before the first write, which would otherwise stop it (seed 169
+    /// of the cluster simulation).
+    @Test func memberThatStartsFullReportsIt() {
         let script = Script()
         script.hasHeartbeats = false
         script.kill(2)
@@ -240,7 +241,7 @@ import Wire
         #expect(script.answers[refused]?.outcome == .done(errno: 28) && script.read(2) == nil)
     }
 
-    @Test func aResendThatWaitsBehindAReadIsDoneOnce() {
+    @Test func resendQueuedBehindReadIsAppliedOnce() {
         let script = Script()
         script.write("first")
         script.drain()
@@ -254,7 +255,7 @@ import Wire
         #expect(script.read(0) == "newer")
     }
 
-    /// What a member cannot read it takes from a copy of exactly that version, and from no other.
+    /// A member replaces an unreadable object only from a copy of exactly the same version.
     @Test func omission14RepairTakesACopyKnownToBeGood() {
         let script = Script(osds: 4)
         script.write("good")
@@ -266,7 +267,7 @@ import Wire
         #expect(script.isClean && script.read(3) == "good" && script.read(0) == "good", script.summary)
         #expect(script.host(0).store.rotten.isEmpty && script.inconsistent.isEmpty)
         #expect(script.cluster.branches[.readRepaired, default: 0] > 0)
-        // Someone asked for a version that it does not have says so.
+        // A member refuses a pull for a version that it does not have.
         var answered = false
         script.place([0, 1, 2])
         script.drain()
@@ -282,7 +283,7 @@ import Wire
         #expect(answered)
     }
 
-    @Test func omission16AHalfRemovedCopyIsOneThatIsToBeFilled() {
+    @Test func omission16HalfRemovedCopyNeedsBackfill() {
         let script = Script(osds: 4)
         for object in script.objects { script.write("x", on: object) }
         script.drain()
@@ -292,7 +293,7 @@ import Wire
             script.read(3) == "x" && script.member(3).info.isComplete && script.member(2).phase == .stray
                 && script.placement.acting == [OSDID(0), OSDID(1), OSDID(3)]
         }
-        // Everything but the removal itself: its first step is stored, the next is not.
+        // Stop during the removal: its first step is durable, and the next is not.
         script.slowDisks = [2]
         script.drain { script.member(2).info.lastBackfill == .nothing }
         #expect(script.member(2).info.lastBackfill == .nothing)
@@ -309,9 +310,9 @@ import Wire
         #expect(script.cluster.branches[.backfillStarted, default: 0] > 1)
     }
 
-    // MARK: Serving while members lack something
+    // MARK: Serving during recovery
 
-    @Test func clientsAreServedWhileMembersAreBroughtBack() {
+    @Test func clientsAreServedDuringRecovery() {
         let script = Script()
         for object in script.objects { script.write("old", on: object) }
         script.drain()
@@ -337,7 +338,7 @@ import Wire
         #expect(script.isClean && script.read(2, first) == "newest" && script.read(2, last) == "new")
     }
 
-    @Test func recoveryGoesOnAfterALostSession() {
+    @Test func recoveryResumesAfterSessionReset() {
         let script = Script(osds: 4)
         for object in script.objects { script.write("x", on: object) }
         script.drain()
@@ -349,12 +350,12 @@ import Wire
         #expect(script.isClean && script.read(3) == "x")
     }
 
-    @Test func whatNobodyHasIsWaitedForAndFoundAgain() {
+    @Test func unfoundObjectIsAwaitedAndFound() {
         let script = Script()
         let object = script.objects[0]
         script.write("x", on: object)
         script.drain()
-        // Only osd.1 and osd.2 have the newest; 0 comes back as primary while their copies are away in turn.
+        // Only osd.1 and osd.2 have the newest version. osd.0 returns as primary while it cannot hear from them.
         script.kill(0)
         script.drain()
         script.write("y", on: object)

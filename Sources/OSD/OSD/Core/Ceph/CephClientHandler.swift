@@ -4,26 +4,25 @@ import ClusterMap
 import Protocol
 import Wire
 
-/// The connections of Ceph's clients to an OSD.
+/// The connections of Ceph clients to an OSD.
 package protocol CephConnections: AnyObject {
     func send(_ message: CephMessage, to session: SessionID)
-    /// Ends a connection. Nothing more is heard of it.
+    /// Closes a connection. No more events arrive for it.
     func close(_ session: SessionID)
     /// Begins a lookup, which ends in `CephClientHandler.lookedUp` after this has returned.
     func lookUp(_ lookup: CephLookup, _ ticket: CephRequests.Ticket)
-    /// A line for the log.
+    /// Writes a line to the log.
     func report(_ line: String)
 }
 
-/// Ceph's clients at an OSD. What they ask for is a request of the core like any other, and what the core answers
-/// becomes what they understand. Has no I/O, so that it runs in the simulation, too.
+/// Serves Ceph clients at an OSD. Translates their requests into ordinary requests to the core, and the core's replies
+/// into Ceph's format. Does no I/O, so it also runs in the simulation.
 package final class CephClientHandler<Environment: OSDEnvironment> {
     private unowned let core: OSDCore<Environment>
     private unowned let connections: any CephConnections
     private var requests = CephRequests()
     private var maps = CephMaps()
 
-    /// Nobody is connected.
     package init(_ core: OSDCore<Environment>, _ connections: any CephConnections) {
         (self.core, self.connections) = (core, connections)
         if let map = core.map { maps.follow(map, nil) }
@@ -43,7 +42,7 @@ package final class CephClientHandler<Environment: OSDEnvironment> {
             } catch {
                 end(session, because: "an answer makes no sense: \(error)")
             }
-            if case .misdirected = reply.outcome { tellMap(session) }
+            if case .misdirected = reply.outcome { sendMap(session) }
         case .watchEvent(let event):
             if let event = requests.event(event, for: session) { connections.send(event, to: session) }
         default: break
@@ -56,15 +55,15 @@ package final class CephClientHandler<Environment: OSDEnvironment> {
         requests.closed(session)
     }
 
-    /// The core has gone on to another map.
+    /// The core has advanced to a new map.
     package func mapsReceived(_ newest: OSDMap, _ increments: [OSDMap.Increment]) {
         maps.follow(newest, increments.count == 1 ? increments[0] : nil)
-        // Clients do not ask for maps while all is well, and groups have forgotten what they have sent.
+        // Clients do not ask for maps while all is well, but PGs drop their requests in a new interval.
         guard maps.lastMove == maps.epoch else { return }
-        for session in requests.waiting { tellMap(session) }
+        for session in requests.waiting { sendMap(session) }
     }
 
-    private func tellMap(_ session: SessionID) {
+    private func sendMap(_ session: SessionID) {
         guard requests.tells(maps.epoch, session), let map = maps.newest() else { return }
         connections.send(map, to: session)
     }
@@ -81,7 +80,7 @@ package final class CephClientHandler<Environment: OSDEnvironment> {
 
     // MARK: Requests that wait
 
-    /// Continues what can go on now: for one session, or for all.
+    /// Resumes the requests that are ready, for one session or for all.
     private func continueWaiting(of session: SessionID?) {
         let due = requests.takeDue(of: session, now: core.nowMicroseconds, epoch: core.epoch) { [core] group in
             core.hosted[group]?.hasSpace ?? true
@@ -97,7 +96,8 @@ package final class CephClientHandler<Environment: OSDEnvironment> {
         for session in due.resends { end(session, because: "there is space now for writes that it must send again") }
     }
 
-    /// Why a lookup is not made. The OSD makes it with its own key, so the client's rights are checked here.
+    /// The errno with which a lookup is refused, if any. The OSD looks up with its own key, so the client's rights are
+    /// checked here.
     private func objection(to lookup: CephLookup, for request: OperationRequest, on session: SessionID) -> Int32? {
         guard core.allows(request, on: session) else { return Errno.notPermitted }
         core.fence.note(request.id.client, on: session)
@@ -116,7 +116,7 @@ package final class CephClientHandler<Environment: OSDEnvironment> {
             core.allows($0, on: ticket.session)
         }
         if let refusal { connections.send(refusal, to: ticket.session) }
-        // The next tick is soon enough for a cluster that does not answer.
+        // If the cluster does not answer, retry at the next tick.
         if case .retry = result { return }
         continueWaiting(of: ticket.session)
     }
@@ -126,7 +126,7 @@ package final class CephClientHandler<Environment: OSDEnvironment> {
 
     // MARK: From clients
 
-    /// A client has connected. False if its address says nothing: then the connection has to be closed.
+    /// A client has connected. Returns false if its address does not identify it; the connection must then be closed.
     package func opened(_ session: SessionID, by client: CephClient) -> Bool {
         guard requests.opened(session, by: client) else { return false }
         let addresses = [client.address.host, client.source].compactMap(\.numeric)
@@ -140,11 +140,11 @@ package final class CephClientHandler<Environment: OSDEnvironment> {
                 CephManager.answer(Errno.notSupported, "OSDs take no commands from Ceph's clients", tid: message.tid),
                 to: session)
         }
-        // All else that clients send to OSDs needs no answer.
+        // Other messages from clients need no reply.
         guard message.kind == CephMessage.Kind.request.rawValue else { return }
         do throws(WireError) {
             let request = try CephObjectRequest(message)
-            if request.epoch < maps.lastMove { tellMap(session) }
+            if request.epoch < maps.lastMove { sendMap(session) }
             let outcome = try requests.translate(request, from: session, epoch: core.epoch, now: core.nowMicroseconds) {
                 [core] in core.allows($0, on: session)
             }
@@ -162,7 +162,7 @@ package final class CephClientHandler<Environment: OSDEnvironment> {
         core.closed(session)
     }
 
-    /// Ends a session that the core does not know to be over.
+    /// Closes a session and notifies the core.
     private func end(_ session: SessionID, because reason: String) {
         connections.report("ended the connection of a client of Ceph's: \(reason)")
         connections.close(session)
@@ -171,7 +171,7 @@ package final class CephClientHandler<Environment: OSDEnvironment> {
 }
 
 extension CephObjectRequest {
-    /// False for plain reads and writes. If many of these wait, each new one must not cost a look at all of them.
+    /// False for plain reads and writes. If many of these wait, each new one must not cause a scan of all.
     fileprivate var mayNeedLookup: Bool {
         let codes: [CephOperation.Code] = [.call, .rollBack, .copyFrom, .copyFromWithTruncation]
         return operations.contains { operation in codes.contains { $0.rawValue == operation.code } }

@@ -3,10 +3,10 @@ import ImageFormat
 import Protocol
 import Wire
 
-/// A request for the data of an image, by one of Ceph's clients.
+/// A Ceph client's request for the data of an image.
 struct CephDataRequest {
     let image: ImageUse.Image
-    /// What is asked for. How long it takes is not known yet.
+    /// The request's kind and range. Its duration is not known yet.
     let request: SlowRequest
 
     /// Nil for a request that neither reads nor changes such data.
@@ -36,8 +36,8 @@ extension ObjectOperation {
     }
 }
 
-/// What Ceph's clients do with images at this OSD. Nobody else can tell: these clients count for no one, and each OSD sees the
-/// requests that it gets itself. All times are in microseconds.
+/// Statistics of image I/O by Ceph clients at this OSD. These clients report no statistics themselves, so each OSD
+/// counts the requests that it receives. All times are in microseconds.
 struct CephImageUse {
     private struct Key: Hashable {
         var client: UInt64
@@ -57,7 +57,7 @@ struct CephImageUse {
             case .write: statistics.writes.count(request.length, time * 1000)
             case .discard: statistics.writes.count(0, time * 1000)
             }
-            // Where the time of a short request went is not known.
+            // Fast requests have no breakdown by stage.
             guard times.isKnown, time * 1000 >= slowest.least else { return }
             var request = request
             (request.total, request.osds) = (time, times)
@@ -67,10 +67,10 @@ struct CephImageUse {
 
     private var images: [Key: Counted] = [:]
 
-    /// Slow requests that are told of each image. There are as many from each other OSD.
+    /// The number of slow requests reported for each image. Every other OSD reports as many.
     private static let slowRequests = 2
 
-    /// A request of a client has ended, `time` after it came.
+    /// Counts a request that has completed `time` after its arrival.
     mutating func ended(
         _ data: CephDataRequest, by client: UInt64, errno: Int32, after time: UInt64, _ times: RequestTimes,
         now: UInt64
@@ -82,19 +82,19 @@ struct CephImageUse {
         images[key, default: Counted(last: now)].count(data.request, after: time, times, now: now)
     }
 
-    /// The image that was not used for longest makes room for another.
+    /// Evicts the least recently used image if the table is full.
     private mutating func makeRoom() {
         guard images.count == FormatLimits.imageUses, let idle = images.min(by: { $0.value.last < $1.value.last })
         else { return }
         images[idle.key] = nil
     }
 
-    /// A client is not connected any more.
+    /// Drops the statistics of a disconnected client.
     mutating func forget(_ client: UInt64) {
         if !images.isEmpty { images = images.filter { $0.key.client != client } }
     }
 
-    /// All images in use, with requests that have not ended yet: how long they have taken so far.
+    /// All images in use, including unfinished requests with their duration so far.
     mutating func uses(_ waiting: [(data: CephDataRequest, client: UInt64, time: UInt64)], now: UInt64) -> [ImageUse] {
         var slow: [Key: [SlowRequest]] = [:]
         for (data, client, time) in waiting where time * 1000 >= FormatLimits.longNanoseconds {

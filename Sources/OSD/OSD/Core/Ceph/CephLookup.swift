@@ -3,22 +3,22 @@ import Protocol
 import Storage
 import Wire
 
-/// What a request of one of Ceph's clients needs from another object, which may be on another OSD. The OSD asks for it
+/// Information that a Ceph client's request needs from another object, which may be on another OSD. The OSD fetches it
 /// as a client of the cluster.
 package enum CephLookup: Sendable {
     /// An object to copy. Unless `version` is 0, it must have the version with this counter.
     case source(Place, at: SnapID, version: UInt64)
     /// The snapshots that must not get the parent's data when this object of a clone gets it.
     case copyUp(Place)
-    /// This object of an image is about to be rolled back. Ceph's clients never restore the image's parent, so that is
+    /// This object of an image is about to be rolled back. Ceph clients never restore the image's parent, so that is
     /// done now if the snapshot needs it.
     case rollback(Place, to: SnapID)
-    /// The versions of this object of an image are about to be listed. Ceph's clients take a missing version for zeros.
+    /// The versions of this object of an image are about to be listed. Ceph clients take a missing version for zeros.
     case versions(Place)
-    /// A clone, named by its id, is about to leave a snapshot of the image with this header. Ceph's clients do that
+    /// A clone, named by its id, is about to leave a snapshot of the image with this header. Ceph clients do that
     /// too early if they hide the last snapshot that shows the parent instead of removing it.
     case detach(Place, from: Place, at: SnapID)
-    /// This header of an image is about to be removed. Ceph's clients do not know the image's former names, so these
+    /// This header of an image is about to be removed. Ceph clients do not know the image's former names, so these
     /// are removed now.
     case removal(Place)
 
@@ -43,7 +43,7 @@ package enum CephLookup: Sendable {
     package enum Result: Sendable {
         case copy(Copy)
         case context(SnapContext)
-        /// The request goes on as it is.
+        /// The request proceeds unchanged.
         case proceed
         /// The request fails with this errno.
         case failed(Int32)

@@ -3,16 +3,16 @@ import Protocol
 import Storage
 import Wire
 
-/// A client of Ceph's lists a pool, group by group. It goes on where it is told, so the last answer of a group names the first object of
-/// the next.
+/// A Ceph client's listing of a pool, PG by PG. The client continues at the returned cursor, so the last reply for a PG
+/// points to the start of the next.
 struct CephObjectListing {
-    /// The request, which is alone.
+    /// The request's only step.
     let step: ObjectOperation
     private let group: PGID
     private let position: ListingPosition
     private let namespace: Bytes
 
-    /// How a client asks for all namespaces.
+    /// The namespace that stands for all namespaces.
     private static let all = Bytes([1])
 
     /// Nil for a request of another kind.
@@ -32,13 +32,13 @@ struct CephObjectListing {
 
     var spansNamespaces: Bool { namespace == Self.all }
 
-    /// An object of the group, which says where the request belongs.
+    /// A placeholder object that routes the request to the PG.
     var object: ObjectID { ObjectID(pool: group.pool, hash: group.seed, name: ObjectName("group")) }
 
-    /// What the client is told: 1 at the end of a group, and names.
+    /// The reply to the client: the result (1 at the end of a PG) and the names.
     func answer(_ output: Bytes) throws(WireError) -> (result: Int32, output: Bytes) {
         guard let listing = try ObjectListing(decoding: output, of: group.seed, in: group.pool, from: position) else {
-            // The pool has other groups by now, as the client will learn.
+            // The pool's PG count has changed, as the client will learn.
             return (0, CephListing(next: CephCursor(position, in: group.pool), names: []).encoded)
         }
         let names = listing.names.map { name -> (namespace: Bytes, name: Bytes) in

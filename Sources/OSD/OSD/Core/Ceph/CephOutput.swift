@@ -3,15 +3,15 @@ import Protocol
 import Storage
 import Wire
 
-/// What an operation of one of Ceph's clients gives, and in which form.
+/// The output of a Ceph client's operation, and its format.
 struct CephOutput {
-    /// How the output of a step is told.
+    /// How the output of a step is translated.
     enum Form {
-        /// The operation gives nothing.
+        /// The operation has no output.
         case none
-        /// Both protocols write it in the same way.
+        /// Both protocols use the same encoding.
         case asItIs
-        /// A comparison that holds gives 1.
+        /// A successful comparison returns 1.
         case holds
         /// A sparse read of nothing.
         case noExtents
@@ -19,14 +19,14 @@ struct CephOutput {
         case omapKeys
         case watchers
         case snaps
-        /// Watchers were told something, by a notification with this cookie.
+        /// A notify with this cookie.
         case told(UInt64)
     }
 
     /// The steps of the operation; the last has its output.
     let steps: Range<Int>
     let form: Form
-    /// The request goes on if the operation fails.
+    /// Whether the request continues if the operation fails.
     let isOptional: Bool
 
     /// The result of the operation and its output, from the outputs of all steps up to its last.
@@ -130,28 +130,28 @@ struct CephOutput {
     }
 }
 
-/// Who watches an object, as Ceph's clients know each other: by numbers of monitors. Runs of our own clients have none, and are shown by
-/// themselves.
+/// Identifies watchers as Ceph clients do: by ids that monitors assign. Nacre's clients have no such id, and are shown
+/// by their instance ids.
 struct CephNames {
-    /// The numbers of connected clients by their runs.
+    /// The ids of connected clients, by instance.
     fileprivate(set) var numbers: [UInt64: UInt64] = [:]
 
     mutating func add(_ client: UInt64, _ run: UInt64) { numbers[run] = client }
 
     mutating func remove(_ run: UInt64) { numbers[run] = nil }
 
-    /// True for a connected client of Ceph's.
+    /// True for a connected Ceph client.
     func isKnown(_ run: UInt64) -> Bool { numbers[run] != nil }
 
-    /// The number by which a run is shown.
+    /// The id under which an instance is shown.
     func number(of run: UInt64) -> UInt64 { numbers[run] ?? run }
 
-    /// The cookie that a run has given to what is kept as `cookie`.
+    /// The instance's original cookie for the stored `cookie`.
     func cookie(_ cookie: UInt64, of run: UInt64) -> UInt64 {
         numbers[run] == nil ? cookie : CephCookie.own(cookie, of: run)
     }
 
-    /// A watcher that may have gone since. Those of Ceph's clients say in their names what they are.
+    /// Describes a watcher, which may have disconnected. A Ceph client's identity is encoded in the watcher's name.
     func shown(_ watcher: Watcher) -> (client: UInt64, address: CephAddress, cookie: UInt64) {
         guard let (number, address) = CephInstance.client(named: watcher.name),
             CephInstance.number(of: address) == watcher.client

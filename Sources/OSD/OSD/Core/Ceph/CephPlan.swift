@@ -4,32 +4,32 @@ import Protocol
 import Storage
 import Wire
 
-/// A request of one of Ceph's clients as a group does it: the steps for its operations, and how their outputs are told.
+/// A Ceph client's request as a PG executes it: the steps of its operations, and the format of their outputs.
 struct CephPlan {
-    /// Why a request is refused before any of it is done: a positive errno, and the operation that it is about.
+    /// Why a request is refused before it starts: a positive errno, and the index of the operation at fault.
     struct Refusal: Error {
         var errno: Int32
         var operation: Int?
     }
 
     private(set) var steps: [ObjectOperation] = []
-    /// Of each operation.
+    /// One for each operation.
     private(set) var outputs: [CephOutput] = []
     /// The object that an operation copies, while it has not been read.
     private(set) var source: CephCopySource?
     /// True if an operation copies another object.
     private(set) var hasCopy = false
-    /// The run of the client, with which its cookies are told from those of others.
+    /// The client instance, which distinguishes its cookies from those of other clients.
     private let run: UInt64
     /// True when the object has data of an image, which may be a clone.
     private let isOfImage: Bool
-    /// What has become of reading the source of a copy.
+    /// The result of reading the source of a copy.
     private let found: CephLookup.Result?
 
     /// Bytes that the reads of one request may ask for together.
     private static let readBytes = 4 * Int(OperationLimits.readSize)
 
-    /// The run of a client asks for this.
+    /// Plans a request of a client instance.
     init(_ request: CephObjectRequest, run: UInt64, found: CephLookup.Result?) throws(Refusal) {
         (self.run, self.found) = (run, found)
         isOfImage = ImageRequests.isData(request.name)
@@ -43,7 +43,7 @@ struct CephPlan {
         try checkSize(inputs: operations.reduce(0) { $0 + $1.input.count })
     }
 
-    /// False for an operation that is known, but not in this form or company.
+    /// False for a known operation that is unsupported in this form, or together with the others.
     private static func isSupported(_ code: CephOperation.Code, at index: Int, in all: [CephOperation]) -> Bool {
         switch code {
         case .listObjects: false
@@ -62,7 +62,7 @@ struct CephPlan {
 
     private func checkSize(inputs: Int) throws(Refusal) {
         var asked = 0
-        // Calls are bounded by how many operations there may be, and by what one gives.
+        // Calls are bounded by the limits on the number of operations and on the output of each.
         let others = steps.filter { step in
             switch step {
             case .read(_, let length), .sparseRead(_, let length): asked += Int(length)
@@ -118,7 +118,7 @@ struct CephPlan {
         case .remove: return step(.remove)
         case .create: return step(.create(exclusive: operation.flags & CephOperation.exclusive != 0))
         case .rollBack: return step(.rollback(to: SnapID(operation.values.0)))
-        // How large an object will be is of no use here, but the hint makes one, as a write after it does anyway.
+        // The size hint is ignored, but it creates the object, unless the next write does so anyway.
         case .setAllocationHint: return next?.makesObject == true ? .none : step(.create(exclusive: false))
         case .copyFrom, .copyFromWithTruncation: return try addCopy(operation)
         case .getAttribute, .getAttributes, .compareAttribute, .setAttribute, .removeAttribute:
@@ -135,12 +135,12 @@ struct CephPlan {
     // MARK: Data
 
     private mutating func addRead(_ code: CephOperation.Code, _ operation: CephOperation) -> CephOutput.Form {
-        // What is behind the largest object is the end of every object.
+        // An offset beyond the maximum object size is past the end of every object.
         guard operation.offset < StorageLimits.objectSize else {
             return step(.assertExists, code == .read ? .none : .noExtents)
         }
         let (offset, rest) = (operation.offset, StorageLimits.objectSize - operation.offset)
-        // Nothing said is all that there is.
+        // A length of 0 reads to the end.
         let wanted = operation.length == 0 ? rest : min(rest, operation.length)
         let count = UInt32(min(wanted, UInt64(OperationLimits.readSize)))
         if wanted > count { steps.append(CephSteps.assertEnds(by: offset + UInt64(count))) }
@@ -163,7 +163,7 @@ struct CephPlan {
             guard data.isEmpty else { return step(.write(offset: offset, data: data)) }
             steps.append(.create(exclusive: false))
             return offset == 0 ? .none : step(CephSteps.extend(to: offset))
-        // It changes nothing, but is a write all the same.
+        // It changes nothing, but still counts as a write.
         case _ where length == 0: return step(CephSteps.extend(to: 0))
         case .writeSame: return step(.writeSame(offset: offset, length: length, data: data))
         default:
@@ -249,7 +249,7 @@ struct CephPlan {
             let from = try reader.readBytes(atMost: StorageLimits.omapKey)
             steps.append(.assertExists)
             return step(.removeOmapRange(from: from, to: try reader.readBytes(atMost: StorageLimits.omapKey)))
-        // There are no headers: each reads as an empty one.
+        // Omap headers are not supported, and read as empty.
         case .getOmapHeader: return step(.assertExists)
         default: return step(.create(exclusive: false))
         }
@@ -283,11 +283,12 @@ struct CephPlan {
         default:
             let cookie = CephCookie.own(operation.cookie, of: run)
             let timeout = min(operation.watchSeconds, CephCookie.longestWatch) * 1000
-            let milliseconds = timeout == 0 ? CephCookie.usualWatch : timeout
+            let milliseconds = timeout == 0 ? CephCookie.defaultTimeout : timeout
             switch CephOperation.WatchAction(rawValue: operation.watchAction) {
             case .begin, .beginLegacy: return step(.watch(cookie: cookie, timeoutMilliseconds: milliseconds))
             case .renew, .ping:
-                // What was over meanwhile must not begin again: the client would not learn that it was alone.
+                // An expired watch must not be registered again, or the client would not learn that it was
+                // disconnected.
                 steps.append(CephSteps.assertWatched(cookie))
                 return step(.watch(cookie: cookie, timeoutMilliseconds: milliseconds))
             case .end: return step(.unwatch(cookie: cookie))
@@ -298,7 +299,7 @@ struct CephPlan {
 
     private mutating func addCall(_ operation: CephOperation) throws(WireError) -> CephOutput.Form {
         let (className, method, input) = try operation.call
-        // What a clone shows of its parent comes with a call, as much as an object has.
+        // A copy-up passes the parent's data in a call, so the input can be as large as an object.
         guard input.count <= StorageLimits.writeSize + OperationLimits.classData else {
             throw WireError("a call with \(input.count) bytes")
         }
@@ -307,7 +308,7 @@ struct CephPlan {
 }
 
 extension CephOperation.Code {
-    /// True for those that a group takes only as the one step of a request.
+    /// True for operations that a PG accepts only as the single step of a request.
     var isAlone: Bool { self == .rollBack || self == .notify || self == .acknowledge }
 }
 
@@ -333,13 +334,13 @@ extension CephOperation {
     }
 }
 
-/// The cookies of watches. Each of Ceph's clients counts for itself, so those of two may be the same: beside the object's watchers they
-/// are kept so that they are not.
+/// The cookies of watches. Each Ceph client chooses its own, so two clients may use the same one. They are stored in a
+/// form that is distinct for each client.
 enum CephCookie {
-    /// For how long a watch lasts without a sign of its client, where that does not say it, and at most.
-    static let usualWatch: UInt32 = 30_000
+    /// The default watch timeout in milliseconds. `longestWatch` is the maximum in seconds.
+    static let defaultTimeout: UInt32 = 30_000
     static let longestWatch: UInt32 = 86_400
 
-    /// How a client's cookie is kept, and back.
+    /// Converts a client's cookie to its stored form, or back.
     static func own(_ cookie: UInt64, of run: UInt64) -> UInt64 { cookie ^ run &* 0x9e37_79b9_7f4a_7c15 }
 }

@@ -3,16 +3,15 @@ import Protocol
 import Storage
 import Wire
 
-/// The requests of one of Ceph's clients that have not been answered, and which of them a group may have now. Its
-/// requests on one object are done in order. A write that waits for space is overtaken only by unordered reads,
-/// watches, and writes that ask not to wait.
+/// A Ceph client's unanswered requests, and which of them may be submitted now. Requests for one object run in order. A
+/// write that waits for space is overtaken only by unordered reads, watches, and writes that ask not to wait.
 ///
 /// All times are in microseconds.
 struct CephQueue {
     enum State: Equatable {
-        /// A group has it.
+        /// It was submitted to a PG.
         case submitted
-        /// The group does not know it, so the client has to send it again.
+        /// The PG has dropped it, so the client must resend it.
         case dropped(at: UInt64)
         /// It is submitted, or its lookup begins, as soon as nothing holds it back.
         case postponed
@@ -26,11 +25,11 @@ struct CephQueue {
         /// Of the newest attempt.
         let echo: CephObjectAnswer.Echo
         var translation: CephTranslation
-        /// The request as it came, while it needs a lookup.
+        /// The original request, kept while it needs a lookup.
         var original: CephObjectRequest?
-        /// What it asks of an image; nil for a request of another kind.
+        /// The image I/O that it performs; nil for any other request.
         let data: CephDataRequest?
-        /// When it came first.
+        /// When its first attempt arrived.
         let since: UInt64
         fileprivate(set) var state = State.submitted
         /// It must not overtake a write.
@@ -52,7 +51,7 @@ struct CephQueue {
     /// Which later requests on its object a request holds back.
     private enum Hold: Comparable { case none, ordered, all }
 
-    /// What can go on now.
+    /// The work that can proceed now.
     struct Due {
         var requests: [OperationRequest] = []
         /// By the numbers of their requests.
@@ -62,11 +61,11 @@ struct CephQueue {
     }
 
     private(set) var pending: [UInt64: Pending] = [:]
-    /// False if all requests are with their groups, which is the usual case.
+    /// False if all requests are submitted, which is the usual case.
     private var mayHaveWaiting = false
     private var serial: UInt64 = 0
 
-    /// How long a client may take to send a request again. After that, it has not understood that it should.
+    /// How long a client may take to resend a request. After that, it is assumed not to know that it must.
     private static let resendTimeout: UInt64 = 5_000_000
     /// How often a write is tried while there is no space. It may have become an overwrite, or be refused by now.
     private static let probeInterval: UInt64 = 1_000_000
@@ -106,7 +105,7 @@ struct CephQueue {
 
     mutating func remove(_ number: UInt64) { pending[number] = nil }
 
-    /// The group has not done a request.
+    /// Sets the state of a request that the PG did not execute.
     mutating func set(_ state: State, of number: UInt64) {
         // Of several attempts, only the newest counts, and its data may be gone.
         guard pending[number]?.state == .submitted else { return }
@@ -124,11 +123,11 @@ struct CephQueue {
 
     // MARK: Time
 
-    /// What waits and can go on, in order. A lookup needs the map under which its request was sent.
+    /// The waiting requests that can proceed, in order. A lookup needs the map under which its request was sent.
     mutating func takeDue(now: UInt64, epoch: Epoch, hasSpace: (PGID) -> Bool) -> Due {
         var due = Due()
         guard mayHaveWaiting else { return due }
-        // A later write that is with the group has to come back before earlier ones go there again.
+        // A later write that is already submitted must return before earlier ones are resubmitted.
         var (lastSubmitted, lookups): ([ObjectID: UInt64], Int) = ([:], 0)
         for (number, entry) in pending {
             if case .lookingUp = entry.state { lookups += 1 }
@@ -150,7 +149,7 @@ struct CephQueue {
                 case .awaitsSpace, .postponed:
                     guard let lookup = entry.translation.lookup else {
                         due.requests.append(entry.request)
-                        // Those behind a mere attempt would only be refused after it.
+                        // This is only a probe, so the requests behind it would be refused too.
                         if state != .postponed, !hasSpace(entry.request.group) { holds[object] = .ordered }
                         state = .submitted
                         break
@@ -191,11 +190,12 @@ struct CephQueue {
         }
     }
 
-    /// True if the client should have sent a request again and has not. What belongs to another OSD by now is sent
-    /// there. `since` says in which epoch a group that is led here has begun anew, and forgotten its requests.
+    /// True if the client has failed to resend a request in time. Requests that now belong to another OSD are resent
+    /// there. For a PG whose primary is this OSD, `since` returns the epoch in which it began its interval and dropped
+    /// its requests.
     mutating func isOverdue(now: UInt64, epoch: Epoch, since: (PGID) -> Epoch?) -> Bool {
         var isOverdue = false
-        // A request that waits for the map of its epoch has not been to its group yet.
+        // A request that waits for its epoch's map has not reached its PG yet.
         for (number, entry) in pending where entry.request.epoch <= epoch {
             let interval = since(entry.request.group)
             guard case .dropped(let time) = entry.state else {
@@ -211,6 +211,6 @@ struct CephQueue {
 }
 
 extension OperationRequest {
-    /// True for one that its client does not send again but begins anew with.
+    /// True for a watch request. A client does not resend it, but issues a new one.
     fileprivate var renewsWatch: Bool { steps.contains { if case .watch = $0 { true } else { false } } }
 }

@@ -7,18 +7,18 @@ import Protocol
 import Storage
 import Wire
 
-/// What Ceph's clients have asked this OSD for, and have not been told yet. Their requests become requests of ours, so
-/// that all that holds for those holds for them; and what a group answers becomes what they understand.
+/// The unanswered requests of Ceph clients at this OSD. They are translated into native requests, so the same
+/// guarantees apply. The replies of PGs are translated back.
 ///
-/// A request that a group does not know, since its interval is a newer one, is never refused: the client sends it again
-/// under the newer map. So its number stays the same, and a write that was done before is not done twice.
+/// A request that a PG drops because of a new interval is never refused: the client resends it under the newer map. So
+/// it keeps its number, and a write that was already applied is not applied twice.
 package struct CephRequests {
     /// What is to be done with a request.
     package enum Outcome {
         case perform(OperationRequest)
-        /// Nothing: this is the answer.
+        /// Send this reply.
         case answer(CephMessage)
-        /// Nothing yet: it needs a lookup, or an earlier request on the object has to wait. See `takeDue`.
+        /// The request waits for a lookup, or for an earlier request on the object. See `takeDue`.
         case putOff
     }
 
@@ -29,24 +29,24 @@ package struct CephRequests {
         fileprivate let serial: UInt64
     }
 
-    /// What has waited and can go on now.
+    /// The waiting work that can proceed now.
     package struct Due {
         package var requests: [(request: OperationRequest, session: SessionID)] = []
         /// With the requests that they are for.
         package var lookups: [(lookup: CephLookup, request: OperationRequest, ticket: Ticket)] = []
-        /// Sessions to end, so that their clients send all again.
+        /// Sessions to close, so that their clients resend everything.
         package var resends: [SessionID] = []
     }
 
     private struct Client {
         let client: CephClient
-        /// The run by which requests, watches and the blocklist know it.
+        /// The instance id that identifies it in requests, watches and the blocklist.
         let run: UInt64
-        /// What the numbers of its requests begin with. Clients count from 1 with each start, and may get an earlier
-        /// address again.
+        /// The high bits of its request numbers. A client counts from 1 after each start, and may reuse an earlier
+        /// address.
         let mark: UInt64
         var queue = CephQueue()
-        /// The newest map that it was sent here.
+        /// The newest map that this OSD has sent to it.
         var told = Epoch.none
     }
 
@@ -54,17 +54,17 @@ package struct CephRequests {
     private var names = CephNames()
     private var images = CephImageUse()
 
-    /// Bits of a request's number that count; those above them are the client's.
+    /// The low bits of a request number hold the counter. The bits above identify the client.
     private static let counterBits: UInt64 = 40
-    /// Bytes of all requests that wait for space. Clients send the others again when there is space.
+    /// The memory limit for all requests that wait for space. Clients resend the rest when there is space.
     package static let waitingBytes = 256 << 20
 
-    /// Nobody is connected. All times are in microseconds.
+    /// All times are in microseconds.
     package init() {}
 
     // MARK: Clients
 
-    /// A client has connected. False for one whose address says nothing.
+    /// A client has connected. Returns false if its address does not identify it.
     package mutating func opened(_ session: SessionID, by client: CephClient) -> Bool {
         guard let run = CephInstance.number(of: client.address) else { return false }
         let mark = client.number &* 0x9e37_79b9_7f4a_7c15 >> Self.counterBits
@@ -80,10 +80,10 @@ package struct CephRequests {
         images.forget(client.run)
     }
 
-    /// Those that wait for an answer, in order.
+    /// The sessions that wait for a reply, in order.
     package var waiting: [SessionID] { clients.filter { !$0.value.queue.pending.isEmpty }.keys.sorted() }
 
-    /// Notes that a client is sent the map of an epoch; false when it was before.
+    /// Records that an epoch's map is sent to a client. Returns false if it was sent before.
     package mutating func tells(_ epoch: Epoch, _ session: SessionID) -> Bool {
         guard let told = clients[session]?.told, told < epoch else { return false }
         clients[session]?.told = epoch
@@ -92,7 +92,8 @@ package struct CephRequests {
 
     // MARK: Requests
 
-    /// A client's request, under this OSD's map of `epoch`. `allows` says whether its key allows a request.
+    /// Translates a client's request under this OSD's map of `epoch`. `allows` checks a request against the client's
+    /// key.
     package mutating func translate(
         _ request: CephObjectRequest, from session: SessionID, epoch: Epoch, now: UInt64,
         allows: (OperationRequest) -> Bool
@@ -139,20 +140,20 @@ package struct CephRequests {
         }
     }
 
-    /// What a client is told when a group has answered. Nothing where the request is tried again.
+    /// Translates a PG's reply into messages for the client. Returns none if the request will be retried.
     package mutating func answers(
         to reply: OperationReply, on session: SessionID, epoch: Epoch, now: UInt64
     ) throws(WireError) -> [CephMessage] {
-        // Of several attempts only the first answer is told.
+        // Of several attempts, only the first reply is forwarded.
         guard let pending = clients[session]?.queue.pending[reply.number] else { return [] }
         var errno: Int32
         switch reply.outcome {
         case .misdirected where pending.echo.mayBeReadElsewhere:
             clients[session]?.queue.remove(reply.number)
-            // The client asks the OSD that leads.
+            // The client then asks the primary.
             return [CephObjectAnswer(to: pending.echo, result: -Errno.tryAgain, epoch: epoch).message]
         case .misdirected: return tryAgain(reply, on: session, .dropped(at: now))
-        // Told that, a client would send it under another number, and a write might be done twice.
+        // On this error a client would resend under a new number, and a write might be applied twice.
         case .done(Errno.tryAgain): return tryAgain(reply, on: session, .postponed)
         case .done(Errno.awaitsSpace): return tryAgain(reply, on: session, .awaitsSpace(since: now))
         case .done(let code): errno = code
@@ -183,14 +184,14 @@ package struct CephRequests {
 
     // MARK: Watches
 
-    /// All watchers have answered, or the time is over: the client is told that, after the answer to its request.
+    /// All watchers have answered, or the notify has timed out. Returns the reply, followed by the completion event.
     private func notified(
         _ answer: inout CephObjectAnswer, _ cookie: UInt64, _ payload: Bytes, _ number: UInt64,
         _ result: NotifyResult
     ) throws(WireError) -> [CephMessage] {
         answer.outputs = [.encoding(capacity: 8) { $0.writeU64(number) }]
-        // An image has one owner, so one answers for ours, and none where the owner is a client of Ceph's or may not
-        // have been heard.
+        // An image has one owner, so only one native watcher answers. None does if the owner is a Ceph client, or may
+        // have missed the notification.
         let hasOwner = result.answers.contains { names.isKnown($0.client) && !$0.payload.isEmpty }
         let speaker = result.answers.firstIndex { !names.isKnown($0.client) }
         let ours = result.answers.lazy.filter { !names.isKnown($0.client) }.map(\.payload)
@@ -218,7 +219,7 @@ package struct CephRequests {
         return [answer.message, event.message]
     }
 
-    /// What a client that watches an object is told.
+    /// Translates a watch event for the client.
     package func event(_ event: WatchEvent, for session: SessionID) -> CephMessage? {
         guard let run = clients[session]?.run else { return nil }
         let cookie = CephCookie.own(event.cookie, of: run)
@@ -235,7 +236,7 @@ package struct CephRequests {
 
     // MARK: Images
 
-    /// What clients do with images, for those who ask the monitors.
+    /// The encoded image statistics, for the report to the monitors.
     package mutating func imageUse(at osd: OSDID, now: UInt64) -> Bytes {
         let waiting = clients.values.flatMap { client in
             client.queue.pending.values.compactMap { pending in
@@ -247,7 +248,7 @@ package struct CephRequests {
 
     // MARK: Time
 
-    /// What has waited and can go on now: for one session, or for all. `hasSpace` is asked about groups.
+    /// The waiting work that can proceed now, for one session or for all. `hasSpace` is called for PGs.
     package mutating func takeDue(
         of only: SessionID? = nil, now: UInt64, epoch: Epoch, hasSpace: (PGID) -> Bool
     ) -> Due {
@@ -273,15 +274,15 @@ package struct CephRequests {
         for session in waiting.keys { clients[session]?.queue.evict(downTo: limit / waiting.count) }
     }
 
-    /// Sessions of clients that should have sent a request again and have not: on another connection they send all
-    /// again. See `CephQueue.isOverdue`.
+    /// The sessions whose clients have failed to resend a request. After reconnecting, they resend everything. See
+    /// `CephQueue.isOverdue`.
     package mutating func overdue(now: UInt64, epoch: Epoch, since: (PGID) -> Epoch?) -> [SessionID] {
         clients.keys.sorted().filter { clients[$0]?.queue.isOverdue(now: now, epoch: epoch, since: since) == true }
     }
 }
 
 extension CephObjectAnswer.Echo {
-    /// True for a read that its client has sent to any member of the group.
+    /// True for a read that its client has sent to any member of the PG.
     fileprivate var mayBeReadElsewhere: Bool {
         !flags.contains(.write) && !flags.isDisjoint(with: [.balancesReads, .readsNearby])
     }

@@ -4,7 +4,7 @@ import Protocol
 import Storage
 import Wire
 
-/// A request of one of Ceph's clients as a request of ours, and how the reply to that becomes an answer.
+/// A Ceph client's request translated into a native one, and the rules for translating the reply.
 struct CephTranslation {
     enum Form {
         case outputs([CephOutput])
@@ -13,7 +13,7 @@ struct CephTranslation {
 
     private(set) var request: OperationRequest
     let form: Form
-    /// What has to be found out before the request can be done; then it is translated again.
+    /// The lookup that the request needs first. It is then translated again.
     private(set) var lookup: CephLookup?
 
     /// `found` is the result of the lookup. `allows` says whether the client's key allows a request.
@@ -23,7 +23,7 @@ struct CephTranslation {
         guard asked.locator.isEmpty, asked.flags.isDisjoint(with: .ofCacheTiers) else {
             throw CephPlan.Refusal(errno: Errno.notSupported)
         }
-        // What makes no sense is refused: on another connection the client would ask for it again, without end.
+        // Refuse a malformed request. If the connection were closed instead, the client would resend it endlessly.
         let listing: CephObjectListing?
         do throws(WireError) { listing = try CephObjectListing(asked) } catch {
             throw CephPlan.Refusal(errno: Errno.invalid)
@@ -53,7 +53,7 @@ struct CephTranslation {
         dialect.optionalSteps = outputs.filter(\.isOptional).map(\.steps)
         dialect.waitsForSpace = asked.flags.isDisjoint(with: [.triesWhenFull, .insistsWhenFull])
         dialect.followsWrites = asked.flags.contains(.isOrdered)
-        // Commands take the time of a header for that of the image's last use, which no client's clock may decide.
+        // Commands use a header's modification time as the image's last use, so a client's clock must not set it.
         if asked.modified != 0, !ImageRequests.isHeader(asked.name) { dialect.modified = asked.modified }
         request.dialect = dialect
         switch found {
@@ -91,7 +91,7 @@ struct CephTranslation {
     }
 
     private mutating func setSnapshots(of asked: CephObjectRequest) throws(CephPlan.Refusal) {
-        // All versions belong to the object as it is.
+        // A request for all versions is addressed to the head.
         if asked.snap <= .last { request.snap = asked.snap }
         guard request.isWrite else { return }
         guard request.snap == .head else { throw CephPlan.Refusal(errno: Errno.invalid) }
@@ -158,10 +158,10 @@ struct CephTranslation {
 
     private func failedOperation(of outputs: [CephOutput], _ reply: OperationReply, errno: Int32) -> Int {
         var step = reply.outputs.count
-        // A refusal for lack of rights has its reason there.
+        // A permission error has its reason in the outputs.
         if errno == Errno.notPermitted { return 0 }
         if step >= request.steps.count {
-            // The log does not say where a repeated write has failed, but only a comparison has a mismatch.
+            // The log does not record which step of a resent write failed, but only a comparison can mismatch.
             let comparison = request.steps.firstIndex { if case .compareExtent = $0 { true } else { false } }
             step = errno >= OperationLimits.mismatch ? comparison ?? 0 : 0
         }
