@@ -37,7 +37,7 @@ struct Bench {
         exit(2)
     }
 
-    /// Prints a result for programs.
+    /// Prints a result in machine-readable form.
     static func report(_ name: String, _ value: Double) { print("\(name) \(value)") }
 
     /// The monotonic time in seconds.
@@ -52,7 +52,7 @@ struct Bench {
         print("| \(what) | \(value) |")
     }
 
-    /// A number in a form for people.
+    /// Formats a number with two decimals.
     static func decimal(_ value: Double) -> String {
         let digits = "\(Int((abs(value) * 100).rounded()))"
         let padded = String(repeating: "0", count: max(0, 3 - digits.count)) + digits

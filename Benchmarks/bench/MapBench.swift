@@ -4,8 +4,8 @@ import ClusterMap
 import Simulation
 import Wire
 
-/// The costs of a map of 10,000 OSDs in four levels: 16 rows of 25 racks of 5 hosts of 5 OSDs, with 65,536 groups of
-/// three copies.
+/// The costs of a map of 10,000 OSDs in four levels: 16 rows of 25 racks of 5 hosts of 5 OSDs, with 65,536 PGs of three
+/// copies.
 enum MapBench {
     static let groups: UInt32 = 65_536
 
@@ -51,7 +51,7 @@ enum MapBench {
         precondition(sum != 0, "the work was left out")
     }
 
-    /// The work of a monitor or an OSD for an epoch: applies the increment, and computes the placement of every group.
+    /// The work of a monitor or an OSD for an epoch: applies the increment, and computes the placement of every PG.
     private static func show(
         _ what: String, _ map: inout OSDMap, _ pool: Pool, _ buffer: inout OSDMap.PlacementBuffer, _ sum: inout Int,
         _ change: (OSDMap, inout OSDMap.Increment) -> Void

@@ -59,7 +59,7 @@ enum MonitorBench {
         Bench.report("slowest", everywhere.max() ?? 0)
     }
 
-    /// For each OSD, an object in a group that it leads.
+    /// For each OSD, an object in a PG that it leads.
     private static func objectOfEachOSD(_ cluster: Cluster, _ pool: RADOSPool) async throws -> [ObjectName] {
         let map = try await cluster.map()
         guard let record = map.pools[pool.id] else { Bench.fail("the pool is gone") }

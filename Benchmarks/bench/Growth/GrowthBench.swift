@@ -3,7 +3,7 @@ import Simulation
 import Wire
 
 /// `bench growth WHAT SIZE`: the processor time that one OSD needs for one event, in microseconds, in a cluster of
-/// 1,000 times SIZE OSDs with 20 copies of groups each. `tools/bench growth` compares sizes.
+/// 1,000 times SIZE OSDs with 20 copies of PGs each. `tools/bench growth` compares sizes.
 enum GrowthBench {
     /// Each begins with a serving OSD.
     private static var parts: [String: (CrowdedOSD) -> Double] {

@@ -86,7 +86,7 @@ final class StoreOwner<Device: BlockDevice, Keys: KeyValueStore> {
         }
     }
 
-    /// Has all committed data written to its final location, and waits for that.
+    /// Writes back all committed data, and waits for that.
     func checkpoint() throws {
         store.requestCheckpoint()
         store.endOfTurn()

@@ -10,7 +10,7 @@ struct StoreWorkload {
     private enum Kind {
         /// Writes of random blocks, each in its own transaction.
         case write
-        /// The same with the additions of an OSD: the object's version, a log entry, the group's info.
+        /// The same with the additions of an OSD: the object's version, a log entry, the PG's info.
         case groupWrite
         case read
         case sequentialWrite, sequentialRead
@@ -24,7 +24,7 @@ struct StoreWorkload {
     private let objects: Int
 
     private static let large = 1 << 20
-    /// Log entries that a group keeps.
+    /// Log entries that a PG keeps.
     private static let keptEntries = 3000
 
     init?(_ name: String, objects: Int) {
@@ -93,20 +93,20 @@ struct StoreWorkload {
             Double(latencies[min(latencies.count - 1, Int(count * share))]) / 1000
         }
         let bytes = count * Double(isLarge ? Self.large : StoreBench.blockSize)
-        func tell(_ what: String, _ value: Double) { Bench.report("\(prefix)\(name)_\(what)", value) }
-        tell("iops", count / seconds)
-        tell("mibs", bytes / seconds / 1_048_576)
-        tell("p50_us", percentile(0.5))
-        tell("p99_us", percentile(0.99))
-        tell("p999_us", percentile(0.999))
-        tell("cpu_us", (used.user + used.system - before.user - before.system) / count)
-        tell("user_us", (used.user - before.user) / count)
+        func emit(_ what: String, _ value: Double) { Bench.report("\(prefix)\(name)_\(what)", value) }
+        emit("iops", count / seconds)
+        emit("mibs", bytes / seconds / 1_048_576)
+        emit("p50_us", percentile(0.5))
+        emit("p99_us", percentile(0.99))
+        emit("p999_us", percentile(0.999))
+        emit("cpu_us", (used.user + used.system - before.user - before.system) / count)
+        emit("user_us", (used.user - before.user) / count)
         guard isWrite else { return }
-        tell("amplification", (used.written - before.written) / bytes)
-        tell("journal_share", Double(after.journalBytes - counters.journalBytes) / bytes)
-        tell("home_share", Double(after.homeBytes - counters.homeBytes) / bytes)
-        tell("checkpoints", Double(after.checkpoints - counters.checkpoints))
-        tell("records", Double(after.records - counters.records))
+        emit("amplification", (used.written - before.written) / bytes)
+        emit("journal_share", Double(after.journalBytes - counters.journalBytes) / bytes)
+        emit("home_share", Double(after.homeBytes - counters.homeBytes) / bytes)
+        emit("checkpoints", Double(after.checkpoints - counters.checkpoints))
+        emit("records", Double(after.records - counters.records))
     }
 
     /// Returns a function that begins one operation with a token.
@@ -124,7 +124,7 @@ struct StoreWorkload {
             let at = random.number(below: (pool.count - count) / StoreBench.blockSize) * StoreBench.blockSize
             return pool[at..<at + count]
         }
-        func place() -> (ObjectID, UInt64) {
+        func randomBlock() -> (ObjectID, UInt64) {
             let block = random.number(below: ids.count * blocksPerObject)
             return (ids[block / blocksPerObject], UInt64(block % blocksPerObject * StoreBench.blockSize))
         }
@@ -137,7 +137,7 @@ struct StoreWorkload {
         switch kind {
         case .write:
             return { token in
-                let (object, offset) = place()
+                let (object, offset) = randomBlock()
                 store.submit(
                     Transaction([.write(object, offset: offset, data: data(StoreBench.blockSize))]), token: token)
             }
@@ -145,7 +145,7 @@ struct StoreWorkload {
             let group = PGID(pool: PoolID(1), seed: 3)
             func entryKey(_ number: Int) -> Bytes { Bytes("log.\(1_000_000_000 + number)") }
             return { token in
-                let (object, offset) = place()
+                let (object, offset) = randomBlock()
                 next += 1
                 var operations: [Transaction.Operation] = [
                     .write(object, offset: offset, data: data(StoreBench.blockSize)),
@@ -167,7 +167,7 @@ struct StoreWorkload {
             }
         case .read:
             return { token in
-                let (object, offset) = place()
+                let (object, offset) = randomBlock()
                 store.read(object, offset: offset, length: StoreBench.blockSize, token: token)
             }
         case .sequentialRead:

@@ -194,20 +194,20 @@ private final class SharedClient: TransportBench.Client {
         // Makes reads of it block.
         _ = fcntl(call, F_SETFL, 0)
         let start = UInt64(UInt(bitPattern: memory))
-        say(.setOwner)
+        notify(.setOwner)
         _ = ask(FrontEndMessage(.getFeatures))
-        say(.setFeatures, [1 << 32 | 1 << 30 | 1 << 28])
-        say(.setMemory, [1, Self.guestStart, UInt64(size), start, 0], files: [file])
-        say(.setRingSize, [UInt64(Self.entries) << 32])
-        say(.setRingBase, [0])
-        say(.setRingAddresses, [0, start, start + UInt64(Self.usedAt), start + UInt64(Self.availableAt), 0])
-        say(.setCall, [0], files: [call])
-        say(.setKick, [0], files: [kick])
-        say(.enableRing, [1 << 32])
+        notify(.setFeatures, [1 << 32 | 1 << 30 | 1 << 28])
+        notify(.setMemory, [1, Self.guestStart, UInt64(size), start, 0], files: [file])
+        notify(.setRingSize, [UInt64(Self.entries) << 32])
+        notify(.setRingBase, [0])
+        notify(.setRingAddresses, [0, start, start + UInt64(Self.usedAt), start + UInt64(Self.availableAt), 0])
+        notify(.setCall, [0], files: [call])
+        notify(.setKick, [0], files: [kick])
+        notify(.enableRing, [1 << 32])
         guard ask(FrontEndMessage(.getQueueCount)) != nil else { Bench.fail("the back end has gone") }
     }
 
-    private func say(_ request: FrontEndMessage.Request, _ words: [UInt64] = [], files: [CInt] = []) {
+    private func notify(_ request: FrontEndMessage.Request, _ words: [UInt64] = [], files: [CInt] = []) {
         socket.send(FrontEndMessage(request, words, files: files))
     }
 
@@ -271,7 +271,7 @@ private final class SharedClient: TransportBench.Client {
         var (answered, inFlight) = (0, depth)
         while inFlight > 0 {
             wait(isAwake: isAwake)
-            let goesOn = Bench.now < end
+            let shouldContinue = Bench.now < end
             let last = SharedWord(memory + Self.usedAt + 2).load()
             while used != last {
                 let entry = memory + Self.usedAt + 4 + 8 * (Int(used) % Self.entries)
@@ -281,9 +281,9 @@ private final class SharedClient: TransportBench.Client {
                 }
                 used &+= 1
                 answered += 1
-                if goesOn { submit(head) } else { inFlight -= 1 }
+                if shouldContinue { submit(head) } else { inFlight -= 1 }
             }
-            if goesOn { publish() }
+            if shouldContinue { publish() }
         }
         return answered
     }

@@ -17,7 +17,7 @@ final class WriteBench {
     private var osds: [BenchOSD] = []
     private var map = OSDMap(cluster: WriteBench.cluster, crush: .newCluster(failureDomain: .osd))
     private let pool: Pool
-    /// By group seed, as a client remembers them.
+    /// By PG seed, as a client remembers them.
     private var primaries: [OSDID] = []
     private var answered: [UInt64] = []
 

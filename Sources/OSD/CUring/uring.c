@@ -16,7 +16,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-// What is known of an operation in flight. The kernel carries its index.
+// The state of an operation in flight. The kernel carries its index.
 struct slot {
     uint64_t tag;
     uint32_t expected;  // bytes it must move; fewer are an error
@@ -34,7 +34,7 @@ struct nacre_ring {
     // Completions that were taken from the kernel's queue to make space there, for the owner to reap.
     nacre_completion *aside;
     uint32_t aside_count, aside_room;
-    uint32_t busy_from;  // with so many completions in its queue the kernel is said to be busy; 0 for never
+    uint32_t busy_from;  // for tests: with this many completions queued, the kernel counts as busy; 0 for never
 };
 
 int nacre_eventfd(void) { return eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK); }

@@ -95,12 +95,12 @@ extension ObjectStore {
         store.kept = replay.kept
         store.conversion = replay.conversion
         try store.findUnits()
-        try store.nameUnvouched()
+        try store.findDamagedObjects()
         return store
     }
 
-    /// Forgets what is `unvouched`, after the owner has recorded it by transactions that it has submitted. Until then,
-    /// each start reports it: the first start may have been only a check of the store, or may have ended early.
+    /// Clears the list of damaged objects, after the owner has submitted transactions that record it. Until then, each
+    /// start reports it: the first start may have been only a check of the store, or may have ended early.
     public func forgetUnvouched() {
         guard !lossKeys.isEmpty else { return }
         log { _, writer in
@@ -110,10 +110,10 @@ extension ObjectStore {
         unvouched = []
     }
 
-    /// Finds the objects of blocks that replay had to leave out, or that are beyond the end that a truncated file had,
-    /// and which of these blocks do not verify where they are now. A crash may cut off growth, but only what the
-    /// journal still has.
-    private func nameUnvouched() throws(StoreError) {
+    /// Lists the damaged blocks by object. Candidates are the blocks that replay had to skip, and those beyond the end
+    /// of a truncated file. Each is verified at its current location. A crash may undo a growth, but that affects only
+    /// data that the journal still has.
+    private func findDamagedObjects() throws(StoreError) {
         var blocks: Set<UInt64> = [], end = UInt64.max
         try forEach(StoreKeys.lostTag) { key, _ throws(WireError) in
             blocks.insert(try StoreKeys.number(key))
@@ -133,7 +133,7 @@ extension ObjectStore {
                 guard home >= end || blocks.contains(home) else { continue }
                 let number = try StoreKeys.objectNumber(key)
                 let block = blockNumber(try StoreKeys.unitIndex(key), within)
-                if !isVouchedFor(unit, within, of: number, block, buffer) { found[number, default: []].append(block) }
+                if !isIntact(unit, within, of: number, block, buffer) { found[number, default: []].append(block) }
             }
         }
         guard !found.isEmpty else { return }
@@ -143,7 +143,7 @@ extension ObjectStore {
         }
     }
 
-    private func isVouchedFor(
+    private func isIntact(
         _ unit: UnitRecord, _ within: Int, of number: UInt64, _ block: UInt64, _ buffer: BlockBuffer
     ) -> Bool {
         do throws(DeviceError) {
@@ -181,12 +181,12 @@ extension ObjectStore {
             highest = max(highest, (Int(try StoreKeys.shortNumber(key)) + 1) * StoreLimits.unitsPerHole)
         }
         try restoreLength(units: highest)
-        try findPlaces()
+        try findUsedExtents()
         dropUnneeded()
         try findHoles()
     }
 
-    /// Makes a truncated file long enough again for so many units.
+    /// Extends a truncated file, so that it holds `units` units again.
     func restoreLength(units: Int) throws(StoreError) {
         guard units > space.units.count else { return }
         try keys.noteCut(at: device.size)
@@ -198,7 +198,7 @@ extension ObjectStore {
         takeGrowth()
     }
 
-    /// Drops blocks in the journal whose places replay has freed.
+    /// Drops blocks in the journal whose extents replay has freed.
     private func dropUnneeded() {
         for (home, _) in kept.all where !isInUse(block: home) { kept.remove(home) }
     }

@@ -11,13 +11,13 @@ import Wire
 /// it calls `poll` (or `collect`, if an `endOfTurn` follows soon). After each of these calls it takes the results with
 /// `drainCompletions`.
 ///
-/// How a write travels: `load` brings what it needs into memory. `submit` applies the transaction to the objects in
-/// memory, and collects the changed keys and the blocks in a `Batch`. `endOfTurn` writes the batch durably as one
-/// journal record (group commit). A batch is committed, and the owner is notified, when its record, its data and all
-/// earlier batches are complete. The blocks stay in the journal (`kept`) until the ring is about to overwrite them;
-/// then they are written to their final location. The keys (`changes`) wait for a checkpoint. It gives them to the
-/// metadata store without using that store's log, flushes device and metadata store, and then moves the start of replay
-/// in the superblock.
+/// The write path: `load` brings what it needs into memory. `submit` applies the transaction to the objects in memory,
+/// and collects the changed keys and the blocks in a `Batch`. `endOfTurn` writes the batch durably as one journal
+/// record (group commit). A batch is committed, and the owner is notified, when its record, its data and all earlier
+/// batches are complete. The blocks stay in the journal (`kept`) until the ring is about to overwrite them; then they
+/// are written back to their final location. The keys (`changes`) wait for a checkpoint. It gives them to the metadata
+/// store without using that store's log, flushes device and metadata store, and then moves the start of replay in the
+/// superblock.
 ///
 /// Invariants:
 /// - `uncommittedUnits` contains exactly what is submitted but not committed, and `kept` exactly what is committed but
@@ -35,8 +35,8 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
     public internal(set) var stopReason: StoreError?
 
     /// Blocks that could not be restored because the journal was damaged or the block file was truncated, in the order
-    /// of the objects. This start found them, or an earlier one after which `forgetUnvouched` was not called. Reads of
-    /// these blocks fail until they are overwritten completely. Everything else is as it was committed.
+    /// of the objects. This start found them, or an earlier one whose owner did not clear the list. Reads of these
+    /// blocks fail until they are overwritten completely. Everything else is as it was committed.
     public internal(set) var unvouched: [DamagedObject] = []
     /// The keys that record these losses in the metadata store.
     var lossKeys: [Bytes] = []
@@ -61,8 +61,8 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
         var lsn: UInt64
         var content: BlockReference
     }
-    /// Journalled blocks in memory: all uncommitted ones, and the latest committed ones. Also blocks that were written
-    /// next to records into parts of units, until they are committed.
+    /// Journalled blocks in memory: all uncommitted ones, and the latest committed ones. Also direct writes to parts of
+    /// units, until they are committed.
     var journalled = BlockTable<JournalledBlock>()
     /// The committed blocks in `journalled`, oldest first.
     var latest = Queue<(block: UInt64, lsn: UInt64)>()
@@ -70,9 +70,9 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
     var kept = KeptBlocks()
     /// The blocks that are being written to their final location.
     var writeBack: WriteBack?
-    /// How many more times blocks may be written back in this second because there are few writes.
-    var quietReturns = 0
-    /// A unit that was written next to a record. `index` is the place of its first block in `buffer`.
+    /// How many more rounds of writeback may start in this quiet second.
+    var quietWritebacks = 0
+    /// A directly written unit. `index` is the position of its first block in `buffer`.
     struct UncommittedUnit {
         var buffer: BlockBuffer
         var index: Int
@@ -88,10 +88,10 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
     var filling = HoleFilling()
 
     var objects: ObjectCache
-    /// What `setCacheSize` was given last.
+    /// The last value passed to `setCacheSize`.
     var cacheSize: Int?
     var loads = Loads()
-    /// The pages of the map that the current transaction has changed, and the shared places that are in no page yet.
+    /// The pages of the map that the current transaction has changed, and the shared extents that are in no page yet.
     var changedPages: [UInt32] = []
     var changedShares: [UnitExtent] = []
     var conversion = Conversion()
@@ -115,7 +115,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
     var readsQueued = 0
     /// Calls of `secondPassed` since the last read began.
     var secondsSinceRead = 2
-    var deviceWatch = DeviceTracker()
+    var deviceTracker = DeviceTracker()
     var refusals = ReadRefusals()
 
     var completions: [Completion] = []
@@ -151,7 +151,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
         submit(token: token) { () throws(StoreError) in
             isOverwritingUnits = overwritesUnits(transaction)
             if space.units.free < StoreLimits.plentyOfUnits { try checkSpace(for: transaction) }
-            try makeRoomInRecord(for: transaction)
+            try reserveRecordSpace(for: transaction)
             let batch = journal.openBatch(nextObject: nextObject)
             let isLogged = transaction.logEntry != nil
             for operation in transaction.operations { try apply(operation, isLogged: isLogged, to: batch, &keyWriter) }
@@ -178,7 +178,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
                 batch.recordBytes <= limit + StoreLimits.batchTarget(journal: superblock.journalLength),
                 "a transaction logs \(batch.recordBytes) bytes, the limit is \(limit)")
             closeBatchIfFull()
-            if batch.recordBytes + batch.besideBytes >= StoreLimits.eagerBatch { beginEarly(batch) }
+            if batch.recordBytes + batch.directBytes >= StoreLimits.eagerBatch { beginEarly(batch) }
         } catch {
             stop(error)
         }
@@ -232,16 +232,16 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
     public func requestMark() { journal.requestMark() }
 
     /// True when the commit point on the device covers everything submitted.
-    public var isMarked: Bool { journal.isMarked }
+    public var isMarked: Bool { journal.isCommitPointCurrent }
 
-    /// Blocks whose content is in the journal, and not next to its neighbours, where a long read would find it. If
-    /// there are many, they are written to their final location in seconds with few writes (`secondPassed`).
+    /// The number of blocks whose content is in the journal, away from their neighbours, which slows long reads. If
+    /// there are many, they are written back in quiet seconds (`secondPassed`).
     public var blocksInJournal: Int { kept.count }
 
     /// True while a checkpoint is requested or in progress.
     public var isCheckpointing: Bool { isCheckpointWanted || checkpoint != .idle }
 
-    // MARK: - Within
+    // MARK: - Internals
 
     func closeBatch() {
         guard let batch = journal.gathering else { return }
@@ -260,8 +260,8 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
     }
 
     /// Begins to write the current batch before the turn ends, if the device is not busy. The rest of the turn is
-    /// computed in the meantime. It also avoids that all waiting callers get their answers at once, and then send their
-    /// next requests at once.
+    /// computed in the meantime. This also keeps callers from falling into lockstep, with all replies and all new
+    /// requests arriving together.
     private func beginEarly(_ batch: Batch) {
         guard journal.mayBeginEarly(batch) else { return }
         closeBatch()
@@ -278,7 +278,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
         }
     }
 
-    /// Does whatever has become possible and submits it to the device once.
+    /// Advances all pending work, and submits it to the device in one call.
     func pump() {
         convert()
         advanceCoalescing()
@@ -290,9 +290,9 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
         }
         guard stopReason == nil else { return }
         // The order matters: if nothing that was read is needed any more, no completion would call this again.
-        writeHome()
+        continueWriteback()
         advanceCheckpoint()
-        bringHome()
+        startWriteback()
         releaseFreed()
         punchHoles()
         growAhead()
@@ -319,7 +319,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
         }
         switch tag.kind {
         case .journal, .beside: completeBatchWrite(tag.number)
-        case .home: completeHomeWrite()
+        case .home: completeWritebackWrite()
         case .read: completeRead(tag.number, result: completion.result)
         case .load: completeBlockRead(tag.number)
         case .flush: completeFlush()
@@ -328,7 +328,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
         case .punch: completePunch(of: UInt32(tag.number), completion.result)
         case .fill, .fillFlush: completeFill(tag, completion.result)
         case .prepare: journal.endPreparing()
-        case .recall: completeRecall(Int(tag.number), completion.result)
+        case .recall: completeWritebackRead(Int(tag.number), completion.result)
         }
     }
 
@@ -352,7 +352,6 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
 
 /// An object that has lost the newest content of some of its blocks.
 public struct DamagedObject: Hashable, Sendable {
-    /// The object.
     public var object: ObjectID
     /// Numbers of the blocks of 4 KiB in it, in order.
     public var blocks: [UInt64]

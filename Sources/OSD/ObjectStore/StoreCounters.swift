@@ -8,8 +8,8 @@ public struct StoreCounters: Hashable, Sendable {
     public var homeWrites: UInt64 = 0
     /// Bytes of those writes.
     public var homeBytes: UInt64 = 0
-    /// Bytes written directly to new units.
-    public var besideBytes: UInt64 = 0
+    /// Bytes of direct (unjournalled) writes to new units.
+    public var directBytes: UInt64 = 0
     /// Checkpoints completed.
     public var checkpoints: UInt64 = 0
     /// Checkpoints that were begun because there were few writes.
@@ -33,11 +33,11 @@ public struct StoreCounters: Hashable, Sendable {
     public var sharedUnits: UInt64 = 0
     /// Units that were copied because they were shared, cloned in part, or too small.
     public var copiedUnits: UInt64 = 0
-    /// Shared units that became layers, and places that coalescing has freed.
+    /// Shared units that became layers, and extents that coalescing has freed.
     public var layers: UInt64 = 0
     public var coalescedUnits: UInt64 = 0
     /// Parts of units given to small objects.
-    public var smallPlaces: UInt64 = 0
+    public var smallExtents: UInt64 = 0
     /// Whole units that were overwritten in place because the store was full.
     public var overwrittenUnits: UInt64 = 0
 
@@ -49,6 +49,5 @@ public struct StoreCounters: Hashable, Sendable {
     /// Pieces that the file system did not take back.
     public var holesRefused: UInt64 = 0
 
-    /// All zero.
     public init() {}
 }

@@ -13,7 +13,6 @@ public typealias DiskStore = ObjectStore<FileDevice, RocksDBStore>
 /// While `formatting` exists, the format has not finished: nothing is stored, and it may begin again. Until there is a
 /// store, `lock` may contain the id that the store will have.
 public final class StoreDirectory: Sendable {
-    /// The path of the directory.
     public let path: String
     private let lock: Int32
 
@@ -191,8 +190,10 @@ public final class StoreDirectory: Sendable {
     /// The options of a new store: with its salt, and with a journal that fits its file system.
     private func fitted(_ options: StoreOptions) throws(StoreError) -> StoreOptions {
         var info = statvfs()
-        let place = fastDirectory ?? path
-        guard statvfs(place, &info) == 0 else { throw .system(errno, "cannot create a store in \(place)") }
+        let journalDirectory = fastDirectory ?? path
+        guard statvfs(journalDirectory, &info) == 0 else {
+            throw .system(errno, "cannot create a store in \(journalDirectory)")
+        }
         let available = UInt64(info.f_bavail) * UInt64(info.f_frsize) / options.neighbours
         var options = options
         options.salt = UInt64.random(in: 1 ... .max)
@@ -283,7 +284,7 @@ public final class StoreDirectory: Sendable {
         return device
     }
 
-    /// Opens the metadata store, which writes to it.
+    /// Opens the metadata store. Opening writes to it.
     package func openKeys(_ options: StoreOptions, for device: FileDevice) throws(StoreError) -> RocksDBStore {
         var keyOptions = RocksDBStore.Options()
         keyOptions.unsafeNoFlush = options.unsafeNoFlush
@@ -334,7 +335,7 @@ extension ObjectStore where Device == FileDevice {
     /// The descriptor that becomes readable when `poll` has something to do.
     public var eventDescriptor: Int32 { device.eventDescriptor }
 
-    /// Remarks about the device for the administrator, each in one line; none when everything is as it should be.
+    /// One-line warnings about the device, for the administrator. Empty if all is well.
     public var deviceRemarks: [String] {
         let fallback = device.fallbackReason.map {
             "the store works without io_uring, with threads, which costs more: \($0)"

@@ -1,7 +1,8 @@
 import Glibc
 import Storage
 
-/// Why the store refused or failed: a code for programs and one line for people that names the thing and what to do.
+/// Why the store rejected a request or failed: a code for programs, and a one-line message with the cause and the
+/// remedy.
 public struct StoreError: Error, Hashable, CustomStringConvertible {
     /// What kind of failure it is.
     public enum Code: Hashable, Sendable {
@@ -30,12 +31,10 @@ public struct StoreError: Error, Hashable, CustomStringConvertible {
         case tooLarge
     }
 
-    /// The kind of failure.
     public let code: Code
-    /// One line for people.
+    /// A one-line message.
     public let description: String
 
-    /// A failure of a kind, told in one line.
     public init(_ code: Code, _ description: String) {
         self.code = code
         self.description = description

@@ -4,7 +4,7 @@ public enum StoreLimits {
     public static let blockSize = 4096
     /// Bytes of a unit: what the allocator hands out and one metadata key describes.
     public static let unitSize = 64 << 10
-    /// Blocks of a unit. The presence bits and checksums of a unit's record have this many places.
+    /// Blocks of a unit. The presence bits and checksums of a unit's record have this many entries.
     public static let blocksPerUnit = 16
 
     /// An object of at most this many bytes shares a unit with others.
@@ -21,8 +21,8 @@ public enum StoreLimits {
     public static let largestJournal: UInt64 = 256 << 20
     /// The journal's size when none is given.
     public static let defaultJournal: UInt64 = 128 << 20
-    /// If the file system has little space, a larger journal is made smaller, but not smaller than this: what OSDs
-    /// write fits into a quarter of it.
+    /// If the file system has little space, a larger journal is made smaller, but not smaller than this: an OSD's
+    /// largest transaction fits into a quarter of it.
     static let ampleJournal: UInt64 = 64 << 20
 
     /// The sizes that an administrator may choose for the whole ring of the journal. The largest is the default.
@@ -45,17 +45,17 @@ public enum StoreLimits {
     static let chunkSize = 128 << 10
     /// Bytes that a batch collects before the next one begins.
     static let batchTarget = 4 << 20
-    /// Bytes of one write next to the journal; a larger run becomes several writes.
-    static let besideWrite = 4 << 20
+    /// The maximum bytes of one direct write; more data becomes several writes.
+    static let largestDirectWrite = 4 << 20
 
     /// A batch of this many bytes is written before its turn ends, if the device is not busy.
     static let eagerBatch = 64 << 10
     /// Bytes of the memory that the keys of consecutive transactions share.
     static let keyBuffer = 64 << 10
-    /// A batch with this many bytes next to its record counts as large.
+    /// A batch with this many bytes of direct writes counts as large.
     static let largeBatch = 512 << 10
-    /// A write next to the journal of this many bytes is submitted at once.
-    static let besideAtOnce = 256 << 10
+    /// A direct write of this many bytes is submitted at once.
+    static let eagerDirectWrite = 256 << 10
 
     /// The largest buffer whose memory is kept for reuse, and the most bytes that are kept.
     static let largestPooled = 4 << 20
@@ -65,14 +65,13 @@ public enum StoreLimits {
     static let homeWritesInFlight = 64
     static let blocksPerHomeWrite = 16
 
-    /// Blocks of the journal whose final locations share a list, and blocks that are written to their final location at
-    /// a time.
+    /// Blocks of the journal whose final locations share a list, and blocks in one round of writeback.
     static let blocksPerStretch = 64
-    static let blocksBroughtHome = 256
-    /// A second in which fewer bytes than this are written has few writes. In such a second, blocks are written to
-    /// their final location this many times.
+    static let blocksPerWriteback = 256
+    /// A second in which fewer bytes than this are written is quiet. Such a second allows this many rounds of
+    /// writeback.
     static let bytesOfQuietSecond: UInt64 = 1 << 20
-    static let returnsPerQuietSecond = 16
+    static let writebacksPerQuietSecond = 16
 
     /// Bytes of the journal's space that are prepared at a time after format, and how often in a second with few
     /// writes.
@@ -84,7 +83,7 @@ public enum StoreLimits {
     static let smallestKeyCache = 8 << 20
     /// Omaps have no other cache, so the metadata store gets more than its share up to this size.
     static let usualKeyCache = 32 << 20
-    /// About the bytes that an object takes in memory, without its units.
+    /// The approximate bytes that an object takes in memory, without its units.
     static let cachedObject = 576
 
     /// The longest write that is widened to whole blocks.
@@ -127,10 +126,10 @@ public enum StoreLimits {
     package static let longestOperation = 15
     package static let longestFlush = 60
 
-    /// The number of reads that are remembered because the disk has hung in them and refused them.
+    /// The number of reads that are remembered because the disk hung in them and then failed them.
     static let refusedReads = 256
 
-    /// Attempts at a read before a block that does not verify is called corrupt: its place may have been given to
+    /// Attempts at a read before a block that does not verify is called corrupt: its extent may have been given to
     /// another object since the read was issued.
     static let readAttempts = 3
 
@@ -143,9 +142,8 @@ public enum StoreLimits {
     /// Share of the store that recovery may fill.
     public static let recoveryRatio = 0.97
 
-    /// What clients leave free at least, whatever their share: one part in this many of the store, up to this many
-    /// bytes. As much may be in flight to an OSD before its primaries learn that it is full. Recovery leaves half of
-    /// it.
+    /// The minimum that clients leave free: the store's size divided by the first value, but at most the second. That
+    /// much may be in flight to an OSD before its primaries learn that it is full. Recovery leaves half of it.
     static let clientReserveShare: UInt64 = 16
     static let largestClientReserve: UInt64 = 256 << 20
     /// With more free units than this, no transaction can find too few: requests cannot carry that much.
@@ -154,7 +152,8 @@ public enum StoreLimits {
     /// Above this share, freed units are worth a checkpoint of their own.
     static let eagerRatio = 0.90
 
-    /// What data leaves of the file system for the metadata store: one part in this many, up to this many bytes.
+    /// The space that data leaves to the metadata store: the file system's size divided by the first value, but at most
+    /// the second.
     static let reserveShare: UInt64 = 32
     static let largestReserve: UInt64 = 512 << 20
 
@@ -175,17 +174,17 @@ public enum StoreLimits {
         precondition(eagerRatio < fullRatio && fullRatio < recoveryRatio && recoveryRatio < 1, "ratios")
         precondition(largestPooled & (largestPooled - 1) == 0 && largestPooled <= pooledBytes, "pooled buffers")
         precondition(64 % unitsPerHole == 0, "a hole is a part of a word of the map of units")
-        precondition(chunkSize % blockSize == 0 && besideWrite % unitSize == 0, "whole blocks")
+        precondition(chunkSize % blockSize == 0 && largestDirectWrite % unitSize == 0, "whole blocks")
         // A batch just below its target and then the largest transaction fit into half the journal.
         let largest = largestTransaction(journal: smallestJournal) + batchTarget(journal: smallestJournal)
         precondition(UInt64(largest) <= smallestJournal / 2, "two batches fit the journal")
     }
 
-    /// The most bytes in a record: of a key, besides itself and its value; of a unit with its key, its checksums and
-    /// its count of references; and of a unit written next to the record.
+    /// Upper bounds on bytes in a record: for a key, in addition to the key and its value; for a unit with its key,
+    /// checksums and reference count; and for a directly written unit.
     static let keyOverhead = 24
     static let unitRecord = 128
-    static let besideUnitRecord = unitRecord + 12 * blocksPerUnit
+    static let directUnitRecord = unitRecord + 12 * blocksPerUnit
 
     /// Bytes one transaction may log in a journal of this size.
     public static func largestTransaction(journal: UInt64) -> Int { Int(journal / 4) }

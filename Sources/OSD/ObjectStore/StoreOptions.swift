@@ -3,14 +3,11 @@ import Wire
 
 /// The cluster, the daemon and the id of a store; written at format, checked at open.
 public struct StoreIdentity: Hashable, Sendable {
-    /// The cluster.
     public var cluster: UniqueID
-    /// The daemon.
     public var osd: OSDID
     /// This store. If a daemon is recreated under the same number, its store has another id.
     public var store: UniqueID
 
-    /// An identity of these parts.
     public init(cluster: UniqueID, osd: OSDID, store: UniqueID) {
         self.cluster = cluster
         self.osd = osd
@@ -18,7 +15,7 @@ public struct StoreIdentity: Hashable, Sendable {
     }
 }
 
-/// What can be tuned; the defaults are for production, simulation makes everything small.
+/// The tunables of a store. The defaults are for production; the simulation uses small values.
 public struct StoreOptions: Sendable {
     /// Bytes of the journal that a start replays at most; fixed at format.
     public var journalSize = StoreLimits.defaultJournal
@@ -47,7 +44,7 @@ public struct StoreOptions: Sendable {
     public var cachedUnits = 256 << 10
     /// Objects kept in memory.
     public var cachedObjects = 16 << 10
-    /// Journal writes in flight at a time; twice as many if large writes go next to them.
+    /// Journal writes in flight at a time; twice as many if they have large direct writes.
     public var batchesInFlight = 2
     /// Bytes of recently read data that are kept in memory, from reads of at most 64 KiB. Longer reads always use the
     /// disk.
@@ -66,11 +63,10 @@ public struct StoreOptions: Sendable {
     /// Does not try io_uring, as if the system forbade it.
     public var withoutRing = false
 
-    /// The defaults.
     public init() {}
 
     /// Divides a ring of this size, one of `StoreLimits.ringSizes`, into the journal's two parts. The part that a start
-    /// replays always holds the largest transaction of an OSD, so OSDs with different rings can serve one group.
+    /// replays always holds the largest transaction of an OSD, so OSDs with different rings can serve one PG.
     public mutating func setRingSize(_ size: ByteCount) {
         precondition(StoreLimits.ringSizes.contains(size.rawValue), "a ring of \(size) bytes")
         journalSize = max(StoreLimits.ampleJournal, size.rawValue / 8)
@@ -84,7 +80,7 @@ public enum Completion: Sendable {
     case committed(UInt64)
     /// The read's data: short at the object's size, zeros for holes.
     case read(UInt64, Result<Bytes, StoreError>)
-    /// What `load` did not find in memory is there.
+    /// The data that `load` did not find in memory has been loaded.
     case loaded(UInt64)
     /// The store has stopped permanently; nothing that was not committed before may be trusted. Reported once.
     case failed(StoreError)

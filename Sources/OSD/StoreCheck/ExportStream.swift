@@ -2,7 +2,7 @@ import ObjectStore
 import Storage
 import Wire
 
-/// The format in which placement groups are moved between stores, in a file or through a pipe.
+/// The format in which PGs are moved between stores, in a file or through a pipe.
 ///
 /// | bytes | what |
 /// |---|---|
@@ -13,7 +13,7 @@ import Wire
 /// | … | frames |
 ///
 /// A frame is a kind (1 byte), the length of its payload (4), the payload, and a CRC32C (4) of all that. Each checksum
-/// continues the one before, so frames that are missing, repeated or in another order do not verify. A group is its
+/// continues the one before, so frames that are missing, repeated or in another order do not verify. A PG is its
 /// `group` frame, then for each object an `object` frame with `omap` and `data` frames, then one `keys` frame. The last
 /// frame of all is `end`; without it, the stream was cut off. Parts of an object that no `data` frame covers are zeros.
 ///
@@ -23,7 +23,7 @@ package enum ExportStream {
     package static let version: UInt32 = 1
     package static let headerBytes = 52
 
-    /// Bytes of the largest payload: all keys of a group, which go into a store in one transaction.
+    /// Bytes of the largest payload: all keys of a PG, which go into a store in one transaction.
     package static let largestPayload = 64 << 20
     /// Bytes of an object in one frame.
     package static let dataBytes = 1 << 20
@@ -31,21 +31,21 @@ package enum ExportStream {
     package static let omapBytes = 1 << 20
     /// Attributes of an object.
     package static let attributes = StorageLimits.operations * 16
-    /// Keys of a group.
+    /// Keys of a PG.
     package static let keys = 4 << 20
 
     package enum Frame {
-        /// The group that follows.
+        /// The PG that follows.
         case group(PGID)
-        /// An object of the group: its size and attributes.
+        /// An object of the PG: its size and attributes.
         case object(ObjectID, size: UInt64, attributes: [(name: Name, value: Bytes)])
         /// Bytes of the object last named.
         case data(offset: UInt64, Bytes)
         /// Keys of that object's omap, in order.
         case omap([KeyValue])
-        /// The keys of the group itself: its last frame.
+        /// The keys of the PG itself: its last frame.
         case keys([KeyValue])
-        /// The last frame: how many groups and objects there were.
+        /// The last frame: how many PGs and objects there were.
         case end(groups: UInt64, objects: UInt64)
 
         package var kind: UInt8 {

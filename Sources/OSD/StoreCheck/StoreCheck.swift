@@ -23,7 +23,7 @@ public struct StoreFinding: Hashable, Sendable, Codable {
     public enum Remedy: String, Hashable, Sendable, Codable {
         /// The OSD rewrites it when it starts.
         case nextStart
-        /// The object must come from another member of its group.
+        /// The object must come from another member of its PG.
         case fetchObject
         /// Only a new store, filled by its peers, repairs this.
         case recreate
@@ -31,11 +31,10 @@ public struct StoreFinding: Hashable, Sendable, Codable {
         case leaveIt
     }
 
-    /// The kind.
     public let kind: Kind
     /// The object, if it is known.
     public let object: String?
-    /// The object's placement group, if the store has it.
+    /// The object's PG, if the store has it.
     public let group: String?
     /// What would repair it.
     public let remedy: Remedy
@@ -43,12 +42,12 @@ public struct StoreFinding: Hashable, Sendable, Codable {
     public let detail: String
 }
 
-/// What a check has seen.
+/// The totals of a check.
 public struct StoreContents: Hashable, Sendable, Codable {
-    /// Objects, and placement groups with keys of their own.
+    /// Objects, and PGs with keys of their own.
     public var objects = 0
     public var groups = 0
-    /// Objects that belong to no group of the store, for example after an import that was cut off.
+    /// Objects that belong to no PG of the store, for example after an import that was cut off.
     public var unclaimedObjects = 0
     /// Units of 64 KiB in use, and all units.
     public var units = 0
@@ -60,7 +59,7 @@ public struct StoreContents: Hashable, Sendable, Codable {
     public var omapKeys = 0
     /// Journal records that a start had not applied yet.
     public var replayedRecords: UInt64 = 0
-    /// What was found wrong.
+    /// The number of findings.
     public var findings = 0
 }
 
@@ -92,7 +91,7 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
     /// Reference counts of shared units, as the store has counted them and as seen here.
     private var counted: [UnitExtent: UInt32] = [:]
     private var seen: [UnitExtent: UInt32] = [:]
-    /// Which places the map of units covers, and those that it lists and no unit's record has named yet.
+    /// Which extents the map of units covers, and those that it lists and no unit's record has named yet.
     private var conversion = Conversion()
     private var unseenUnits: [Bool] = []
     private var unseenParts: Set<UnitExtent> = []
@@ -133,7 +132,7 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
     }
 
     private mutating func found(
-        _ kind: StoreFinding.Kind, _ object: ObjectID?, _ detail: String, mendedBy remedy: StoreFinding.Remedy? = nil
+        _ kind: StoreFinding.Kind, _ object: ObjectID?, _ detail: String, repairedBy remedy: StoreFinding.Remedy? = nil
     ) {
         contents.findings += 1
         let usual: StoreFinding.Remedy =
@@ -263,31 +262,35 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
     private mutating func readReferences() throws(StoreError) {
         try forEach(StoreKeys.referencesTag) { check, key, value throws(WireError) in
             var reader = ByteReader(value)
-            let place = try StoreKeys.referencedPlace(key), count = try reader.readU32()
-            guard !check.conversion.isMapped(place) else { return }
-            if count < 2 { check.found(.space, nil, "unit at \(place) is shared by \(count)") }
-            check.counted[place] = count
+            let extent = try StoreKeys.referencedExtent(key), count = try reader.readU32()
+            guard !check.conversion.isMapped(extent) else { return }
+            if count < 2 { check.found(.space, nil, "unit at \(extent) is shared by \(count)") }
+            check.counted[extent] = count
         }
     }
 
     private mutating func readMap() throws(StoreError) {
         unseenUnits = [Bool](repeating: false, count: contents.allUnits)
         try forEach(StoreKeys.pageTag) { check, key, value throws(WireError) in
-            try MapPage.forEachPlace(key: key, value: value) { place, count throws(WireError) in
-                guard check.conversion.isMapped(place), Int(place.unit) < check.contents.allUnits else {
-                    throw WireError("the map of units cannot have \(place)")
+            try MapPage.forEachExtent(key: key, value: value) { extent, count throws(WireError) in
+                guard check.conversion.isMapped(extent), Int(extent.unit) < check.contents.allUnits else {
+                    throw WireError("the map of units cannot have \(extent)")
                 }
-                if count > 1 { check.counted[place] = count }
-                if place.isPart { check.unseenParts.insert(place) } else { check.unseenUnits[Int(place.unit)] = true }
+                if count > 1 { check.counted[extent] = count }
+                if extent.isPart {
+                    check.unseenParts.insert(extent)
+                } else {
+                    check.unseenUnits[Int(extent.unit)] = true
+                }
             }
         }
     }
 
-    /// Reports places that the map lists, but no object has.
+    /// Reports extents that the map lists, but no object has.
     private mutating func checkMap() {
         let units = unseenUnits.indices.filter { unseenUnits[$0] }.map { UnitExtent(unit: UInt32($0)) }
-        for place in units + unseenParts.sorted(by: { ($0.unit, $0.first) < ($1.unit, $1.first) }) {
-            found(.orphan, nil, "the map of units lists \(place), which no object has")
+        for extent in units + unseenParts.sorted(by: { ($0.unit, $0.first) < ($1.unit, $1.first) }) {
+            found(.orphan, nil, "the map of units lists \(extent), which no object has")
         }
     }
 
@@ -329,7 +332,7 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
         let owner = owners[number]
         if owner == nil { found(.orphan, nil, "unit \(index) of object number \(number), which does not exist") }
         var isReadable = true
-        unit.forEachPlace { isReadable = isUsable($0, number, index) && isReadable }
+        unit.forEachExtent { isReadable = isUsable($0, number, index) && isReadable }
         guard isReadable else { return false }
         guard let owner else { return true }
         guard unit.present != 0 else {
@@ -343,72 +346,77 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
         return true
     }
 
-    /// Checks one place of a unit. False if it cannot be read.
-    private mutating func isUsable(_ place: UnitExtent, _ number: UInt64, _ index: Int) -> Bool {
+    /// Checks one extent of a unit. False if it cannot be read.
+    private mutating func isUsable(_ extent: UnitExtent, _ number: UInt64, _ index: Int) -> Bool {
         let owner = owners[number]?.id
         // A unit that several objects share is counted once.
-        if holder(of: place.unit) == 0 { contents.units += 1 }
-        guard Int(place.unit) < contents.allUnits else {
-            found(.space, owner, "unit \(index) is at \(place), the store has \(contents.allUnits)")
+        if holder(of: extent.unit) == 0 { contents.units += 1 }
+        guard Int(extent.unit) < contents.allUnits else {
+            found(.space, owner, "unit \(index) is at \(extent), the store has \(contents.allUnits)")
             return false
         }
-        if holes.contains(place.unit / UInt32(StoreLimits.unitsPerHole)) {
-            found(.space, owner, "unit \(index) is at \(place), where the file has a hole")
+        if holes.contains(extent.unit / UInt32(StoreLimits.unitsPerHole)) {
+            found(.space, owner, "unit \(index) is at \(extent), where the file has a hole")
             return false
         }
-        let isShared = counted[place] != nil
-        if isShared { seen[place, default: 0] += 1 }
-        let isListed = place.isPart ? unseenParts.remove(place) != nil : unseenUnits[Int(place.unit)]
-        if !place.isPart { unseenUnits[Int(place.unit)] = false }
-        guard let holder = hold(place, number) else {
-            if conversion.isMapped(place), !isListed {
-                found(.space, owner, "unit \(index) is at \(place), which the map of units has as free")
+        let isShared = counted[extent] != nil
+        if isShared { seen[extent, default: 0] += 1 }
+        let isListed = extent.isPart ? unseenParts.remove(extent) != nil : unseenUnits[Int(extent.unit)]
+        if !extent.isPart { unseenUnits[Int(extent.unit)] = false }
+        guard let holder = hold(extent, number) else {
+            if conversion.isMapped(extent), !isListed {
+                found(.space, owner, "unit \(index) is at \(extent), which the map of units has as free")
             }
             return true
         }
         if !isShared {
             let other = owners[holder]?.id.description ?? (holder == Self.several ? "others" : "number \(holder)")
-            found(.space, owner, "unit \(index) is at \(place), which belongs to object \(other) too")
+            found(.space, owner, "unit \(index) is at \(extent), which belongs to object \(other) too")
         }
         return true
     }
 
     private func holder(of unit: UInt32) -> UInt64 { Int(unit) < holders.count ? holders[Int(unit)] : 0 }
 
-    /// Records that the object has the place. Returns an object that already has some of it.
-    private mutating func hold(_ place: UnitExtent, _ number: UInt64) -> UInt64? {
-        let holder = holders[Int(place.unit)]
-        guard place.isPart else {
-            holders[Int(place.unit)] = number
+    /// Records that the object has the extent. Returns an object that already has some of it.
+    private mutating func hold(_ extent: UnitExtent, _ number: UInt64) -> UInt64? {
+        let holder = holders[Int(extent.unit)]
+        guard extent.isPart else {
+            holders[Int(extent.unit)] = number
             return holder == 0 ? nil : holder
         }
-        holders[Int(place.unit)] = Self.several
+        holders[Int(extent.unit)] = Self.several
         var other = holder == 0 || holder == Self.several ? nil : holder
-        for block in UInt64(place.first)..<UInt64(place.first + place.count) {
-            let key = UInt64(place.unit) * UInt64(StoreLimits.blocksPerUnit) + block
+        for block in UInt64(extent.first)..<UInt64(extent.first + extent.count) {
+            let key = UInt64(extent.unit) * UInt64(StoreLimits.blocksPerUnit) + block
             other = other ?? blockHolders[key]
             blockHolders[key] = number
         }
         return other
     }
 
-    private func offset(of place: UnitExtent) -> UInt64 {
-        superblock.dataStart + UInt64(Int(place.unit) * StoreLimits.unitSize + Int(place.first) * StoreLimits.blockSize)
+    private func offset(of extent: UnitExtent) -> UInt64 {
+        superblock.dataStart
+            + UInt64(Int(extent.unit) * StoreLimits.unitSize + Int(extent.first) * StoreLimits.blockSize)
     }
 
     private mutating func verify(_ unit: UnitRecord, _ number: UInt64, _ index: Int) {
         let blockSize = StoreLimits.blockSize
-        let target = UnsafeMutableRawBufferPointer(rebasing: buffer.bytes[..<(Int(unit.place.count) * blockSize)])
+        let target = UnsafeMutableRawBufferPointer(rebasing: buffer.bytes[..<(Int(unit.extent.count) * blockSize)])
         var isRead = true
-        do throws(DeviceError) { try device.readNow(into: target, at: offset(of: unit.place)) } catch { isRead = false }
+        do throws(DeviceError) {
+            try device.readNow(into: target, at: offset(of: unit.extent))
+        } catch {
+            isRead = false
+        }
         for block in 0..<StoreLimits.blocksPerUnit where unit.has(block) {
             let bytes = buffer.block(block)
-            let home = offset(of: unit.place(of: block)) / UInt64(blockSize) + UInt64(block)
-            let place = kept.place(of: home).map(superblock.block(ofJournal:))
-            if !isRead || place != nil || unit.place(of: block) != unit.place {
+            let home = offset(of: unit.extent(of: block)) / UInt64(blockSize) + UInt64(block)
+            let inJournal = kept.journalIndex(of: home).map(superblock.block(ofJournal:))
+            if !isRead || inJournal != nil || unit.extent(of: block) != unit.extent {
                 // One bad block must not make the others unreadable.
                 do throws(DeviceError) {
-                    try device.readNow(into: bytes, at: (place ?? home) * UInt64(StoreLimits.blockSize))
+                    try device.readNow(into: bytes, at: (inJournal ?? home) * UInt64(StoreLimits.blockSize))
                 } catch {
                     found(.data, owners[number]?.id, "block \(index * StoreLimits.blocksPerUnit + block): \(error)")
                     continue

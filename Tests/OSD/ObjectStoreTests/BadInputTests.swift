@@ -8,7 +8,7 @@ import StoreCheck
 import Testing
 import Wire
 
-/// Directories that are no store, or not this OSD's: one line, and nothing is written.
+/// A directory that holds no store, or another OSD's store, is rejected with a one-line error and left unchanged.
 @Suite struct BadInputTests {
     private let identity = StoreIdentity(
         cluster: UniqueID(high: 1, low: 2), osd: OSDID(3), store: UniqueID(high: 5, low: 6))
@@ -21,9 +21,9 @@ import Wire
         return options
     }
 
-    /// A store that `change` may change; opening it must then end in `code`, with everything as it was.
-    private func refused(
-        _ code: StoreError.Code, saying words: String, cluster: UniqueID? = nil, osd: OSDID? = nil,
+    /// Creates a store and applies `change` to it. Opening it must then fail with `code` and write nothing.
+    private func expectRejected(
+        _ code: StoreError.Code, message words: String, cluster: UniqueID? = nil, osd: OSDID? = nil,
         _ change: (String) throws -> Void = { _ in }
     ) throws {
         let path = NSTemporaryDirectory() + "/nacre-bad-" + UUID().uuidString
@@ -32,7 +32,7 @@ import Wire
         do {
             let directory = try StoreDirectory(path)
             try directory.format(identity, options: options)
-            // So that there is something in it.
+            // Opens the store once, so that it has some content.
             _ = try directory.check(readingData: false) { _ in }
         }
         try change(path)
@@ -42,7 +42,7 @@ import Wire
             ("check", { _ = try StoreDirectory(path, holdsStore: true).check(readingData: true) { _ in } }),
             ("export", { _ = try StoreDirectory(path, holdsStore: true).export(only: nil) { _ in } }),
         ]
-        // Whose store it is, only its OSD cares.
+        // Only an OSD checks whom the store belongs to.
         for (name, attempt) in attempts where name == "open" || (cluster == nil && osd == nil) {
             do {
                 try attempt()
@@ -56,7 +56,7 @@ import Wire
         }
     }
 
-    /// Changes bytes of the block file.
+    /// Overwrites bytes of the block file.
     private func patch(_ path: String, _ offset: UInt64, _ bytes: [UInt8]) throws {
         let file = try FileHandle(forUpdating: URL(fileURLWithPath: path + "/block"))
         defer { try? file.close() }
@@ -64,7 +64,7 @@ import Wire
         try file.write(contentsOf: Data(bytes))
     }
 
-    /// Changes both copies of the superblock and makes their checksums right.
+    /// Patches both copies of the superblock and updates their checksums.
     private func patchSuperblocks(_ path: String, _ offset: Int, _ bytes: [UInt8]) throws {
         let file = try FileHandle(forReadingFrom: URL(fileURLWithPath: path + "/block"))
         defer { try? file.close() }
@@ -78,18 +78,18 @@ import Wire
         }
     }
 
-    @Test func ofOtherOwners() throws {
-        try refused(.otherOSD, saying: "belongs to osd.3, not to osd.4", osd: OSDID(4))
-        try refused(.otherCluster, saying: "belongs to cluster", cluster: UniqueID(high: 9, low: 9))
+    @Test func storeOfOtherOSDOrClusterIsRejected() throws {
+        try expectRejected(.otherOSD, message: "belongs to osd.3, not to osd.4", osd: OSDID(4))
+        try expectRejected(.otherCluster, message: "belongs to cluster", cluster: UniqueID(high: 9, low: 9))
     }
 
-    @Test func ofOtherVersions() throws {
-        try refused(.newerFormat, saying: "is newer than") { try patchSuperblocks($0, 8, [200, 0, 0, 0]) }
-        try refused(.olderFormat, saying: "is older than") { try patchSuperblocks($0, 8, [0, 0, 0, 0]) }
+    @Test func unsupportedFormatIsRejected() throws {
+        try expectRejected(.newerFormat, message: "is newer than") { try patchSuperblocks($0, 8, [200, 0, 0, 0]) }
+        try expectRejected(.olderFormat, message: "is older than") { try patchSuperblocks($0, 8, [0, 0, 0, 0]) }
     }
 
-    /// Format 2 is this one without a part of the journal where blocks stay.
-    @Test(.whenOptimised) func ofTheOlderFormatThatIsRead() throws {
+    /// Format 2 lacks the part of the journal that keeps blocks until writeback.
+    @Test(.whenOptimised) func format2StoreIsReadable() throws {
         let path = NSTemporaryDirectory() + "/nacre-old-" + UUID().uuidString
         try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
         defer { try? FileManager.default.removeItem(atPath: path) }
@@ -98,7 +98,7 @@ import Wire
         let object = ObjectID(pool: PoolID(1), hash: 7, name: ObjectName("o"), snap: .head)
         try StoreDirectory(path).format(identity, options: options)
         for round in 0..<3 {
-            // What format 2 did not know is other bytes there.
+            // Fields that format 2 did not have contain arbitrary bytes.
             if round < 2 {
                 try patchSuperblocks(path, 8, [2, 0, 0, 0])
                 try patchSuperblocks(path, 124, Array(repeating: 0xee, count: 16))
@@ -124,29 +124,31 @@ import Wire
         }
     }
 
-    @Test func withoutABlockFileThatIsOne() throws {
-        try refused(.foreign, saying: "there is no store") { try self.patch($0, 0, Array(repeating: 7, count: 8192)) }
+    @Test func missingOrInvalidBlockFileIsRejected() throws {
+        try expectRejected(.foreign, message: "there is no store") {
+            try self.patch($0, 0, Array(repeating: 7, count: 8192))
+        }
         for size in [0, 100, 4096, 8192, 500_000] as [UInt64] {
-            try refused(.foreign, saying: size < 4096 ? "there is no store" : "truncated?") { path in
+            try expectRejected(.foreign, message: size < 4096 ? "there is no store" : "truncated?") { path in
                 let file = try FileHandle(forUpdating: URL(fileURLWithPath: path + "/block"))
                 try file.truncate(atOffset: size)
                 try file.close()
             }
         }
-        try refused(.foreign, saying: "holds meta and no store") {
+        try expectRejected(.foreign, message: "holds meta and no store") {
             try FileManager.default.removeItem(atPath: $0 + "/block")
         }
-        try refused(.foreign, saying: "holds block and no store") {
+        try expectRejected(.foreign, message: "holds block and no store") {
             try FileManager.default.removeItem(atPath: $0 + "/meta")
         }
     }
 
-    @Test func ofSomebodyElse() throws {
+    @Test func foreignDirectoryIsRejected() throws {
         let path = NSTemporaryDirectory() + "/nacre-bad-" + UUID().uuidString
         defer { try? FileManager.default.removeItem(atPath: path) }
         #expect { try StoreDirectory(path) } throws: { ($0 as? StoreError)?.code == .foreign }
         try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
-        // Nothing is there: fine for a new OSD, no store for a tool.
+        // An empty directory is fine for a new OSD, but an error for a tool.
         #expect { try StoreDirectory(path, holdsStore: true) } throws: {
             ($0 as? StoreError)?.description == "there is no store in \(path)"
         }

@@ -3,13 +3,13 @@ import Simulation
 import Testing
 
 @Suite struct BlockTableTests {
-    /// Against a dictionary: what it has, and that it never misses a block of a range.
-    @Test func itKnowsWhereNothingIs() {
+    /// Compares the table with a dictionary. `mayHave` must never miss a block of a range.
+    @Test func tableMatchesDictionaryAndDetectsEmptyRanges() {
         var generator = SeededGenerator(seed: baseSeed)
         var (table, model) = (BlockTable<UInt64>(), [UInt64: UInt64]())
         var misses = 0
         for step in 0..<20_000 {
-            // Two of every sixteen, so that many rows are empty at a time.
+            // Uses two of every sixteen blocks, so that many rows are empty at any time.
             let block = UInt64.random(in: 0..<500, using: &generator) * 16 + UInt64.random(in: 0..<2, using: &generator)
             switch UInt8.random(in: 0..<4, using: &generator) {
             case 0: (table[block], model[block]) = (UInt64(step), UInt64(step))

@@ -4,9 +4,9 @@ import Storage
 import Testing
 import Wire
 
-/// What was read lately comes from memory, and never anything that is not there any more.
+/// Recently read blocks are served from memory, and the cache never returns stale data.
 @Suite struct CacheTests {
-    @Test func readsAgainWithoutTheDevice() throws {
+    @Test func repeatedReadIsServedFromCache() throws {
         var harness = try Harness(seed: baseSeed, journal: 1 << 20)
         harness.options.cachedData = 256 << 10
         harness.options.blocksInMemory = 0
@@ -20,18 +20,18 @@ import Wire
         let before = harness.device.finishedOperations
         #expect(try harness.read(id, offset: 12000, length: 100) == data[12000..<12100])
         #expect(harness.store.counters.cachedBlocks == 1 && harness.device.finishedOperations == before)
-        // Long ones neither fill it nor ask it.
+        // Long reads bypass the cache.
         #expect(try harness.read(id, offset: 0, length: 1 << 20) == data)
         #expect(harness.store.counters.cachedBlocks == 1)
-        // It holds no more than it may.
+        // The cache stays within its limit.
         for block in 0..<256 { _ = try harness.read(id, offset: UInt64(block * 4096), length: 4096) }
         let held = harness.store.counters.cachedBlocks
         for block in 0..<256 { _ = try harness.read(id, offset: UInt64(block * 4096), length: 4096) }
         #expect(harness.store.counters.cachedBlocks - held <= 64)
     }
 
-    /// Its blocks come from the device, from the journal in memory, and from nowhere.
-    @Test func longReadComesWithItsChecksum() throws {
+    /// The read covers blocks on the device, journalled blocks in memory, and holes.
+    @Test func longReadCarriesCorrectChecksum() throws {
         var harness = try Harness(seed: baseSeed, journal: 1 << 20)
         let id = harness.workload.objects[0]
         var data = harness.workload.bytes(512 << 10).array
@@ -48,7 +48,7 @@ import Wire
         }
     }
 
-    @Test func neverGivesWhatWasOverwritten() throws {
+    @Test func overwriteInvalidatesCachedBlock() throws {
         var harness = try Harness(seed: baseSeed, journal: 1 << 20)
         harness.options.cachedData = 1 << 20
         harness.options.blocksInMemory = 0
@@ -66,14 +66,14 @@ import Wire
             data.replaceSubrange(block * 4096..<(block + 1) * 4096, with: new)
             try harness.submit(Transaction([.write(id, offset: UInt64(block * 4096), data: Bytes(new))]))
             try harness.settle()
-            // Home, and out of memory.
+            // Writes the block back and drops it from memory.
             harness.store.requestCheckpoint()
             try harness.settle()
             #expect(try harness.read(id, offset: UInt64(block * 4096), length: 4096).array == new, "round \(round)")
         }
     }
 
-    /// A store whose small writes are in no memory but the cache once they are committed.
+    /// A store in which only the cache can hold a small write in memory after its commit.
     private func caching() throws -> Harness {
         var harness = try Harness(seed: baseSeed, journal: 1 << 20)
         harness.options.cachedData = 1 << 20
@@ -82,7 +82,7 @@ import Wire
         return harness
     }
 
-    /// Blocks that differ and have the same checksum: each has the polynomial of CRC-32C added in another place.
+    /// Different blocks with the same checksum: each has the CRC-32C polynomial added at a different offset.
     private func blocksWithOneChecksum(_ count: Int, _ workload: inout Workload) -> [Bytes] {
         let common = workload.bytes(4096).array
         let blocks = (0..<count).map { n in
@@ -94,9 +94,9 @@ import Wire
         return blocks
     }
 
-    /// Small writes change what is at a place, whole units go to fresh places, which come around again.
+    /// Small writes overwrite an extent in place. Whole units go to new extents, which are eventually reused.
     @Test(arguments: [4096, 64 << 10])
-    func neverGivesWhatWasOverwrittenWithTheSameChecksum(length: Int) throws {
+    func overwriteWithSameChecksumInvalidatesCachedBlock(length: Int) throws {
         var harness = try caching()
         let id = harness.workload.objects[0]
         let rest = [UInt8](repeating: 7, count: length - 4096)
@@ -107,9 +107,9 @@ import Wire
         }
     }
 
-    /// The device gives what it was asked for before a write, and the write is committed and out of memory by then.
-    @Test func neverKeepsWhatWasOverwrittenWhileItWasRead() throws {
-        /// Has the device finish first what it was given last.
+    /// A read is issued before a write, but returns the old data only after the write is committed and out of memory.
+    @Test func blockOverwrittenDuringReadIsNotCached() throws {
+        /// Makes the device complete its newest operation first.
         struct Latest: RandomNumberGenerator {
             mutating func next() -> UInt64 { .max }
         }

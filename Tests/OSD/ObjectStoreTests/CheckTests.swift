@@ -7,7 +7,7 @@ import StoreCheck
 import Testing
 import Wire
 
-/// What a check says of stores that are whole, and of stores that were damaged in one place.
+/// The findings of a check on intact stores, and on stores with a single fault.
 @Suite struct CheckTests {
     private let identity = StoreIdentity(
         cluster: UniqueID(high: 1, low: 2), osd: OSDID(3), store: UniqueID(high: 5, low: 6))
@@ -25,7 +25,7 @@ import Wire
         ObjectID(pool: PoolID(1), hash: UInt32(name.utf8.reduce(7) { $0 &* 31 &+ UInt32($1) }), name: ObjectName(name))
     }
 
-    /// A store with what a random workload leaves and an object of marked blocks, in a directory that `damage` may change.
+    /// Checks a store with a random workload and an object of marked blocks, after `damage` has changed its directory.
     private func findings(
         readingData: Bool = true, kept: UInt64? = nil, after damage: (String) throws -> Void = { _ in }
     ) throws -> (contents: StoreContents, findings: [StoreFinding], objects: Int) {
@@ -67,7 +67,7 @@ import Wire
         return (contents, found, model.objects.count)
     }
 
-    @Test func aWholeStoreHasNone() throws {
+    @Test func intactStoreHasNoFindings() throws {
         let result = try findings()
         #expect(result.findings == [])
         #expect(result.contents.objects == result.objects)
@@ -77,9 +77,9 @@ import Wire
         #expect(quick.contents.verifiedBlocks == 0 && quick.contents.blocks == result.contents.blocks)
     }
 
-    /// At home, or where it is in the journal.
+    /// The block is at its final location, or still in the journal.
     @Test(arguments: [0, 12 << 20] as [UInt64])
-    func findsTheBlockThatRotted(kept: UInt64) throws {
+    func corruptBlockIsFound(kept: UInt64) throws {
         let result = try findings(kept: kept) { path in
             let file = try FileHandle(forUpdating: URL(fileURLWithPath: path + "/block"))
             defer { try? file.close() }
@@ -98,7 +98,7 @@ import Wire
         #expect(result.findings.first?.group == "1.0", "the group of the store that takes its hash")
     }
 
-    /// Changes keys of a closed store; `body` gets every key of the kind with its value.
+    /// Changes keys of a closed store; `body` gets every key of that kind with its value.
     private func change(
         _ path: String, _ kind: Character, _ body: ([(Bytes, Bytes)], inout [(Bytes, Bytes?)]) throws -> Void
     ) throws {
@@ -118,7 +118,7 @@ import Wire
         try keys.write([writer.finish()], .durable)
     }
 
-    @Test func findsWhatBelongsToNoObject() throws {
+    @Test func orphanedKeysAreFound() throws {
         let result = try findings { path in
             try change(path, "O") { entries, changes in
                 let name = Bytes("marked").array
@@ -132,13 +132,13 @@ import Wire
         #expect(result.contents.objects == result.objects - 1)
     }
 
-    @Test func findsUnitsOfTwoObjectsAndOutsideTheStore() throws {
+    @Test func doublyAllocatedAndOutOfRangeUnitsAreFound() throws {
         let result = try findings { path in
             try change(path, "U") { entries, changes in
                 let own = entries.filter { entry in entries.count { $0.1[0..<4] == entry.1[0..<4] } == 1 }
                 try #require(own.count > 2)
-                let place = own[0].1[0..<4]
-                changes.append((own[1].0, Bytes(place.array + own[1].1[4..<own[1].1.count].array)))
+                let unitNumber = own[0].1[0..<4]
+                changes.append((own[1].0, Bytes(unitNumber.array + own[1].1[4..<own[1].1.count].array)))
                 changes.append((own[2].0, Bytes([255, 255, 255, 0] + own[2].1[4..<own[2].1.count].array)))
             }
         }
@@ -148,7 +148,7 @@ import Wire
         #expect(result.findings.allSatisfy { $0.remedy == .recreate || $0.kind != .space })
     }
 
-    @Test func findsAUnitThatHoldsNothing() throws {
+    @Test func emptyUnitIsFound() throws {
         let result = try findings { path in
             try change(path, "U") { entries, changes in
                 let entry = try #require(entries.first)
@@ -159,7 +159,7 @@ import Wire
         #expect(result.findings.first?.detail.contains("holds nothing") == true)
     }
 
-    @Test func findsWrongCountsOfReferences() throws {
+    @Test func wrongReferenceCountsAreFound() throws {
         let result = try findings { path in
             try change(path, "R") { entries, changes in
                 try #require(entries.count > 1, "clones share units")
@@ -173,7 +173,7 @@ import Wire
         #expect(result.findings.contains { $0.detail.contains("which belongs to object") })
     }
 
-    @Test func findsKeysThatDoNotDecode() throws {
+    @Test func undecodableKeysAreFound() throws {
         let result = try findings { path in
             try change(path, "O") { entries, changes in changes.append((entries[0].0, Bytes([1, 2, 3]))) }
             try change(path, "z") { _, changes in changes.append((Bytes("zebra"), .empty)) }
@@ -181,12 +181,12 @@ import Wire
         #expect(result.findings.filter { $0.kind == .metadata }.count == 2)
     }
 
-    @Test func findsACopyOfTheSuperblockThatIsGone() throws {
+    @Test func missingSuperblockCopyIsFound() throws {
         let result = try findings { path in
             let file = try FileHandle(forUpdating: URL(fileURLWithPath: path + "/block"))
             defer { try? file.close() }
             let first = try #require(try file.read(upToCount: 8192))
-            // The older copy: what counts is in the other.
+            // Destroys the older copy. The other one has the current state.
             func generation(_ at: Int) -> UInt64 {
                 first[at + 48..<at + 56].reversed().reduce(0) { $0 << 8 | UInt64($1) }
             }

@@ -15,7 +15,7 @@ import Wire
         try Harness(seed: baseSeed &+ UInt64(n), journal: 1 << 20, capacity: capacity, objects: 4, isNewest: isNewest)
     }
 
-    /// Submits, and waits until all that it frees has been given back.
+    /// Submits the operations, and waits until all space that they free is released.
     private func run(_ harness: inout Harness, _ operations: [Transaction.Operation]) throws {
         try harness.submit(Transaction(operations))
         try harness.settle()
@@ -23,26 +23,26 @@ import Wire
         try harness.settle()
     }
 
-    /// What a clone takes is what has changed since.
+    /// A clone uses space only for what has changed since it was made.
     @Test(arguments: 0..<4)
     func clonesShareSpaceUntilTheyDiffer(n: Int) throws {
         var harness = try harness(n)
         let ids = harness.workload.objects
         let data = harness.workload.bytes(4 * Int(unit))
         try harness.submit(Transaction([.write(ids[0], offset: 0, data: data)]))
-        // Home, waiting to go home, or not even committed: it is shared all the same.
+        // The data is shared whether it is written back, waiting for writeback, or not yet committed.
         if n > 0 { try harness.settle() }
         if n > 1 { try run(&harness, []) }
         try run(&harness, [.clone(ids[0], to: ids[1]), .clone(ids[1], to: ids[2])])
         #expect(harness.store.usage.used == 4 * unit)
         try run(&harness, [.write(ids[0], offset: 5000, data: Bytes("changed"))])
         #expect(harness.store.usage.used == 5 * unit)
-        // The unit is its own now.
+        // The unit is no longer shared.
         try run(&harness, [.write(ids[0], offset: 9000, data: Bytes("again"))])
         #expect(harness.store.usage.used == 5 * unit)
         #expect(try harness.read(ids[1], offset: 0, length: data.count) == data)
         try run(&harness, [.truncate(ids[1], size: unit + 100)])
-        // Two units still belong to the others; the part of one was copied.
+        // The other objects still use two of the units, and the truncated unit was copied.
         #expect(harness.store.usage.used == 6 * unit)
         try run(&harness, [.remove(ids[2])])
         #expect(harness.store.usage.used == 6 * unit)
@@ -54,7 +54,7 @@ import Wire
         #expect(harness.store.usage.used == 0)
     }
 
-    /// A range in phase is shared, also within one object and over itself; the rest is copied.
+    /// Ranges with the same alignment to units are shared, even if they overlap within one object. Others are copied.
     @Test(arguments: 0..<6)
     func rangesAreCloned(n: Int) throws {
         var harness = try harness(n)
@@ -69,28 +69,28 @@ import Wire
         default: try run(&harness, [.cloneRange(ids[0], to: target, offset: 4096, length: 2 * unit, at: 300)])
         }
         try harness.compareRunning()
-        // Within one object the units only change places.
+        // Within one object, the units only move to other offsets.
         let saved: [UInt64] = [1, 3, 0, 3, 0, 0]
         #expect(harness.store.usage.used == before - saved[n] * unit)
         try harness.crash()
         try harness.compareRunning()
     }
 
-    /// A block that nobody can vouch for is not made sound by cloning it, and healing one copy does not heal the others.
+    /// A clone of a damaged block is damaged too, and repairing one copy does not repair the others.
     @Test(arguments: [true, false])
     func clonesOfACorruptBlockAreCorrupt(isShared: Bool) throws {
         var harness = try harness()
         let ids = harness.workload.objects
         let data = harness.workload.bytes(2 * Int(unit))
         try run(&harness, [.write(ids[0], offset: 0, data: data)])
-        let place = try #require(
+        let diskOffset = try #require(
             stride(from: UInt64(64 << 10) + (1 << 20), to: harness.device.size, by: 4096).first {
                 harness.device.bytes(at: $0, count: 4096) == data[8192..<12288].array
             })
-        harness.device.flipBit(at: place, bit: 3)
+        harness.device.flipBit(at: diskOffset, bit: 3)
         let at: UInt64 = isShared ? 0 : 512
         try run(&harness, [.cloneRange(ids[0], to: ids[1], offset: 0, length: 2 * unit, at: at)])
-        // Copies the unit, with what is wrong in it.
+        // Copies the unit, including the damaged block.
         try run(&harness, [.write(ids[0], offset: 0, data: Bytes("x"))])
         for (id, blocks) in [(ids[0], [2]), (ids[1], isShared ? [2] : [2, 3])] {
             for block in 0..<16 {
@@ -107,10 +107,10 @@ import Wire
         #expect(throws: StoreError.self) { try harness.read(ids[1], offset: 8192, length: 4096) }
     }
 
-    /// While the device takes writes and reads nothing, a part of a unit that a clone has too, or of a block, cannot be
-    /// written: the store stops, and what is beside that part is there when the device works again.
+    /// While the device accepts writes but fails all reads, a partial write to a shared unit or to a block is
+    /// impossible. The store stops, and the surrounding data is intact when the device works again.
     @Test(arguments: [true, false])
-    func aPartWrittenWithoutReadsLosesNothingBesideIt(isShared: Bool) throws {
+    func partialWriteWithFailingReadsKeepsSurroundingData(isShared: Bool) throws {
         // Only format 5 reads the rest of a shared unit.
         var harness = try harness(isNewest: !isShared)
         let ids = harness.workload.objects
@@ -123,9 +123,9 @@ import Wire
         try harness.crash()
     }
 
-    /// In format 5, what says which units are shared is checked against those who share them.
+    /// In format 5, the stored reference counts are checked against the objects that share the units.
     @Test(arguments: 0..<3)
-    func wrongCountsOfReferencesAreNoticed(n: Int) throws {
+    func wrongReferenceCountsFailOpen(n: Int) throws {
         var harness = try harness(n, isNewest: false)
         let ids = harness.workload.objects
         try run(&harness, [.write(ids[0], offset: 0, data: harness.workload.bytes(Int(unit)))])
@@ -148,9 +148,10 @@ import Wire
         }
     }
 
-    /// More keys than a transaction could name are removed all the same, before and after they reach the metadata store.
+    /// An object with more keys than fit in a transaction can be removed, before or after they reach the metadata
+    /// store.
     @Test(.whenOptimised, arguments: 0..<8)
-    func anObjectWithManyKeysCanBeRemoved(n: Int) throws {
+    func objectWithManyKeysCanBeRemoved(n: Int) throws {
         var harness = try harness(n)
         let id = harness.workload.objects[0], other = harness.workload.objects[1]
         let group = harness.workload.groups[0]
@@ -184,8 +185,8 @@ import Wire
         #expect(try harness.contents().objects.isEmpty)
     }
 
-    /// A primary refuses a clone by this size. If a member's store logged more, it would stop instead.
-    @Test func omapSizeCoversWhatACloneOfShortKeysLogs() throws {
+    /// A primary uses this size to reject a clone. If a member's store logged more than this, it would stop instead.
+    @Test func omapSizeBoundsBytesLoggedByClone() throws {
         var harness = try harness()
         let (source, clone) = (harness.workload.objects[0], harness.workload.objects[1])
         let entries = (0..<2000).map { KeyValue(Bytes("\($0)"), .empty) }
@@ -197,10 +198,10 @@ import Wire
         #expect(Int(harness.store.counters.journalBytes - before) <= size + StoreLimits.blockSize)
     }
 
-    /// What the removal of an object logs does not depend on its size, whether the metadata store has its units or not.
-    /// Nothing of it is left, and what takes its name in the same transaction stays.
+    /// Removing an object logs the same amount whatever its size, and whether or not the metadata store has its units.
+    /// Nothing of it remains, and an object created under its name in the same transaction survives.
     @Test(arguments: [false, true])
-    func aLargeObjectIsRemovedByOneChange(isStored: Bool) throws {
+    func largeObjectIsRemovedByOneKeyChange(isStored: Bool) throws {
         var harness = try harness()
         let id = harness.workload.objects[0]
         let data = Bytes(repeating: 7, count: 200 * Int(unit))

@@ -6,7 +6,7 @@ import Storage
 import Testing
 import Wire
 
-/// The way from format 5 to format 6, and the stored map of units.
+/// Conversion from format 5 to format 6, and the stored map of units.
 @Suite struct ConversionTests {
     /// A store in format 5 with shared units and parts, in several pages of the map.
     private func former(seed: UInt64 = baseSeed) throws -> Harness {
@@ -35,7 +35,7 @@ import Wire
         return kinds
     }
 
-    @Test func nothingNewIsStoredWithoutPermission() throws {
+    @Test func formatStaysUntilConversionIsAllowed() throws {
         var harness = try former()
         #expect(harness.store.counters.layers == 0 && harness.store.conversionState == .notBegun)
         #expect(try harness.findings() == [])
@@ -43,7 +43,7 @@ import Wire
         #expect(try kindsOfKeys(harness).isDisjoint(with: "ANV"))
     }
 
-    @Test func theMapReplacesTheCountsOfSharedUnits() throws {
+    @Test func unitMapReplacesReferenceCountKeys() throws {
         var harness = try former()
         #expect(try harness.findings() == [] && kindsOfKeys(harness).contains("R"))
         let used = harness.store.usage.used
@@ -55,7 +55,7 @@ import Wire
         #expect(harness.store.conversionState == .done && harness.store.usage.used == used)
     }
 
-    @Test func aFullStoreConverts() throws {
+    @Test func fullStoreConverts() throws {
         var harness = try former()
         harness.device.isTaken = true
         harness.store.secondPassed()
@@ -65,7 +65,7 @@ import Wire
         #expect(harness.store.conversionState == .done)
     }
 
-    @Test func aPowerCutAtAnyStepLosesNothing() throws {
+    @Test func powerCutAtAnyStepLosesNothing() throws {
         var states: Set<ConversionState> = []
         for steps in 0..<8 {
             var harness = try former(seed: baseSeed &+ UInt64(steps))
@@ -85,7 +85,7 @@ import Wire
         #expect(states.count >= 4, "\(states)")
     }
 
-    @Test func aStartReadsNoRecordOfAUnit() throws {
+    @Test func startReadsNoUnitRecords() throws {
         var harness = try former()
         harness.store.allowConversion(true)
         try harness.settle()
@@ -98,7 +98,7 @@ import Wire
     }
 
     @Test(arguments: [(0, "which the map of units has as free"), (3, "counted are 3")] as [(UInt8, String)])
-    func theCheckComparesTheMapWithTheRecords(count: UInt8, detail: String) throws {
+    func checkComparesUnitMapWithRecords(count: UInt8, detail: String) throws {
         var harness = try former()
         harness.store.allowConversion(true)
         try harness.settle()

@@ -1,21 +1,21 @@
 import ObjectStore
 
-/// How often the rare paths were taken: a crash test that never meets them proves nothing about them.
+/// Counts how often rare paths were taken. A crash test proves nothing about a path that it never takes.
 struct Coverage {
     var crashes = 0
-    /// Ends of the process that left the machine running.
+    /// Kills of the process while the machine kept running.
     var kills = 0
     /// Starts that a crash interrupted, before and after replay had begun to write.
     var interruptedStarts = 0
-    /// Crashes while a checkpoint was at a step.
+    /// Crashes by checkpoint step.
     var crashesAtStep: [CheckpointStep: Int] = [:]
-    /// Crashes with submitted work that was not committed, and those of which a part survived.
+    /// Crashes with uncommitted transactions, and those crashes that some of these transactions survived.
     var crashesWithOpenWork = 0
     var crashesKeepingOpenWork = 0
-    /// Whole comparisons of the running store, and single reads that were in flight beside writes.
+    /// Full comparisons of the running store, and single reads that were concurrent with writes.
     var comparisons = 0
     var concurrentReads = 0
-    /// Transactions that waited for a load, and crashes of a store that was converted in part.
+    /// Transactions that waited for a load, and crashes of a partly converted store.
     var loads = 0
     var crashesInConversion = 0
     var counters = StoreCounters()
@@ -29,13 +29,13 @@ struct Coverage {
         counters.journalFull += more.journalFull
         counters.homeWrites += more.homeWrites
         counters.preparations += more.preparations
-        counters.besideBytes += more.besideBytes
+        counters.directBytes += more.directBytes
         counters.mergeReads += more.mergeReads
         counters.sharedUnits += more.sharedUnits
         counters.copiedUnits += more.copiedUnits
         counters.layers += more.layers
         counters.coalescedUnits += more.coalescedUnits
-        counters.smallPlaces += more.smallPlaces
+        counters.smallExtents += more.smallExtents
         counters.holes += more.holes
         counters.corruptBlocks += more.corruptBlocks
     }
@@ -54,7 +54,7 @@ struct Coverage {
         add(other.counters)
     }
 
-    /// The paths that were taken less than `least` times.
+    /// The paths that were taken fewer than `least` times.
     func missing(atLeast least: Int) -> [String] {
         var all: [(String, Int)] = [
             ("crashes", crashes), ("kills", kills), ("interrupted starts", interruptedStarts),
@@ -68,8 +68,8 @@ struct Coverage {
             ("shared units", Int(counters.sharedUnits)), ("copied units", Int(counters.copiedUnits)),
             ("layers", Int(counters.layers)), ("coalesced units", Int(counters.coalescedUnits)),
             ("loads", loads), ("crashes in a conversion", crashesInConversion),
-            ("small places", Int(counters.smallPlaces)),
-            ("holes", Int(counters.holes)), ("large writes", Int(counters.besideBytes) / StoreLimits.unitSize),
+            ("small places", Int(counters.smallExtents)),
+            ("holes", Int(counters.holes)), ("large writes", Int(counters.directBytes) / StoreLimits.unitSize),
         ]
         for step in CheckpointStep.allCases { all.append(("crashes at \(step)", crashesAtStep[step, default: 0])) }
         return all.filter { $0.1 < least }.map { "\($0.0): \($0.1)" }

@@ -9,13 +9,13 @@ import Synchronization
 import Testing
 
 @Suite(.whenOptimised, .serialized) struct CrashTests {
-    /// How many seeds to run; NACRE_SEEDS=10000 for a night.
+    /// The number of seeds to run. Use NACRE_SEEDS=10000 for an overnight run.
     private let seeds = ProcessInfo.processInfo.environment["NACRE_SEEDS"].flatMap { Int($0) } ?? 200
 
-    /// Runs one seed; throws what is wrong.
+    /// Runs one seed, and throws if it fails.
     private func run(_ seed: UInt64, prepare: (inout Harness) -> Void = { _ in }) throws -> Coverage {
         var harness = try Harness(seed: seed, capacity: seed % 2 == 0 ? 32 << 20 : 5 << 20)
-        // From the first start on.
+        // Takes effect at the first restart.
         harness.options.cachedData = [0, 16 << 10, 1 << 20][Int(seed % 3)]
         (harness.keys.isCold, harness.loadsFirst) = (seed % 5 < 3, seed % 5 > 0)
         harness.converts = seed % 7 > 0
@@ -24,7 +24,7 @@ import Testing
         prepare(&harness)
         for _ in 0..<10 {
             for _ in 0..<harness.chooser.number(1..<500) { try harness.event() }
-            // Sometimes with nothing more coming: a checkpoint must end without the help of later records.
+            // Sometimes no more writes follow: a checkpoint must finish without later records.
             if harness.chooser.number(0..<4) == 0 {
                 harness.store.requestCheckpoint()
                 try harness.settle()
@@ -38,7 +38,7 @@ import Testing
         return harness.coverage
     }
 
-    /// Random work with crashes at every kind of moment: what was told committed is there, the rest is a prefix.
+    /// Crashes a random workload at random points. Acknowledged transactions must survive, plus a prefix of the others.
     @Test func randomWorkSurvivesCrashes() {
         struct Outcome {
             var coverage = Coverage()
@@ -64,10 +64,10 @@ import Testing
         if ProcessInfo.processInfo.environment["NACRE_VERBOSE"] != nil { print(coverage) }
     }
 
-    /// A start gives the metadata store the journal's keys in several commits, and ends after any number of them: what was
-    /// committed of them is done once more by the next, with the same result.
+    /// A start passes the journal's keys to the metadata store in several commits, and may crash after any of them. The
+    /// next start repeats these commits with the same result.
     @Test(arguments: 0..<20)
-    func aStartMayEndBetweenTwoBatchesOfKeys(n: Int) throws {
+    func replaySurvivesCrashBetweenKeyBatches(n: Int) throws {
         var harness = try Harness(seed: baseSeed &+ UInt64(n), journal: 2 << 20)
         harness.options.replayedKeys = 1 << 10
         for _ in 0..<400 { try harness.event() }
@@ -78,7 +78,7 @@ import Testing
         try harness.compare()
     }
 
-    /// Starts after a crash, and crashes again at the commit of keys of that number: false when it came to that.
+    /// Restarts after a crash, and crashes again after `commits` commits of keys. Returns false if that crash happened.
     private func isStarted(_ harness: inout Harness, after commits: Int) throws -> Bool {
         harness.device.crash(using: &harness.chooser)
         harness.keys.crash(using: &harness.chooser)
@@ -92,10 +92,10 @@ import Testing
         return true
     }
 
-    /// What a killed process wrote and did not flush is read by the next start, and lost in a power cut during that start or
-    /// after it: nothing that follows from it may be all that is left.
+    /// The next start reads the unflushed writes of a killed process, but a power cut during or after that start can
+    /// lose them. Nothing that depends on these writes may survive without them.
     @Test(arguments: 0..<40)
-    func whatAKilledProcessWroteMayBeLostAfterItWasRead(n: Int) throws {
+    func storeSurvivesLosingUnflushedWritesAfterReplay(n: Int) throws {
         var harness = try Harness(seed: baseSeed &+ UInt64(n), journal: 1 << 20)
         for _ in 0..<10 {
             for _ in 0..<harness.chooser.number(1..<200) { try harness.event() }
@@ -111,17 +111,18 @@ import Testing
             }
             harness.device.callsUntilCrash = nil
             try harness.compare()
-            // What it found it counts as committed.
+            // The store treats what it found as committed.
             for _ in 0..<harness.chooser.number(0..<30) { try harness.event() }
             try harness.crash()
         }
     }
 
-    /// A killed process has written a record whole, and the power goes at each call of the next start in turn, which
-    /// takes the record and leaves what was written after it: no superblock may vouch for the record by then.
-    @Test func aStartVouchesForNothingThatMayStillBeLost() throws {
-        /// Has a kill keep all. Of what was not flushed, has a crash lose the first `lost` sectors and keep the others.
-        struct Fate: RandomNumberGenerator {
+    /// A killed process has written a complete record, but not flushed it. The power fails at each call of the next
+    /// start in turn, which loses the record but keeps later writes. No superblock may have a commit point that covers
+    /// it.
+    @Test func commitPointNeverCoversUnflushedRecord() throws {
+        /// Makes a kill keep all writes. Makes a crash lose the first `lost` unflushed sectors and keep the others.
+        struct ScriptedGenerator: RandomNumberGenerator {
             let lost: Int
             private var count = 0
 
@@ -129,7 +130,7 @@ import Testing
 
             mutating func next() -> UInt64 {
                 count += 1
-                // The first number says that some sectors stay and others go.
+                // The first number selects a crash that keeps only some sectors.
                 return count <= lost + 1 ? .max : 0
             }
         }
@@ -139,8 +140,8 @@ import Testing
             let before = harness.device.bytes(at: StoreLimits.journalStart, count: 4096)
             try harness.submit(Transaction([.touch(harness.workload.objects[0])]))
             harness.store.endOfTurn()
-            var fate = Fate()
-            harness.device.kill(using: &fate)
+            var generator = ScriptedGenerator()
+            harness.device.kill(using: &generator)
             #expect(harness.device.bytes(at: StoreLimits.journalStart, count: 4096) != before)
             harness.device.callsUntilCrash = calls
             do {
@@ -149,8 +150,8 @@ import Testing
             } catch {
                 guard error.description.contains("simulated crash") else { throw error }
             }
-            fate = Fate(lost: 4096 / SimulatedDevice.sector)
-            harness.device.crash(using: &fate)
+            generator = ScriptedGenerator(lost: 4096 / SimulatedDevice.sector)
+            harness.device.crash(using: &generator)
             harness.keys.crash(using: &harness.chooser)
             harness.store = try SimulatedStore.open(harness.device, harness.keys, options: harness.options)
             try harness.compare()
@@ -159,8 +160,8 @@ import Testing
         #expect(calls > 5)
     }
 
-    /// A disk so small that every unit is used again as soon as it may be: never before a restart can do without it.
-    @Test func unitsUsedAgainAtOnceSurviveCrashes() {
+    /// The disk is so small that each unit is reused as early as possible. That must never be while a restart needs it.
+    @Test func quicklyReusedUnitsSurviveCrashes() {
         let failures = Mutex<[String]>([])
         DispatchQueue.concurrentPerform(iterations: min(seeds, 80)) { n in
             let seed = baseSeed &+ UInt64(n)
@@ -182,7 +183,7 @@ import Testing
         #expect(all.isEmpty, "\(all.count) seeds fail")
     }
 
-    /// A journal that goes around every few dozen writes, in which all blocks stay as long as they may.
+    /// The journal wraps every few dozen writes, and blocks stay in it as long as possible.
     @Test(arguments: [64 << 10, 1 << 20, 4 << 20] as [UInt64])
     func blocksInTheJournalSurviveManyLaps(kept: UInt64) {
         let outcome = Mutex<(failures: [String], homeWrites: UInt64)>(([], 0))
@@ -207,7 +208,7 @@ import Testing
         #expect(homeWrites > count)
     }
 
-    /// What a reopened store finds in use is what the running one counted: no unit is lost, none is given back too early.
+    /// A reopened store has the same usage as the running one: no unit is leaked, and none is freed too early.
     @Test(arguments: 0..<20)
     func spaceIsCountedExactly(n: Int) throws {
         var harness = try Harness(seed: baseSeed &+ UInt64(n), capacity: n % 2 == 0 ? 32 << 20 : 5 << 20)
@@ -223,9 +224,9 @@ import Testing
         }
     }
 
-    /// The negative controls: on parts that lie about flushes the same test must fail, or it could not find a missing one.
+    /// Negative controls: the test must fail if a component ignores flushes, or it could not detect a missing flush.
     @Test(arguments: ["device", "journal and data", "keys"])
-    func noticesMissingFlushes(part: String) {
+    func ignoredFlushesAreDetected(part: String) {
         var noticed = 0
         for n in 0..<10 {
             do {

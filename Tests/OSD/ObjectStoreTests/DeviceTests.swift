@@ -5,7 +5,7 @@ import Protocol
 import Testing
 import Wire
 
-/// The block file through io_uring and through threads: the same contract.
+/// The block file has the same contract with io_uring as with threads.
 @Suite struct DeviceTests {
     private func withFile(_ withoutRing: Bool, _ body: (FileDevice, String) throws -> Void) throws {
         let path = NSTemporaryDirectory() + "/nacre-device-" + UUID().uuidString
@@ -15,7 +15,7 @@ import Wire
         try body(device, path)
     }
 
-    /// Submits and takes completions until there are `count`.
+    /// Submits, and collects completions until there are `count`.
     private func completions(_ device: FileDevice, _ count: Int) throws -> [IOTag: Int64] {
         try device.submit()
         var found: [IOCompletion] = []
@@ -28,7 +28,7 @@ import Wire
                 _ = Glibc.read(device.eventDescriptor, &value, 8)
             }
             device.poll(&found)
-            // The next part of a growth.
+            // Submits the next part of a growth.
             try device.submit()
         }
         #expect(found.count == count)
@@ -41,8 +41,8 @@ import Wire
         return buffer
     }
 
-    /// More at once than are in flight at a time, before anything was submitted: another thread may do that later.
-    @Test(arguments: [false, true]) func writesManyNow(withoutRing: Bool) throws {
+    /// More writes than may be in flight at once. They precede the first `submit`, which another thread may call later.
+    @Test(arguments: [false, true]) func blockingBatchWritesAllBuffers(withoutRing: Bool) throws {
         try withFile(withoutRing) { device, path in
             try device.growNow(to: 4 << 20)
             let buffers = (0..<300).map { filled(2, UInt8($0 % 255 + 1)) }
@@ -62,7 +62,7 @@ import Wire
                 try device.readNow(into: back.bytes, at: UInt64((299 - n) * 12288))
                 #expect(back.bytes.allSatisfy { $0 == UInt8(n % 255 + 1) }, "write \(n)")
             }
-            // Beyond what a file may be.
+            // The second offset exceeds the maximum file size.
             let one = UnsafeRawBufferPointer(back.bytes)
             #expect(throws: DeviceError.self) {
                 try device.writeNow([PlacedWrite(offset: 0, parts: [one]), PlacedWrite(offset: 1 << 62, parts: [one])])
@@ -71,9 +71,9 @@ import Wire
         }
     }
 
-    /// What a start brings home goes by the open file, which has the lock that the next start waits for, and not by the path:
-    /// a killed process may leave these writes on their way, too.
-    @Test(arguments: [false, true]) func writesManyNowToTheFileItHasOpen(withoutRing: Bool) throws {
+    /// Writeback during a start must use the open file, not the path, because that file holds the lock that the next
+    /// start waits for. A killed process may leave these writes in flight too.
+    @Test(arguments: [false, true]) func blockingBatchUsesOpenFile(withoutRing: Bool) throws {
         try withFile(withoutRing) { device, path in
             try device.growNow(to: 1 << 20)
             #expect(unlink(path) == 0)
@@ -85,12 +85,12 @@ import Wire
         }
     }
 
-    @Test(arguments: [false, true]) func readsWhatItWrote(withoutRing: Bool) throws {
+    @Test(arguments: [false, true]) func writtenDataIsReadBack(withoutRing: Bool) throws {
         try withFile(withoutRing) { device, path in
             device.grow(to: 3 << 20, tag: 1)
             #expect(try completions(device, 1) == [1: 0])
             #expect(device.size == 3 << 20)
-            // More at a time than there are threads; some in several parts.
+            // More writes than there are threads, some of them in several parts.
             let buffers = (0..<100).map { filled(2, UInt8($0 + 1)) }
             for (n, buffer) in buffers.enumerated() {
                 let all = UnsafeRawBufferPointer(buffer.bytes)
@@ -117,15 +117,15 @@ import Wire
         }
     }
 
-    /// A transfer that moves less than asked, or nothing, is an error of its own operation and of no other.
-    @Test(arguments: [false, true]) func failsAlone(withoutRing: Bool) throws {
+    /// A short or failed transfer fails only its own operation.
+    @Test(arguments: [false, true]) func failedReadDoesNotAffectOthers(withoutRing: Bool) throws {
         try withFile(withoutRing) { device, _ in
             let buffer = filled(4, 7)
             device.write([UnsafeRawBufferPointer(buffer.bytes)], at: 0, durable: true, tag: 1)
             #expect(try completions(device, 1) == [1: 16384])
             let back = filled(4, 0)
             device.read(into: back.bytes, at: 8192, tag: 2)
-            // Not a whole block: direct I/O refuses it.
+            // Direct I/O rejects an unaligned offset.
             let wrong = filled(1, 0)
             device.read(into: wrong.bytes, at: 100, tag: 3)
             let other = filled(1, 0)
@@ -138,11 +138,12 @@ import Wire
         }
     }
 
-    /// What a ring has begun may end after it is gone: never freed.
+    /// Never freed, because an operation may complete after its ring is destroyed.
     nonisolated(unsafe) private static let lasting = (0..<200).map { _ in BlockBuffer(count: StoreLimits.blockSize) }
 
-    /// What was begun ends before the device is gone, but for what the kernel has already; what was not is given up.
-    @Test(arguments: [false, true]) func goesWithWorkUnderWay(withoutRing: Bool) throws {
+    /// Operations that have begun end before the device is closed, except those that the kernel already has. Operations
+    /// that have not begun are dropped.
+    @Test(arguments: [false, true]) func deviceClosesWithOperationsInFlight(withoutRing: Bool) throws {
         let buffer = filled(64, 9), back = Self.lasting
         for _ in 0..<20 {
             try withFile(withoutRing) { device, _ in
@@ -157,8 +158,8 @@ import Wire
         withExtendedLifetime(buffer) {}
     }
 
-    /// A growth that is waited for while it is under way.
-    @Test(arguments: [false, true]) func waitsForAGrowth(withoutRing: Bool) throws {
+    /// Calls `growNow` while an asynchronous growth is in progress.
+    @Test(arguments: [false, true]) func growNowWaitsForPendingGrowth(withoutRing: Bool) throws {
         try withFile(withoutRing) { device, _ in
             device.grow(to: 8 << 20, tag: 9)
             try device.growNow(to: 8 << 20)

@@ -90,7 +90,7 @@ import Wire
         return try result?.get() ?? .empty
     }
 
-    @Test(arguments: [false, true]) func keepsDataOverReopening(withoutRing: Bool) throws {
+    @Test(arguments: [false, true]) func dataSurvivesReopening(withoutRing: Bool) throws {
         var options = options
         options.withoutRing = withoutRing
         try withDirectory { path in
@@ -117,7 +117,7 @@ import Wire
         }
     }
 
-    /// Writes objects behind all others and removes them, until the file has holes there.
+    /// Writes objects after all others and removes them, so that the file gets holes there.
     private func makeHoles(_ store: DiskStore) throws {
         let ids = (0..<32).map { n in ObjectID(pool: PoolID(2), hash: UInt32(n), name: ObjectName("h\(n)")) }
         let data = Bytes(repeating: 8, count: 1 << 20)
@@ -129,7 +129,7 @@ import Wire
         }
         for id in ids { try run(.write(id, offset: 0, data: data)) }
         for id in ids.dropFirst() { try run(.remove(id)) }
-        // The first checkpoint frees, the next finds what is free, and a mark lets it go.
+        // The first checkpoint frees the units, the next chooses holes, and the commit point then allows punching them.
         for n in 0..<4 {
             store.requestCheckpoint()
             try run(.setAttribute(ids[0], name: "round", value: Bytes("\(n)")))
@@ -142,8 +142,8 @@ import Wire
         #expect(store.counters.holes > 0)
     }
 
-    /// A block file that has lost its end says at the start which blocks went with it; everything else is there.
-    @Test func namesWhatATruncatedFileLost() throws {
+    /// If the block file was truncated, the start reports the lost blocks. All other data is intact.
+    @Test func truncatedFileReportsLostBlocks() throws {
         try withDirectory { path in
             try StoreDirectory(path).format(identity, options: options)
             let ids = (0..<8).map { n in ObjectID(pool: PoolID(1), hash: UInt32(n), name: ObjectName("o\(n)")) }
@@ -167,7 +167,7 @@ import Wire
             let start = Int(options.dataStart)
             #expect(truncate(path + "/block", start + (2 << 20) + 8192) == 0)
             let directory = try StoreDirectory(path)
-            // The first start makes the file as long as it was, and ends before anybody has noted what it names.
+            // The first start restores the file's length, and ends before the owner has recorded the damaged blocks.
             let named = try directory.openStore(options: options).unvouched
             let store = try directory.openStore(options: options)
             #expect(store.unvouched == named)
@@ -186,9 +186,9 @@ import Wire
         }
     }
 
-    /// A killed process may leave writes on their way, which the next start has to wait for. What tells is a lock on the very file
-    /// that they go to: that of the directory ends with the process.
-    @Test func theBlockFileIsLockedItself() throws {
+    /// A killed process may leave writes in flight, and the next start must wait for them. Only a lock on the block
+    /// file itself shows this, because the directory's lock ends with the process.
+    @Test func openStoreLocksBlockFile() throws {
         try withDirectory { path in
             try StoreDirectory(path).format(identity, options: options)
             let directory = try StoreDirectory(path)
@@ -202,8 +202,8 @@ import Wire
         }
     }
 
-    /// The disk may need long for what a killed process gave it: a start that stands still says why.
-    @Test func aStartSaysThatItWaits() throws {
+    /// The disk may take long to finish the writes of a killed process, so a blocked start reports why it waits.
+    @Test func startReportsWaitingForLock() throws {
         try withDirectory { path in
             try StoreDirectory(path).format(identity, options: options)
             let other = open(path + "/block", O_RDONLY)
@@ -221,8 +221,8 @@ import Wire
         }
     }
 
-    /// An OSD is registered under the id before its store is made: a kill in between must not make it another one.
-    @Test func theIDIsTheSameUntilThereIsAStore() throws {
+    /// An OSD is registered under its id before its store is created. A kill in between must not change the id.
+    @Test func reservedIDIsStableUntilFormatEnds() throws {
         try withDirectory { path in
             let id = try StoreDirectory(path).reservedID()
             // The second start is killed while it formats.
@@ -232,14 +232,15 @@ import Wire
             #expect(try directory.reservedID() == id)
             try directory.format(StoreIdentity(cluster: id, osd: OSDID(3), store: id), options: options)
             #expect(try directory.identity().store == id)
-            // Without its store it is a new disk.
+            // Once the store is removed, the directory counts as a new disk.
             for name in ["block", "meta"] { try FileManager.default.removeItem(atPath: path + "/" + name) }
             #expect(try directory.reservedID() != id)
         }
     }
 
-    /// What a killed format has left is no store, also when the next one cannot even make its file: a later one can.
-    @Test func aFormatThatFailsLeavesTheNextOneItsPlace() throws {
+    /// The remains of an interrupted format are not a store, even if the next format fails to create its file. A later
+    /// format still succeeds.
+    @Test func failedFormatCanBeRetried() throws {
         try withDirectory { path in
             _ = FileManager.default.createFile(atPath: path + "/formatting", contents: Data())
             for name in ["block", "meta"] {
@@ -255,8 +256,8 @@ import Wire
         }
     }
 
-    /// The start that makes the store is killed before it has forgotten the id: the next one does.
-    @Test func theIDIsForgottenWhenTheStoreIsOpened() throws {
+    /// The start that creates the store is killed before it clears the reserved id, so the next start clears it.
+    @Test func openingStoreClearsReservedID() throws {
         try withDirectory { path in
             let directory = try StoreDirectory(path)
             try directory.format(identity, options: options)
@@ -267,7 +268,7 @@ import Wire
         }
     }
 
-    @Test func refusesWhatIsNotItsOwn() throws {
+    @Test func lockedOrForeignDirectoryIsRejected() throws {
         try withDirectory { path in
             let directory = try StoreDirectory(path)
             #expect { try StoreDirectory(path) } throws: { ($0 as? StoreError)?.code == .inUse }

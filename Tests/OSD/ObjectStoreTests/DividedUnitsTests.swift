@@ -14,31 +14,31 @@ import Testing
         for number in 1...6000 {
             if random.number(0..<5) < (number < 3000 ? 3 : 2) {
                 let count = random.number(1..<16)
-                let isThereRoom = owners.values.contains { blocks in
+                let hasSpace = owners.values.contains { blocks in
                     (0...16 - count).contains { start in blocks[start..<start + count].allSatisfy { $0 == 0 } }
                 }
-                var place = divided.allocate(count)
-                #expect((place != nil) == isThereRoom)
-                if place == nil {
+                var extent = divided.allocate(count)
+                #expect((extent != nil) == hasSpace)
+                if extent == nil {
                     divided.divide(next)
                     owners[next] = Array(repeating: 0, count: 16)
                     next += 3
-                    place = divided.allocate(count)
+                    extent = divided.allocate(count)
                 }
-                guard let place else { return #expect(Bool(false), "a fresh unit has no room for \(count)") }
-                for block in Int(place.first)..<Int(place.first + place.count) {
-                    #expect(owners[place.unit]?[block] == 0)
-                    owners[place.unit]?[block] = number
+                guard let extent else { return #expect(Bool(false), "a fresh unit has no room for \(count)") }
+                for block in Int(extent.first)..<Int(extent.first + extent.count) {
+                    #expect(owners[extent.unit]?[block] == 0)
+                    owners[extent.unit]?[block] = number
                 }
-                parts[number] = place
-            } else if let owner = parts.keys.sorted().randomElement(using: &random), let place = parts[owner] {
-                #expect(divided.isUsed(place))
-                let isLast = divided.release(place)
+                parts[number] = extent
+            } else if let owner = parts.keys.sorted().randomElement(using: &random), let extent = parts[owner] {
+                #expect(divided.isUsed(extent))
+                let isLast = divided.release(extent)
                 parts[owner] = nil
-                let left = owners[place.unit]?.map { $0 == owner ? 0 : $0 } ?? []
+                let left = owners[extent.unit]?.map { $0 == owner ? 0 : $0 } ?? []
                 #expect(isLast == left.allSatisfy { $0 == 0 })
-                owners[place.unit] = isLast ? nil : left
-                #expect(!divided.isUsed(place) && divided.isDivided(place.unit) == !isLast)
+                owners[extent.unit] = isLast ? nil : left
+                #expect(!divided.isUsed(extent) && divided.isDivided(extent.unit) == !isLast)
             }
         }
         #expect(divided.count == owners.count)
@@ -47,7 +47,7 @@ import Testing
         }
     }
 
-    @Test func knowsExactlyWhatIsAPart() throws {
+    @Test func onlyExactPartsCountAsUsed() throws {
         var divided = DividedUnits()
         divided.divide(1)
         let parts = [(0, 2), (2, 1), (3, 4)].map { UnitExtent(unit: 1, first: $0.0, count: $0.1) }
@@ -57,9 +57,9 @@ import Testing
         }
         for first in 0..<16 {
             for count in 1...min(15, 16 - first) {
-                let place = UnitExtent(unit: 1, first: first, count: count)
-                #expect(divided.isUsed(place) == parts.contains(place), "\(first)+\(count)")
-                #expect(try UnitExtent(unit: 1, part: place.part) == place)
+                let extent = UnitExtent(unit: 1, first: first, count: count)
+                #expect(divided.isUsed(extent) == parts.contains(extent), "\(first)+\(count)")
+                #expect(try UnitExtent(unit: 1, part: extent.part) == extent)
             }
         }
         #expect(divided.references(parts[0]) == 1)

@@ -8,9 +8,9 @@ import StoreCheck
 import Testing
 import Wire
 
-/// Disks that fail, rot and fill up.
+/// Disks that fail, corrupt data, or fill up.
 @Suite(.whenOptimised) struct FaultTests {
-    /// What a search of the device finds: where a record's or an object's bytes are.
+    /// Searches the device for the bytes of a record or an object, and returns their offsets.
     private func offsets(of pattern: Bytes, in device: SimulatedDevice, from start: UInt64, step: Int) -> [UInt64] {
         let all = device.bytes(at: start, count: Int(device.size - start)), pattern = pattern.array
         return stride(from: 0, to: all.count - pattern.count, by: step)
@@ -20,7 +20,8 @@ import Wire
 
     private let journalStart: UInt64 = 64 << 10
 
-    /// A harness whose small writes are at home after a checkpoint, or where they are in the journal, and where to look for them.
+    /// A harness whose checkpoints either write small writes back or leave them in the journal, and the offset from
+    /// which to search for them.
     private func harness(_ n: Int) throws -> (harness: Harness, dataFrom: UInt64) {
         let staysInJournal = n % 4 >= 2
         var harness = try Harness(seed: baseSeed &+ UInt64(n), kept: staysInJournal ? 1 << 20 : 0)
@@ -29,9 +30,9 @@ import Wire
         return (harness, staysInJournal ? journalStart : harness.options.dataStart)
     }
 
-    /// A flipped bit in data: the read names the block, nothing else suffers, and only a whole new block heals it.
+    /// The read error names the block, other data is unaffected, and only overwriting the whole block repairs it.
     @Test(arguments: 0..<8)
-    func aFlippedBitInDataIsCorruptNotData(n: Int) throws {
+    func flippedBitInDataFailsRead(n: Int) throws {
         let (prepared, dataFrom) = try harness(n)
         var harness = prepared
         let id = harness.workload.objects[0], other = harness.workload.objects[1]
@@ -41,12 +42,12 @@ import Wire
         harness.store.requestCheckpoint()
         try harness.settle()
         let block = harness.chooser.number(0..<data.count / 4096)
-        let places = offsets(
+        let locations = offsets(
             of: data[block * 4096..<block * 4096 + 4096], in: harness.device,
             from: dataFrom, step: 4096)
-        try #require(places.count == 2)
+        try #require(locations.count == 2)
         harness.device.flipBit(
-            at: places[0] + UInt64(harness.chooser.number(0..<4096)), bit: harness.chooser.number(0..<8))
+            at: locations[0] + UInt64(harness.chooser.number(0..<4096)), bit: harness.chooser.number(0..<8))
         var bad: [ObjectID] = []
         for object in [id, other] {
             do {
@@ -58,7 +59,7 @@ import Wire
         }
         #expect(bad.count == 1 && harness.store.counters.corruptBlocks == 1)
         guard let damaged = bad.first else { return }
-        // Merging a part into it must not make the unknown rest look sound.
+        // A partial write must not make the damaged rest of the block look valid.
         try harness.submit(Transaction([.write(damaged, offset: UInt64(block * 4096 + 7), data: Bytes("part"))]))
         try harness.settle()
         #expect(throws: StoreError.self) { try harness.read(damaged, offset: UInt64(block * 4096), length: 10) }
@@ -68,24 +69,24 @@ import Wire
         #expect(try harness.read(damaged, offset: 0, length: data.count) == data)
     }
 
-    /// A read whose first part is on its way from the device when a later part turns out to be unreadable: it ends with
-    /// the error, after the device is done with its memory.
+    /// The first part of a read is in flight when a later part turns out to be corrupt. The read fails, but only after
+    /// the device has finished with its buffer.
     @Test(arguments: 0..<4)
-    func aReadThatIsCorruptInMemoryWaitsForTheDevice(n: Int) throws {
+    func readWithCorruptBlockInMemoryWaitsForDevice(n: Int) throws {
         let (prepared, dataFrom) = try harness(n)
         var harness = prepared
         let id = harness.workload.objects[0]
         let first = harness.workload.bytes(4096), last = harness.workload.bytes(8192)
-        // Three runs: the hole between them keeps the first read apart from the second.
+        // Three ranges: the hole in the middle separates the first device read from the second.
         try harness.submit(
             Transaction([.write(id, offset: 0, data: first), .write(id, offset: 8192, data: last)]))
         try harness.settle()
         harness.store.requestCheckpoint()
         try harness.settle()
-        let places = offsets(
+        let locations = offsets(
             of: last[4096..<8192], in: harness.device, from: dataFrom, step: 4096)
-        try #require(places.count == 1)
-        harness.device.flipBit(at: places[0] + 5, bit: 1)
+        try #require(locations.count == 1)
+        harness.device.flipBit(at: locations[0] + 5, bit: 1)
         try harness.submit(Transaction([.write(id, offset: 12300, data: Bytes("part"))]))
         if n % 2 == 0 { try harness.settle() }
         do {
@@ -98,7 +99,7 @@ import Wire
         #expect(try harness.read(id, offset: 0, length: 4096) == first)
     }
 
-    /// Work without a checkpoint in a large journal, then power off.
+    /// Writes to a large journal without a checkpoint, ready for a power cut.
     private func loggedWork(seed: UInt64) throws -> Harness {
         var harness = try Harness(seed: seed, journal: 2 << 20)
         for _ in 0..<30 {
@@ -112,10 +113,11 @@ import Wire
         return harness
     }
 
-    /// A flipped bit, or a bad sector, in a record that a later one vouches for. In its header or keys nobody knows what is
-    /// gone, and the store refuses; in the data it tells which block of which object it is, and all else is there.
+    /// A record below the commit point has a flipped bit or a bad sector. If its header or keys are damaged, the loss
+    /// is unknown, and the store refuses to open. If its data is damaged, the store reports the object and block, and
+    /// everything else is intact.
     @Test(arguments: 0..<80)
-    func damageInTheJournalIsNamedOrRefused(n: Int) throws {
+    func journalDamageIsReportedOrFailsOpen(n: Int) throws {
         var harness = try loggedWork(seed: baseSeed &+ UInt64(n))
         #expect(harness.store.counters.checkpoints == 0)
         let records = offsets(of: Bytes("NACREJRN"), in: harness.device, from: journalStart, step: 4096)
@@ -123,7 +125,7 @@ import Wire
         let record = records[harness.chooser.number(0..<records.count - 1)]
         harness.device.crash(using: &harness.chooser)
         harness.keys.crash(using: &harness.chooser)
-        // Anywhere in header, keys and tables, or in the first journalled block; the padding between them is nobody's.
+        // Damages the header, keys and tables, or the first journalled block. The padding between them is unused.
         let isData = n % 2 == 1
         let at = record + UInt64(isData ? 4096 + harness.chooser.number(0..<4096) : harness.chooser.number(0..<80))
         if n % 4 < 2 {
@@ -142,7 +144,7 @@ import Wire
         harness.device.unreadable = 0..<0
         let model = harness.states[harness.committed]
         let named = harness.store.unvouched
-        // Later records may have written the block again, in part or whole.
+        // Later records may have overwritten the block, partly or completely.
         #expect(named.count <= 1 && named.allSatisfy { $0.blocks.count == 1 })
         for (id, object) in model.objects {
             let blocks = named.first { $0.object == id }?.blocks ?? []
@@ -155,7 +157,7 @@ import Wire
                 }
             }
         }
-        // Whoever has another copy writes it, and the store is as if nothing had been.
+        // Writing the block from another copy repairs the store completely.
         for each in named {
             for block in each.blocks {
                 let data = model.objects[each.object]?.data.dropFirst(Int(block) * 4096).prefix(4096) ?? []
@@ -171,15 +173,15 @@ import Wire
         try harness.compareContents(with: model)
     }
 
-    /// The last record of all, which no later one vouches for: after a second in which nobody writes, damage to it is damage, and not
-    /// the end that a crash cut off, with which the store would go back in time and not know.
+    /// No later record covers the last one, but an idle second advances the commit point over it. Damage to it is then
+    /// detected. Otherwise it would look like a torn tail, and the store would silently lose the record.
     @Test(arguments: 0..<12)
-    func aQuietSecondVouchesForTheLastRecord(n: Int) throws {
-        enum Place: CaseIterable { case header, journal, beside }
-        let place = Place.allCases[n % 3]
+    func quietSecondAdvancesCommitPointOverLastRecord(n: Int) throws {
+        enum Target: CaseIterable { case header, journal, beside }
+        let location = Target.allCases[n % 3]
         var harness = try loggedWork(seed: baseSeed &+ UInt64(n))
         let id = harness.workload.objects[0]
-        let data = harness.workload.bytes(place == .beside ? StoreLimits.unitSize : 4096)
+        let data = harness.workload.bytes(location == .beside ? StoreLimits.unitSize : 4096)
         try harness.submit(Transaction([.write(id, offset: 0, data: data)]))
         try harness.settle()
         #expect(!harness.store.isMarked)
@@ -188,23 +190,23 @@ import Wire
         #expect(harness.store.isMarked && harness.store.counters.checkpoints == 0)
         harness.device.crash(using: &harness.chooser)
         harness.keys.crash(using: &harness.chooser)
-        let pattern = place == .header ? Bytes("NACREJRN") : data[0..<4096]
+        let pattern = location == .header ? Bytes("NACREJRN") : data[0..<4096]
         let at = try #require(offsets(of: pattern, in: harness.device, from: journalStart, step: 4096).last)
         harness.device.flipBit(at: at + UInt64(harness.chooser.number(0..<80)), bit: harness.chooser.number(0..<8))
         do {
             harness.store = try SimulatedStore.open(harness.device, harness.keys, options: harness.options)
         } catch {
-            #expect(place == .header && error.description.contains("journal is damaged at record"), "\(error)")
+            #expect(location == .header && error.description.contains("journal is damaged at record"), "\(error)")
             return
         }
-        #expect(place != .header && harness.store.unvouched.map(\.object) == (place == .journal ? [id] : []))
+        #expect(location != .header && harness.store.unvouched.map(\.object) == (location == .journal ? [id] : []))
         let error = #expect(throws: StoreError.self) { try harness.read(id, offset: 0, length: 4096) }
         #expect(error?.code == .corrupt(id, block: 0))
     }
 
-    /// A check of the store, or a start that ends early, goes through the damaged journal first: what it found lost is
-    /// named all the same, until the owner has noted it.
-    @Test func whatIsLostIsNamedUntilItIsNoted() throws {
+    /// A store check, or a start that ends early, is the first to replay the damaged journal. Later starts still report
+    /// the lost blocks, until the owner has recorded them.
+    @Test func damagedBlocksAreReportedUntilRecorded() throws {
         var harness = try loggedWork(seed: baseSeed &+ 1)
         let id = harness.workload.objects[0]
         let data = harness.workload.bytes(4096)
@@ -230,9 +232,9 @@ import Wire
         #expect(harness.store.unvouched.isEmpty)
     }
 
-    /// A sector of the torn end that cannot even be read is like one that was never written.
+    /// An unreadable sector in the torn tail is treated like one that was never written.
     @Test(arguments: 0..<8)
-    func aBadSectorInTheTornEndIsItsEnd(n: Int) throws {
+    func badSectorInTornTailEndsJournal(n: Int) throws {
         var harness = try loggedWork(seed: baseSeed &+ UInt64(n))
         let records = offsets(of: Bytes("NACREJRN"), in: harness.device, from: journalStart, step: 4096)
         // Submitted and never acknowledged.
@@ -251,8 +253,9 @@ import Wire
         try harness.compareContents(with: harness.states[harness.committed])
     }
 
-    /// A block of data that looks like a record of a later opening, made with all that a client can know, is data.
-    @Test func dataThatLooksLikeARecordIsData() throws {
+    /// A client writes a block that imitates a record of a later incarnation, using all that a client can know. Replay
+    /// must treat it as data.
+    @Test func forgedRecordInDataIsNotReplayed() throws {
         var harness = try Harness(seed: baseSeed, journal: 1 << 20)
         let id = harness.workload.objects[0]
         // The first record of an empty journal: a block of header and keys, then the data.
@@ -276,9 +279,10 @@ import Wire
         try harness.compare()
     }
 
-    /// A flipped bit in either superblock: everything is there, or the store refuses. It never goes back in time.
+    /// With a flipped bit in either superblock, the store is complete or refuses to open. It never reverts to an older
+    /// state.
     @Test(arguments: 0..<20)
-    func aFlippedBitInASuperblockLosesNothing(n: Int) throws {
+    func flippedBitInSuperblockLosesNothing(n: Int) throws {
         var harness = try Harness(seed: baseSeed &+ UInt64(n))
         for _ in 0..<3 {
             for _ in 0..<200 { try harness.event() }
@@ -299,9 +303,9 @@ import Wire
         }
     }
 
-    /// A bad sector in either superblock: the other copy does, or the journal shows that it is too old.
+    /// With a bad sector in either superblock, the other copy is used, unless the journal shows that it is too old.
     @Test(arguments: 0..<8)
-    func anUnreadableSuperblockLosesNothing(n: Int) throws {
+    func unreadableSuperblockLosesNothing(n: Int) throws {
         var harness = try Harness(seed: baseSeed &+ UInt64(n))
         for _ in 0..<300 { try harness.event() }
         try harness.settle()
@@ -320,9 +324,9 @@ import Wire
         }
     }
 
-    /// Keys of another store, or a copy from before the last checkpoint, are not taken for those of this one.
+    /// The keys of another store are rejected, and so is a copy from before the last checkpoint.
     @Test(arguments: 0..<3)
-    func metadataOfAnotherTimeOrStoreIsRefused(n: Int) throws {
+    func staleOrForeignMetadataIsRejected(n: Int) throws {
         var harness = try Harness(seed: baseSeed &+ UInt64(n))
         let copy = SimulatedKeys()
         for round in 0..<2 {
@@ -357,20 +361,21 @@ import Wire
         try harness.compare()
     }
 
-    /// A write or flush fails: told once, nothing is acknowledged afterwards, and a restart has all that was.
+    /// A failed write or flush is reported once, and nothing is acknowledged afterwards. A restart finds everything
+    /// that was acknowledged before.
     @Test(arguments: 0..<40)
-    func aFailedWriteStopsTheStoreOnce(n: Int) throws {
+    func failedWriteStopsStoreAndIsReportedOnce(n: Int) throws {
         var harness = try Harness(seed: baseSeed &+ UInt64(n))
         harness.device.writesUntilFailure = harness.chooser.number(0..<300)
         var reason: StoreError?
         for _ in 0..<20000 where reason == nil {
-            // What prepares the journal may fail and stops nothing: then the next write does.
+            // A failed write that prepares the journal does not stop the store, so the next write has to fail too.
             if harness.device.writesUntilFailure == nil { harness.device.writesUntilFailure = 0 }
             do { try harness.event() } catch let error as StoreError { reason = error }
         }
         #expect(reason?.code == .failed && harness.store.stopReason == reason)
-        // The disk works again, which changes nothing: what it lost meanwhile nobody knows.
-        var told = 0
+        // The disk works again, but the store stays stopped: it cannot know what the disk has lost.
+        var unexpected = 0
         for round in 0..<50 {
             harness.store.submit(Transaction([.touch(harness.workload.objects[0])]), token: 5000 + UInt64(round))
             harness.store.read(harness.workload.objects[0], offset: 0, length: 10, token: 1)
@@ -380,20 +385,20 @@ import Wire
             harness.store.poll()
             harness.store.drainCompletions { completion in
                 if case .read(1, .failure) = completion { return }
-                told += 1
+                unexpected += 1
             }
         }
-        #expect(told == 0)
+        #expect(unexpected == 0)
         try harness.crash()
         for _ in 0..<100 { try harness.event() }
         try harness.settle()
         try harness.compareRunning()
     }
 
-    /// The metadata store fails in a flush or a read: the store stops, or says that it cannot tell, and a restart has
+    /// A flush or a read of the metadata store fails. The store stops or returns an error, and a restart finds
     /// everything that was acknowledged.
     @Test(arguments: 0..<40)
-    func aFailingMetadataStoreLosesNothing(n: Int) throws {
+    func failingMetadataStoreLosesNothing(n: Int) throws {
         var harness = try Harness(seed: baseSeed &+ UInt64(n))
         harness.options.cachedObjects = 2
         harness.store = try SimulatedStore.open(harness.device, harness.keys, options: harness.options)
@@ -407,7 +412,7 @@ import Wire
         for round in 0..<20000 where reason == nil {
             if round % 500 == 0 { harness.store.requestCheckpoint() }
             do { try harness.event() } catch let error as StoreError { reason = error } catch let error as Failure {
-                // A read in flight beside writes is told so.
+                // A concurrent read gets the error.
                 guard error.description.contains("simulated failure") else { throw error }
                 reason = StoreError(.failed, error.description)
             }
@@ -419,9 +424,9 @@ import Wire
         try harness.compareRunning()
     }
 
-    /// A sector of data that cannot be read: the read names the block, and the others are there.
+    /// An unreadable data sector fails the read of its block with an error that names it. Other blocks are intact.
     @Test(arguments: 0..<8)
-    func aBadSectorInDataIsCorruptNotData(n: Int) throws {
+    func badSectorInDataFailsRead(n: Int) throws {
         let (prepared, dataFrom) = try harness(n)
         var harness = prepared
         let id = harness.workload.objects[0]
@@ -431,12 +436,12 @@ import Wire
         harness.store.requestCheckpoint()
         try harness.settle()
         let block = harness.chooser.number(0..<data.count / 4096)
-        let place = try #require(
+        let location = try #require(
             offsets(
                 of: data[block * 4096..<block * 4096 + 4096], in: harness.device,
                 from: dataFrom, step: 4096
             ).first)
-        harness.device.unreadable = place + 512..<place + 1024
+        harness.device.unreadable = location + 512..<location + 1024
         for each in 0..<data.count / 4096 {
             let range = each * 4096..<each * 4096 + 4096
             if each == block {
@@ -447,7 +452,7 @@ import Wire
                 #expect(try harness.read(id, offset: UInt64(range.lowerBound), length: 4096) == data[range])
             }
         }
-        // A part of it merged, or the unit copied for a clone: what is not written stays unknown.
+        // The block stays damaged after a partial write, and after its unit is copied for a clone.
         try harness.submit(
             Transaction([
                 .clone(id, to: harness.workload.objects[1]),
@@ -464,15 +469,16 @@ import Wire
         #expect(try harness.read(id, offset: UInt64(block * 4096 + 4), length: 4092).count == 4092)
     }
 
-    /// A transaction without room is refused whole: nothing of it is logged or seen again, and a restart goes on.
+    /// A transaction that finds no space is rejected completely: none of it is logged or visible, and a restart
+    /// succeeds.
     @Test(arguments: 0..<8)
-    func aTransactionWithoutRoomIsRefusedBeforeItIsLogged(n: Int) throws {
+    func transactionWithoutSpaceIsRejectedBeforeLogging(n: Int) throws {
         var harness = try Harness(seed: baseSeed &+ UInt64(n), capacity: 12 << 20, objects: 9)
         _ = try fill(&harness, as: .essential)
         try harness.settle()
         let records = harness.store.counters.records
         let ids = harness.workload.objects
-        // What a replica is told to write; nobody has asked it.
+        // Like a write on a replica, which is submitted without `canAccept`.
         let large = harness.workload.bytes(8 << 20)
         harness.store.submit(
             Transaction([
@@ -488,9 +494,9 @@ import Wire
         try harness.crash()
     }
 
-    /// What no record can hold is refused whole, however it comes by its size, and a restart goes on.
+    /// A transaction that is too large for a record, for whatever reason, is rejected completely. A restart succeeds.
     @Test(arguments: 0..<4)
-    func aTransactionThatNoRecordHoldsIsRefusedBeforeItIsLogged(n: Int) throws {
+    func oversizedTransactionIsRejectedBeforeLogging(n: Int) throws {
         var harness = try Harness(seed: baseSeed &+ UInt64(n), journal: 1 << 20)
         let ids = harness.workload.objects
         let limit = StoreLimits.largestTransaction(journal: 1 << 20)
@@ -498,7 +504,7 @@ import Wire
             let value = Bytes(repeating: 1, count: 1000)
             return (0..<bytes / 1000).map { KeyValue(Bytes(name + String($0)), value) }
         }
-        // Each fits; all together they do not.
+        // Each part fits in a record, but all of them together do not.
         for part in 0..<3 {
             try harness.submit(Transaction([.setOmap(ids[0], entries: entries(limit / 2, "\(part)."))]))
             try harness.settle()
@@ -521,14 +527,14 @@ import Wire
         harness.store.endOfTurn()
         #expect(harness.store.counters.records == records)
         try harness.crash()
-        // Random work would clone it.
+        // The random workload would clone this object.
         try harness.submit(Transaction([.remove(ids[0])]))
         for _ in 0..<50 { try harness.event() }
         try harness.settle()
         try harness.compareRunning()
     }
 
-    /// A group that is split lets go of a range of keys for each snapshot, all in one transaction.
+    /// A PG that is split removes one range of keys for each snapshot, all in one transaction.
     @Test func manySmallRangesOfKeysAreRemovedWithinOneRecord() throws {
         var harness = try Harness(seed: baseSeed, journal: 1 << 20)
         let group = harness.workload.groups[0]
@@ -546,7 +552,7 @@ import Wire
         try harness.crash()
     }
 
-    /// Fills as `space` until refused, with writes of all sizes; what was accepted is committed.
+    /// Submits and commits writes of random sizes in class `space` until they are rejected.
     private func fill(_ harness: inout Harness, as space: SpaceClass) throws -> Int {
         var refused = 0, accepted = 0
         while refused < 20 {
@@ -565,12 +571,12 @@ import Wire
         return accepted
     }
 
-    /// A full store refuses in time, opens again, and takes writes again after something was deleted.
+    /// A full store rejects writes in time, can be reopened, and accepts writes again after a deletion.
     @Test(arguments: 0..<8)
-    func aFullStoreRefusesAndRecovers(n: Int) throws {
+    func fullStoreRejectsWritesAndRecovers(n: Int) throws {
         var harness = try Harness(seed: baseSeed &+ UInt64(n), capacity: 12 << 20, objects: 9)
         if n % 2 == 1 {
-            // The space that was promised is taken by others.
+            // Other users take the space that the file system had reported as free.
             try harness.submit(
                 Transaction([.write(harness.workload.objects[0], offset: 0, data: harness.workload.bytes(9000))]))
             try harness.settle()
@@ -585,7 +591,7 @@ import Wire
             #expect(harness.store.canAccept(0, writes: 0, as: .recovery), "an object without data needs no space")
             if round == 1 { try harness.crash() } else { try harness.compareRunning() }
             for id in harness.workload.objects.dropFirst(1 - n % 2) { try harness.submit(Transaction([.remove(id)])) }
-            // Nothing else is written: the freed space must come back by itself.
+            // The freed space must become available without any further write.
             try harness.settle()
             #expect(harness.store.canAccept(100_000), "round \(round): \(harness.store.usage)")
         }

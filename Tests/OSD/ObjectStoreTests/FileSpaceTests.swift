@@ -2,8 +2,8 @@ import ObjectStore
 import Testing
 
 @Suite struct FileSpaceTests {
-    /// Kernels that lose durable writes of io_uring to btrfs, and those of the same series that do not any more, as distributions
-    /// name them.
+    /// Kernels that lose durable io_uring writes to btrfs, and fixed kernels of the same series, as distributions name
+    /// them.
     @Test(arguments: [
         ("5.15.77", "", true), ("5.15.78", "", false), ("5.14.21-150500.55.7-default", "", false),
         ("5.10.0-20-amd64", "#1 SMP Debian 5.10.158-2 (2022-12-13)", false), ("5.19.17-2-pve", "", true),
@@ -13,10 +13,10 @@ import Testing
         ("5.15.0-91-generic", "Ubuntu 5.15.0-91.101-generic 5.15.131", false), ("6.1.0-18-amd64", "", false),
         ("6.18.44", "", false),
     ])
-    func tellsKernelsThatLoseWritesToBtrfs(release: String, more: String, loses: Bool) throws {
+    func kernelsThatLoseBtrfsWritesAreDetected(release: String, more: String, loses: Bool) throws {
         let kernel = try #require(KernelVersion([release, more]))
         #expect(kernel.losesWritesToBtrfs == loses, "\(kernel)")
     }
 
-    @Test func anUnknownNameIsNoVersion() { #expect(KernelVersion(["next", "#1 SMP"]) == nil) }
+    @Test func unknownReleaseNameHasNoVersion() { #expect(KernelVersion(["next", "#1 SMP"]) == nil) }
 }

@@ -5,21 +5,21 @@ import Storage
 import Testing
 import Wire
 
-/// Disks that neither finish nor fail what they were given: whoever runs the store must hear of it.
+/// The store must report disk operations that neither complete nor fail.
 @Suite struct HangingDiskTests {
-    /// What a disk may hold back. Without the mark, or the way home of a block, the journal would be full some time, and no write
-    /// would end any more.
+    /// The writes that a disk may hold back. Without the commit point or writeback, the journal would eventually fill
+    /// up, and all writes would block.
     enum Part: String, CaseIterable { case journal, superblock, home }
 
-    /// Has the store write a block.
+    /// Submits a write of one block.
     private func write(_ harness: inout Harness) throws {
         let data = harness.workload.bytes(4096)
         try harness.submit(Transaction([.write(harness.workload.objects[0], offset: 0, data: data)]))
     }
 
-    /// Lets seconds pass, in each of which the disk does all that it still does. Returns after how many the store says that the disk
-    /// hangs, and in what.
-    private func secondsUntilSaid(_ harness: inout Harness) -> (Int, String)? {
+    /// Lets seconds pass, and completes all operations that are not held back. Returns the number of seconds until the
+    /// store reports a hang, and the hanging operation.
+    private func secondsUntilReported(_ harness: inout Harness) -> (Int, String)? {
         for second in 0..<100 {
             harness.store.endOfTurn()
             while harness.device.step(using: &harness.chooser) || harness.keys.step() { harness.store.poll() }
@@ -29,7 +29,7 @@ import Wire
     }
 
     @Test(arguments: Part.allCases)
-    func aWriteThatDoesNotEndIsSaid(part: Part) throws {
+    func hangingWriteIsReported(part: Part) throws {
         var harness = try Harness(seed: baseSeed, kept: 0)
         let dataStart = harness.options.dataStart
         harness.device.heldBack =
@@ -40,15 +40,15 @@ import Wire
             }
         try write(&harness)
         harness.store.requestCheckpoint()
-        let (seconds, operation) = try #require(secondsUntilSaid(&harness))
+        let (seconds, operation) = try #require(secondsUntilReported(&harness))
         #expect(seconds == StoreLimits.longestOperation && operation.contains("a \(part) operation"))
-        // It goes on by itself.
+        // The store recovers by itself.
         harness.device.heldBack = 0..<0
         try harness.settle()
         #expect(harness.store.hangingOperation() == nil)
     }
 
-    @Test func aReadThatDoesNotEndIsSaid() throws {
+    @Test func hangingReadIsReported() throws {
         var harness = try Harness(seed: baseSeed)
         harness.options.blocksInMemory = 0
         harness.store = try SimulatedStore.open(harness.device, harness.keys, options: harness.options)
@@ -60,7 +60,7 @@ import Wire
         #expect(harness.store.hangingOperation()?.contains("a read operation") == true)
     }
 
-    /// A store with 16 blocks of an object, of which the disk cannot read the sixth.
+    /// A store with an object of 16 blocks, whose sixth block is unreadable.
     private func harnessWithBadSector() throws -> (Harness, Bytes) {
         var harness = try Harness(seed: baseSeed, kept: 0)
         let data = harness.workload.bytes(StoreLimits.unitSize)
@@ -74,12 +74,12 @@ import Wire
 
     private struct Outcome: Equatable {
         var data: Bytes?
-        /// Reads that the disk was given, and how often it began to hang.
+        /// The number of device reads, and how often the disk began to hang.
         var reads = 0
         var hangs = 0
     }
 
-    /// Reads blocks from a disk that needs so many seconds for each try, and none for further ones.
+    /// Reads blocks. The disk takes `seconds` for the first attempts, and no time for further ones.
     private func read(_ harness: inout Harness, _ blocks: Range<Int>, taking seconds: [Int] = []) -> Outcome {
         var outcome = Outcome(), isHanging = false
         let offset = UInt64(blocks.lowerBound * 4096), length = blocks.count * 4096
@@ -99,17 +99,17 @@ import Wire
         return outcome
     }
 
-    /// The OSD is out for it, and back once: whoever asks for the sector again is told at once, which has the copy repaired.
-    @Test func aBadSectorHoldsTheDiskUpOnce() throws {
+    /// The hang takes the OSD out only once. Later reads of the sector fail immediately, which triggers a repair.
+    @Test func badSectorHangsDiskOnlyOnce() throws {
         let (prepared, data) = try harnessWithBadSector()
         var harness = prepared
         #expect(read(&harness, 5..<7, taking: [20, 20, 20]) == Outcome(reads: 2, hangs: 1))
         #expect(harness.store.hangingOperation() == nil)
         #expect(read(&harness, 5..<7) == Outcome())
         #expect(read(&harness, 0..<16) == Outcome())
-        // All else can be had.
+        // All other blocks are readable.
         #expect(read(&harness, 6..<16).data == data[6 * 4096..<16 * 4096])
-        // A disk puts another sector in its place when it is written.
+        // A disk remaps a bad sector when it is written.
         harness.device.unreadable = 0..<0
         let anew = harness.workload.bytes(4096)
         try harness.submit(Transaction([.write(harness.workload.objects[0], offset: 5 * 4096, data: anew)]))
@@ -117,8 +117,8 @@ import Wire
         #expect(read(&harness, 5..<7).data == Bytes(anew.array + data[6 * 4096..<7 * 4096].array))
     }
 
-    /// Its content is in the journal until it goes home, and a read of what is around it goes across the sector.
-    @Test func aBadSectorUnderANewBlockHoldsTheDiskUpOnce() throws {
+    /// The block's new content is in the journal until writeback, and a read of its neighbours spans the bad sector.
+    @Test func badSectorUnderJournalledBlockHangsDiskOnlyOnce() throws {
         let (prepared, data) = try harnessWithBadSector()
         var harness = prepared
         let anew = harness.workload.bytes(4096)
@@ -136,8 +136,9 @@ import Wire
         #expect(second.data == expected && second.reads < first.reads, "the sector was asked for again")
     }
 
-    /// What hung was the way to the disk, which fails at once from then on, or works again: there may be no other copy.
-    @Test func whatIsRefusedAtOnceIsAskedForAgain() throws {
+    /// The path to the disk hung, and then fails immediately or works again. The store must retry, because there may be
+    /// no other copy.
+    @Test func readThatFailsImmediatelyIsRetriedLater() throws {
         let (prepared, data) = try harnessWithBadSector()
         var harness = prepared
         #expect(read(&harness, 0..<16, taking: [20]) == Outcome(reads: 3, hangs: 1))
@@ -145,8 +146,8 @@ import Wire
         #expect(read(&harness, 0..<16).data == data)
     }
 
-    /// Each write takes as long as it may, and the last flush longer.
-    @Test func aSlowDiskIsNoHangingOne() throws {
+    /// Each write takes the longest time allowed, and the last flush takes longer still.
+    @Test func slowDiskIsNotReportedAsHanging() throws {
         var harness = try Harness(seed: baseSeed, kept: 0)
         for _ in 0..<5 {
             try write(&harness)

@@ -9,7 +9,7 @@ import Wire
 
 typealias SimulatedStore = ObjectStore<SimulatedDevice, SimulatedKeys>
 
-/// The seed of this run: from NACRE_SEED, else fixed, so that a failure can be had again.
+/// The seed of this run: NACRE_SEED if set, otherwise a fixed value, so that failures are reproducible.
 let baseSeed: UInt64 = ProcessInfo.processInfo.environment["NACRE_SEED"].flatMap { UInt64($0) } ?? 20_260_801
 
 struct Failure: Error, CustomStringConvertible {
@@ -17,7 +17,7 @@ struct Failure: Error, CustomStringConvertible {
     init(_ description: String) { self.description = description }
 }
 
-/// A store on simulated parts, with the model of what was submitted and what was told committed.
+/// A store on a simulated device and keys, with a model of the submitted and the acknowledged transactions.
 struct Harness {
     let device: SimulatedDevice
     let keys = SimulatedKeys()
@@ -25,20 +25,20 @@ struct Harness {
     var options: StoreOptions
     var workload: Workload
     var chooser: SeededGenerator
-    /// States after each submitted transaction, oldest first; the first is what was committed before them.
+    /// States after each submitted transaction, oldest first; the first is the committed state before them.
     var states: [Model] = [Model()]
-    /// Transactions told committed since the store was opened; the index into `states`.
+    /// The number of transactions acknowledged since the store was opened. It is an index into `states`.
     var committed = 0
     var submitted = 0
     var coverage = Coverage()
-    /// Reads in flight beside writes.
+    /// Reads that are concurrent with writes.
     private var reads: [UInt64: PendingRead] = [:]
     private var nextRead: UInt64 = 1000
     /// Transactions that wait for a load, and whether random ones are loaded first.
     private var loading: [UInt64: Transaction] = [:]
     private var loaded: [UInt64] = []
     var loadsFirst = false
-    /// Whether the store may convert, from random moments on.
+    /// Whether conversion is allowed and paused at random times.
     var converts = false
     /// Whether checkpoints take so long that the journal fills.
     var hasSlowKeys = false
@@ -47,7 +47,7 @@ struct Harness {
         var object: ObjectID
         var offset: Int
         var length: Int
-        /// The state that was the newest when it was issued.
+        /// The index of the newest state when the read was issued.
         var from: Int
     }
 
@@ -86,9 +86,9 @@ struct Harness {
         try take(all)
     }
 
-    /// Submits a random transaction, or another one if the disk is too full for it.
+    /// Submits the transaction, or removes a random object if the disk is too full for it.
     private mutating func submitIfPossible(_ transaction: Transaction) throws {
-        // On a small disk units are used again as soon as they may be.
+        // On a small disk, units are reused as early as possible.
         guard store.canAccept(transaction, as: .essential) else {
             return try submit(Transaction([.remove(workload.objects[chooser.number(0..<workload.objects.count)])]))
         }
@@ -114,7 +114,7 @@ struct Harness {
         }
     }
 
-    /// A read beside writes gives one of the states since it was issued.
+    /// A read that is concurrent with writes must return one of the states since it was issued.
     private mutating func check(_ token: UInt64, _ result: Result<Bytes, StoreError>) throws {
         guard let read = reads.removeValue(forKey: token) else { throw Failure("read \(token) was not asked for") }
         let found: [UInt8]?
@@ -153,7 +153,7 @@ struct Harness {
         return UInt64(submitted)
     }
 
-    /// One event: a transaction, the end of a turn, a finished operation.
+    /// Runs one random event: a transaction, the end of a turn, or the completion of an operation.
     mutating func event() throws {
         switch Int.random(in: 0..<10, using: &chooser) {
         case 0, 1, 2:
@@ -206,8 +206,8 @@ struct Harness {
         }
     }
 
-    /// The process is killed, and what it wrote can be read but is not on the disk, or the power goes. What the process has of
-    /// keys is gone either way.
+    /// Either kills the process, which leaves its writes readable but not durable, or cuts the power. Keys in the
+    /// process's memory are lost in both cases.
     private mutating func end() {
         if chooser.number(0..<3) == 0 {
             coverage.kills += 1
@@ -218,7 +218,8 @@ struct Harness {
         keys.crash(using: &chooser)
     }
 
-    /// Killed or powered off, perhaps again during the next start, then compares with the model.
+    /// Kills the process or cuts the power, perhaps again during the next start. Then compares the store with the
+    /// model.
     mutating func crash() throws {
         coverage.crashes += 1
         coverage.crashesAtStep[store.checkpointStep, default: 0] += 1
@@ -246,7 +247,7 @@ struct Harness {
         try compare()
     }
 
-    /// What the check of a store that is not running finds. The store is opened again afterwards.
+    /// Runs an offline check and returns its findings. Reopens the store afterwards.
     mutating func findings() throws -> [StoreFinding] {
         store.requestCheckpoint()
         try settle()
@@ -258,12 +259,12 @@ struct Harness {
         return found
     }
 
-    /// The store has every record that it has said to be on disk.
+    /// Checks that the store has every record that it reported as durable.
     private func expectJournal(until end: UInt64) throws {
         if store.journalEnd < end { throw Failure("the journal ends at \(store.journalEnd), and had come to \(end)") }
     }
 
-    /// The store equals some state from the committed one on; that becomes the new beginning.
+    /// Checks that the store equals the committed state or a later one, which becomes the new initial state.
     mutating func compare() throws {
         let found = try contents()
         guard let index = (committed..<states.count).last(where: { states[$0] == found }) else {
@@ -277,14 +278,14 @@ struct Harness {
         submitted = 0
     }
 
-    /// The running store shows everything submitted, committed or not.
+    /// Checks that the running store shows everything submitted, committed or not.
     mutating func compareRunning() throws {
         let found = try contents()
         guard found == states[states.count - 1] else { throw Failure("while running: \(describe(found))") }
         coverage.comparisons += 1
     }
 
-    /// The store has what the model has.
+    /// Checks that the store equals the model.
     mutating func compareContents(with model: Model) throws {
         let found = try contents()
         guard found == model else { throw Failure("not the expected state: \(describe(found))") }
@@ -306,7 +307,7 @@ struct Harness {
         return found.groups == want.groups ? "no state equals the store" : "groups differ"
     }
 
-    /// Everything in the store, by its own reads.
+    /// Reads the whole content of the store through its public interface.
     mutating func contents() throws -> Model {
         var model = Model()
         var listed: [ObjectID] = []
@@ -376,7 +377,7 @@ struct Harness {
         }
     }
 
-    /// A long read may come with its checksum, which must be that of the data.
+    /// A long read may carry a checksum, which must match the data.
     private func verified(_ bytes: Bytes) throws -> Bytes {
         guard Checksum.crc32c(bytes) == Checksum.crc32c(Bytes(bytes.array)) else {
             throw Failure("\(bytes) were read and came with a wrong checksum")

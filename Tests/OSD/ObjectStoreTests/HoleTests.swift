@@ -7,9 +7,9 @@ import Storage
 import Testing
 import Wire
 
-/// Space given back to the file system, on whatever the temporary directory is on.
+/// Returning space to the file system that holds the temporary directory.
 @Suite struct HoleTests {
-    @Test func whatIsRemovedLeavesTheDisk() throws {
+    @Test func removalReturnsSpaceToFileSystem() throws {
         let path = NSTemporaryDirectory() + "/nacre-holes-" + UUID().uuidString
         try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
         defer { try? FileManager.default.removeItem(atPath: path) }
@@ -42,7 +42,8 @@ import Wire
             try run(store, ids.map { .write($0, offset: 0, data: data) })
             let full = try blocks()
             try run(store, ids.dropFirst(4).map { .remove($0) })
-            // The first checkpoint frees, the next finds what is free, and a mark lets it go.
+            // The first checkpoint frees the units, the next chooses holes, and the commit point then allows punching
+            // them.
             for n in 0..<4 {
                 store.requestCheckpoint()
                 try run(store, [.setAttribute(ids[0], name: "round", value: Bytes("\(n)"))])
@@ -52,7 +53,7 @@ import Wire
             #expect(try blocks() < full - (20 << 20))
             withExtendedLifetime(directory) {}
         }
-        // After a restart the space is had again where it was.
+        // After a restart, the holes are reused and the file does not grow.
         let directory = try StoreDirectory(path)
         let store = try directory.openStore(options: options)
         let size = try FileManager.default.attributesOfItem(atPath: path + "/block")[.size] as? Int

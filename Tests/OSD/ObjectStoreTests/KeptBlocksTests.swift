@@ -7,7 +7,7 @@ import Storage
 import Testing
 import Wire
 
-/// Overwritten blocks that stay in the journal, and go home when there is time.
+/// Overwritten blocks stay in the journal, and are written back when the store is idle.
 @Suite struct KeptBlocksTests {
     private let unit = StoreLimits.unitSize
     private let object = ObjectID(pool: PoolID(1), hash: 7, name: ObjectName("disk"), snap: .head)
@@ -38,7 +38,7 @@ import Wire
         }
     }
 
-    /// A long read finds each block where it is, with what lies between them.
+    /// A long read combines blocks in the journal with the blocks between them.
     @Test(.whenOptimised) func longReadsFindScatteredBlocks() throws {
         var harness = try scattered()
         let whole = try harness.read(object, offset: 0, length: 64 * unit)
@@ -47,15 +47,15 @@ import Wire
         #expect(try harness.read(object, offset: 0, length: 64 * unit) == whole)
     }
 
-    /// Nobody writes: the blocks go home, all of them, and then the disk is left alone.
-    @Test(.whenOptimised) func quietSecondsBringBlocksHome() throws {
+    /// Without writes, all blocks are written back, and then the disk stays idle.
+    @Test(.whenOptimised) func quietSecondsWriteBlocksBack() throws {
         var harness = try scattered()
         try passSeconds(10, &harness)
         #expect(harness.store.counters.homeWrites == 512)
         let checkpoints = harness.store.counters.checkpoints
         try passSeconds(10, &harness)
         #expect(harness.store.counters.homeWrites == 512 && harness.store.counters.checkpoints == checkpoints)
-        // Once more, from wherever the journal is now.
+        // Repeats this from the journal's current position.
         for block in stride(from: 1, to: 700, by: 2) {
             let data = harness.workload.bytes(4096)
             try harness.submit(Transaction([.write(object, offset: UInt64(block * 4096), data: data)]))
@@ -68,8 +68,8 @@ import Wire
         try harness.crash()
     }
 
-    /// Space that cannot be prepared is no reason to stop: that is for the records to find out.
-    @Test(.whenOptimised) func aFailedPreparationStopsNothing() throws {
+    /// A failure to prepare journal space does not stop the store. Only a failed write of a record does.
+    @Test(.whenOptimised) func failedPreparationDoesNotStopStore() throws {
         var harness = try scattered()
         let before = harness.store.counters.preparations
         let start = StoreLimits.journalStart + (12 << 20)
@@ -83,8 +83,8 @@ import Wire
         try harness.compareRunning()
     }
 
-    /// Whoever reads does not wait behind space that is prepared for later; it goes on when nobody does.
-    @Test(.whenOptimised) func readsEndPreparations() throws {
+    /// Reads do not wait behind the preparation of journal space. Preparation resumes when the store is idle.
+    @Test(.whenOptimised) func readsPausePreparation() throws {
         var harness = try scattered()
         let before = harness.store.counters.preparations
         harness.store.secondPassed()
@@ -95,8 +95,9 @@ import Wire
         #expect(harness.store.counters.preparations > before + 4)
     }
 
-    /// Neither does whoever writes a little: its seconds look quiet, and all the more while it waits.
-    @Test func writesEndPreparations() throws {
+    /// Light writes do not wait behind preparation either, although their seconds look quiet, especially while they
+    /// wait.
+    @Test func writesPausePreparation() throws {
         var harness = try scattered()
         let before = harness.store.counters.preparations
         for _ in 0..<5 {
@@ -110,8 +111,8 @@ import Wire
         #expect(harness.store.counters.preparations > meanwhile)
     }
 
-    /// What the disk cannot read of the journal does not go home, and does not keep the journal from going on. Such blocks are read as
-    /// damaged, not as what was there before.
+    /// Unreadable blocks in the journal are not written back, and do not block the journal. Reads of them fail, and do
+    /// not return the old content.
     @Test func unreadableBlocksAreDamaged() throws {
         var harness = try scattered()
         harness.device.unreadable = StoreLimits.journalStart..<harness.options.dataStart
@@ -126,8 +127,8 @@ import Wire
         try harness.compareRunning()
     }
 
-    /// A way to the disk that is broken for a moment makes no block a bad one: they are all there when it works again.
-    @Test func blocksSurviveADeviceThatReadsNothingForAWhile() throws {
+    /// A brief failure of the path to the disk marks no block as bad. All blocks are intact when it works again.
+    @Test func blocksSurviveTemporaryReadFailure() throws {
         var harness = try scattered()
         let written = try harness.read(object, offset: 0, length: 64 * unit)
         harness.device.unreadable = 0..<harness.device.size
@@ -137,15 +138,15 @@ import Wire
         #expect(try harness.read(object, offset: 0, length: 64 * unit) == written)
     }
 
-    /// So it is at a start, at whichever of its reads the way breaks and for however many: the store opens as it was, or
-    /// not until the disk works again.
+    /// The same holds during a start, whichever reads fail and however many. The store either opens intact, or fails to
+    /// open until the disk works again.
     @Test(.whenOptimised, arguments: [1, 100, 1000])
-    func aStartTakesNoBrokenWayForBadSectors(reads: Int) throws {
+    func startDoesNotMistakePathFailureForBadSectors(reads: Int) throws {
         var start = 0, isReached = true
         while isReached {
             var harness = try Harness(seed: baseSeed, journal: 1 << 20, kept: 1 << 20, objects: 2)
-            // The checkpoint lists the blocks of the first record in the journal, from where the start brings them home.
-            // The records after it lie in two of the pieces that a start reads, and the last has a unit beside it.
+            // The checkpoint lists the blocks of the first record as being in the journal, and the start writes them
+            // back. The later records span two of the pieces that a start reads, and the last one has a direct write.
             for n in 1...10 {
                 let data = Bytes(repeating: UInt8(n), count: unit - 4096)
                 let units = n == 1 ? 0..<2 : 2..<4
@@ -174,8 +175,8 @@ import Wire
         #expect(start > 16, "the blocks of the unit are read one by one")
     }
 
-    /// Lists that no store wrote are refused in a line: of places that the journal does not have, of homes that no data has or that
-    /// are named twice, and such that are cut off.
+    /// Invalid block lists are rejected with a one-line error: positions outside the journal, final locations that are
+    /// outside the data region or listed twice, and truncated lists.
     @Test(
         arguments: [(stretch: 1 << 40, home: 10_000, blocks: 64), (0, 3, 64), (0, 10_000, 64), (0, 10_000, 5)]
             as [(UInt64, UInt64, Int)]

@@ -6,7 +6,7 @@ import Testing
 import Wire
 
 @Suite struct KeyTableTests {
-    /// Keys of every kind, few enough to meet again: runs of one entry, of hundreds, and of many pieces.
+    /// Keys of every kind, few enough to repeat. They form sequences of one entry, of hundreds, and of many pieces.
     private func key(_ random: inout SeededGenerator) -> Bytes {
         let kind = Int.random(in: 0..<10, using: &random)
         let number = UInt64.random(in: 0..<3, using: &random)
@@ -34,7 +34,7 @@ import Wire
         }
     }
 
-    /// What a table must have: the change of each key, and of those without one whether they were removed with a range.
+    /// The expected content of a table: the change of each key, and for other keys whether a range removal covers them.
     private struct Model {
         var changes: [Bytes: Bytes?] = [:]
         var removed: [KeyRange] = []
@@ -50,7 +50,7 @@ import Wire
         }
     }
 
-    /// Tables as those of generations are, the newest last, and what each must have.
+    /// Tables like those of key generations, the newest last, and the model of each.
     private func tables(_ random: inout SeededGenerator, count: Int, changes: Int) -> ([KeyTable], [Model]) {
         var tables: [KeyTable] = [], models: [Model] = []
         for _ in 0..<count {
@@ -59,7 +59,7 @@ import Wire
                 let key = key(&random)
                 if random.number(0..<100) == 0 {
                     let ends = [key, self.key(&random)].sorted()
-                    // Mostly a small one.
+                    // Most ranges are small.
                     let upper = random.number(0..<10) == 0 ? ends[1] : Bytes(key.array + [200])
                     let range = KeyRange(random.number(0..<10) == 0 ? ends[0] : key, upper)
                     table.removeRange(range)
@@ -76,7 +76,7 @@ import Wire
         return (tables, models)
     }
 
-    @Test func equalsAPlainMap() {
+    @Test func tableMatchesDictionary() {
         print("seed \(baseSeed)")
         var random = SeededGenerator(seed: baseSeed)
         for changes in [10, 300, 20_000] {
@@ -89,8 +89,8 @@ import Wire
         }
     }
 
-    /// Of several tables each key's newest change counts, in order, and nothing that was removed later with a range.
-    @Test(.whenOptimised) func severalTablesAreOneInARange() {
+    /// Merged tables yield the newest change of each key, in order, except changes that a later range removal covers.
+    @Test(.whenOptimised) func mergedTablesYieldNewestChangesInRange() {
         print("seed \(baseSeed)")
         var random = SeededGenerator(seed: baseSeed)
         for round in 0..<300 {
@@ -105,7 +105,7 @@ import Wire
             }
             var expected: [KeyChange] = []
             for key in keys where !(key < lower) && key < upper {
-                // A key that was removed with a range is no change: `removal` tells.
+                // A range removal is not reported as a change, but by `removal`.
                 guard let newest = models.last(where: { $0.change(of: key) != nil }),
                     let value = newest.changes[key]
                 else { continue }
@@ -121,8 +121,8 @@ import Wire
         }
     }
 
-    /// A client's request may set thousands of keys in any order; each must not move all others.
-    @Test(.whenOptimised) func takesManyKeysOfOneObject() {
+    /// A client's request may set thousands of keys in any order. An insertion must not move all other keys.
+    @Test(.whenOptimised) func tableHandlesManyKeysOfOneObject() {
         var table = KeyTable()
         for step in 0..<300_000 {
             let key = Bytes.encoding(capacity: 24) { writer in
@@ -143,7 +143,7 @@ import Wire
 }
 
 @Suite struct KeyRangesTests {
-    @Test func equalsASetOfNumbers() {
+    @Test func rangesMatchSetOfNumbers() {
         let seed = baseSeed
         print("seed \(seed)")
         var random = SeededGenerator(seed: seed)

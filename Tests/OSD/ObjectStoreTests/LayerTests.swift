@@ -18,7 +18,7 @@ import Wire
         return harness
     }
 
-    /// Keeps a version, and then writes these blocks of each unit.
+    /// Clones the head, and then writes `blocks` in each unit.
     private func snapshot(_ snap: UInt64, thenWrite blocks: [UInt64], _ harness: inout Harness) throws {
         try harness.submit(Transaction([.clone(head, to: head.at(SnapID(snap)))]))
         for index in 0..<4 as Range<UInt64> {
@@ -35,7 +35,7 @@ import Wire
         try harness.settle()
     }
 
-    /// The units in use after a restart, when everything has been compared and checked.
+    /// Compares and checks the store, and returns the number of units in use after a restart.
     private func usedUnits(_ harness: inout Harness) throws -> UInt64 {
         #expect(!harness.store.isCoalescing)
         try harness.compareRunning()
@@ -43,19 +43,19 @@ import Wire
         return harness.store.usage.used / unit
     }
 
-    @Test func aWriteAfterASnapshotReadsAndCopiesNothing() throws {
+    @Test func writeAfterSnapshotReadsAndCopiesNothing() throws {
         var harness = try filled()
         let before = harness.store.counters
         for snap in 1...5 as ClosedRange<UInt64> { try snapshot(snap, thenWrite: [snap, 9], &harness) }
         let after = harness.store.counters
-        #expect(after.mergeReads == 0 && after.copiedUnits == 0 && after.besideBytes == before.besideBytes)
+        #expect(after.mergeReads == 0 && after.copiedUnits == 0 && after.directBytes == before.directBytes)
         #expect(after.layers == 20)
         #expect(try usedUnits(&harness) == 24)
     }
 
-    /// Each version that is left takes one place for each unit, as if writes had copied them.
+    /// Each remaining version uses one extent per unit, as if writes had copied the units.
     @Test(arguments: [[1, 2, 3, 4], [4, 3, 2, 1], [2, 3, 1, 4], [3, 1, 4, 2]] as [[UInt64]])
-    func eachRemovedVersionFreesAPlace(order: [UInt64]) throws {
+    func eachRemovedVersionFreesItsExtents(order: [UInt64]) throws {
         var harness = try filled()
         harness.keys.isCold = true
         for snap in 1...4 as ClosedRange<UInt64> { try snapshot(snap, thenWrite: [snap, snap + 1], &harness) }
@@ -65,8 +65,8 @@ import Wire
         }
     }
 
-    /// Recovery writes a version anew, so that it shares nothing with those around it.
-    @Test(arguments: [[1, 2], [2, 1]] as [[UInt64]]) func aRecoveredVersionKeepsNoSpaceBack(order: [UInt64]) throws {
+    /// Recovery rewrites a version, so that it shares nothing with its neighbours.
+    @Test(arguments: [[1, 2], [2, 1]] as [[UInt64]]) func recoveredVersionLeaksNoSpace(order: [UInt64]) throws {
         var harness = try filled()
         for snap in 1...2 as ClosedRange<UInt64> { try snapshot(snap, thenWrite: [snap], &harness) }
         let version = head.at(SnapID(2))
@@ -78,7 +78,7 @@ import Wire
         #expect(try usedUnits(&harness) == 4)
     }
 
-    @Test func onlyTheFewerBlocksAreMoved() throws {
+    @Test func coalescingMovesSmallerLayer() throws {
         var harness = try filled()
         try snapshot(1, thenWrite: [3], &harness)
         let before = harness.store.counters.journalBytes
@@ -87,7 +87,7 @@ import Wire
         #expect(harness.store.counters.journalBytes - before <= 8 * 4096)
     }
 
-    @Test(arguments: 0..<30) func coalescingGoesOnAfterACrash(steps: Int) throws {
+    @Test(arguments: 0..<30) func coalescingResumesAfterCrash(steps: Int) throws {
         var harness = try filled(seed: baseSeed &+ UInt64(steps))
         harness.keys.isCold = true
         try snapshot(1, thenWrite: Array(0..<7), &harness)
@@ -105,7 +105,7 @@ import Wire
         #expect(try usedUnits(&harness) == 8)
     }
 
-    @Test func aFullStoreGetsTheSpaceBack() throws {
+    @Test func fullStoreReclaimsSnapshotSpace() throws {
         var harness = try filled()
         try snapshot(1, thenWrite: [3], &harness)
         harness.device.isTaken = true
@@ -122,7 +122,7 @@ import Wire
         #expect(try usedUnits(&harness) == fillers + 4)
     }
 
-    @Test func aDamagedBlockIsNotMovedAndStaysDamaged() throws {
+    @Test func damagedBlockIsNotMovedAndStaysDamaged() throws {
         var harness = try filled()
         let marked = [UInt8](repeating: 0x6d, count: 4096)
         try harness.submit(
@@ -137,7 +137,7 @@ import Wire
         #expect(try harness.findings().map(\.detail) == ["block 1 does not match its checksum"])
     }
 
-    @Test func aUnitCanHaveManyReferences() throws {
+    @Test func unitCanHaveManyReferences() throws {
         var harness = try Harness(seed: baseSeed, journal: 1 << 20, isNewest: true)
         try harness.submit(Transaction([.write(head, offset: unit, data: Bytes("shared"))]))
         for snap in 1...300 as ClosedRange<UInt64> {

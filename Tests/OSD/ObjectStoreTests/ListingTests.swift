@@ -6,7 +6,7 @@ import Testing
 import Wire
 
 @Suite struct ListingTests {
-    @Test func extentsAreWhatHoldsData() throws {
+    @Test func extentsCoverOnlyData() throws {
         var harness = try Harness(seed: baseSeed, objects: 2)
         let id = harness.workload.objects[0]
         let data = harness.workload.bytes(200_000)
@@ -16,7 +16,7 @@ import Wire
                 .write(id, offset: 65536, data: data), .zero(id, offset: 100_000, length: 50_000),
                 .write(id, offset: 999_000, data: data[0..<1000]),
             ]))
-        // The ends of a hole are filled up to whole blocks with zeros.
+        // Partial blocks at the ends of a hole are filled with zeros.
         let all: [Range<UInt64>] = [8192..<16384, 65536..<102_400, 147_456..<266_240, 995_328..<1_000_000]
         for _ in 0..<2 {
             #expect(try harness.store.extents(id) == all)
@@ -30,7 +30,7 @@ import Wire
         }
     }
 
-    @Test func aPartOfAMapEndsWhereItHasBytesEnough() throws {
+    @Test func omapListingStopsAtByteLimit() throws {
         var harness = try Harness(seed: baseSeed)
         let id = harness.workload.objects[0]
         let entries = ["a", "b", "c"].map { KeyValue(Bytes($0), Bytes(repeating: 7, count: 9)) }
@@ -45,7 +45,7 @@ import Wire
         ObjectID(pool: PoolID(1), hash: hash, name: ObjectName(name))
     }
 
-    @Test func objectsAreFoundByWhatTheirNamesBeginWith() throws {
+    @Test func objectsAreListedByPrefix() throws {
         var harness = try Harness(seed: baseSeed)
         let names = ["rbd_data.1.0", "rbd_data.1.1", "rbd_data.2.0", "rbd", "r\0a", "r", "rbd_header.1"]
         let ids = names.enumerated().map { object($1, UInt32($0) &* 0x9e37_79b9) }
@@ -70,8 +70,8 @@ import Wire
         }
     }
 
-    /// A group is split and merged by transactions on its own keys: its objects lie in the ranges of both as they are.
-    @Test func aSplitMovesNoObjects() throws {
+    /// Splitting and merging a PG changes only its own keys. Its objects are already in the right ranges.
+    @Test func splitMovesNoObjects() throws {
         var harness = try Harness(seed: baseSeed)
         let parent = PGID(pool: PoolID(1), seed: 1), child = PGID(pool: PoolID(1), seed: 3)
         let ids = (0..<40).map { object("object\($0)", UInt32($0) &* 0x9e37_79b9) }

@@ -5,11 +5,11 @@ import Storage
 import Testing
 import Wire
 
-/// What is loaded first does not make the event loop wait.
+/// The event loop does not block on data that was loaded beforehand.
 @Suite struct LoadTests {
     private let head = ObjectID(pool: PoolID(1), hash: 5, name: ObjectName("disk"))
 
-    /// A store with an object of eight units, of which nothing is in memory.
+    /// A store with an object of eight units, none of which is in memory.
     private func cold(isNewest: Bool = true) throws -> Harness {
         var harness = try Harness(seed: baseSeed, journal: 1 << 20, isNewest: isNewest)
         try harness.submit(Transaction([.write(head, offset: 0, data: harness.workload.bytes(8 << 16))]))
@@ -18,7 +18,7 @@ import Wire
         return harness
     }
 
-    /// Loads the need, and calls `body` when it is met.
+    /// Loads what `need` asks for, and then calls `body`.
     private func load(_ need: StoreNeed, _ harness: inout Harness, then body: (inout Harness) throws -> Void) throws {
         var isDone = harness.store.load(need, token: 7)
         if isDone { try body(&harness) }
@@ -39,7 +39,7 @@ import Wire
         #expect(isDone)
     }
 
-    @Test(arguments: [false, true]) func loadedChangesWaitForNothing(isNewest: Bool) throws {
+    @Test(arguments: [false, true]) func loadedChangesDoNotBlock(isNewest: Bool) throws {
         var harness = try cold(isNewest: isNewest)
         let small = ObjectID(pool: PoolID(1), hash: 6, name: ObjectName("small"))
         var workload = Workload(seed: baseSeed)
@@ -61,7 +61,7 @@ import Wire
         }
     }
 
-    @Test func aReadWaitsForNothing() throws {
+    @Test func coldReadDoesNotBlock() throws {
         var harness = try cold()
         let expected = harness.states[1].objects[head]?.data ?? []
         #expect(try harness.read(head, offset: 70_000, length: 100).array == Array(expected[70_000..<70_100]))
@@ -69,13 +69,13 @@ import Wire
         #expect(harness.store.counters.blockingReads == 0)
     }
 
-    @Test func aChangeThatWasNotLoadedIsCounted() throws {
+    @Test func unloadedChangeCountsBlockingReads() throws {
         var harness = try cold()
         try harness.submit(Transaction([.write(head, offset: 70_000, data: Bytes("text"))]))
         #expect(harness.store.counters.blockingReads == 3, "the record, the unit and the block")
     }
 
-    @Test func aLoadDoesNotBringBackWhatHasChangedSince() throws {
+    @Test func loadDoesNotOverwriteNewerChanges() throws {
         var harness = try cold()
         #expect(!harness.store.load(.operations([.remove(head)]), token: 7))
         harness.store.endOfTurn()
@@ -87,7 +87,7 @@ import Wire
     }
 
     @Test(arguments: [(512, 512), (4096, 100), (4000, 200), (65_000, 9000)])
-    func aShortWriteIsWidenedWithTheStoredBytes(offset: Int, count: Int) throws {
+    func shortWriteIsWidenedWithStoredBytes(offset: Int, count: Int) throws {
         var harness = try cold()
         let data = harness.workload.bytes(count),
             write = Transaction.Operation.write(head, offset: UInt64(offset), data: data)

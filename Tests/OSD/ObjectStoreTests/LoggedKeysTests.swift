@@ -5,7 +5,8 @@ import Testing
 import Wire
 
 @Suite struct LoggedKeysTests {
-    /// Few keys, so that they meet again; some are the beginning of others, some longer than what is compared as numbers.
+    /// Few keys, so that they repeat. Some are prefixes of others, and some are longer than the part compared as
+    /// numbers.
     private func key(_ random: inout SeededGenerator) -> Bytes {
         let length = [1, 2, 7, 8, 9, 15, 16, 17, 20, 33].randomElement(using: &random) ?? 1
         return Bytes(
@@ -21,8 +22,8 @@ import Wire
         }
     }
 
-    /// Whatever a metadata store held before: in order or in one go, the changes give the same.
-    @Test func resultsInTheSameAsOneAfterTheOther() {
+    /// The sorted batch has the same result as the changes in sequence, whatever the metadata store held before.
+    @Test func sortedBatchMatchesSequentialChanges() {
         print("seed \(baseSeed)")
         var random = SeededGenerator(seed: baseSeed)
         for _ in 0..<300 {
@@ -35,7 +36,7 @@ import Wire
                     switch random.number(0..<8) {
                     case 0:
                         let ends = [key(&random), key(&random)].sorted()
-                        // The same range twice, with something between.
+                        // Removes the same range twice, with a put in between.
                         writer.removeRange(ends[0], ends[1])
                         if Bool.random(using: &random) {
                             writer.put(ends[0], Bytes("between"))

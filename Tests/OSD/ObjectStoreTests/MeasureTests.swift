@@ -7,9 +7,10 @@ import Storage
 import Testing
 import Wire
 
-/// Figures of the store on a real directory: `NACRE_MEASURE=1`, in `NACRE_MEASURE_DIR` (default the temporary directory).
+/// Measures the store in a real directory. Set `NACRE_MEASURE=1`, and optionally `NACRE_MEASURE_DIR` (by default the
+/// temporary directory).
 ///
-/// No pass or fail but that everything completes: a shared machine's figures are for people.
+/// The tests only require that everything completes, because timings on a shared machine need human judgement.
 @Suite(.serialized, .enabled(if: ProcessInfo.processInfo.environment["NACRE_MEASURE"] != nil))
 struct MeasureTests {
     private static let blocksPerObject = 1024
@@ -20,7 +21,7 @@ struct MeasureTests {
             pool: PoolID(1), hash: UInt32(n) &* 0x9e37_79b9, name: ObjectName("rbd_data.1.\(n)"), snap: .head)
     }
 
-    /// A store in a directory of its own and the loop of its owner.
+    /// A store in its own directory, and its event loop.
     private final class Bench {
         let path: String
         let directory: StoreDirectory
@@ -54,7 +55,7 @@ struct MeasureTests {
             if let failure { throw failure }
         }
 
-        /// Runs `count` operations with `depth` in flight and prints what they took.
+        /// Runs `count` operations with `depth` in flight and prints their timings.
         func run(_ name: String, count: Int, depth: Int, bytes: Int, _ issue: (UInt64) -> Void) throws {
             var begun = [UInt64](repeating: 0, count: count)
             var latencies: [UInt64] = []
@@ -97,7 +98,7 @@ struct MeasureTests {
             return UInt64(time.tv_sec) * 1_000_000_000 + UInt64(time.tv_nsec)
         }
 
-        /// Microseconds of CPU of all threads, so that the metadata store's own are in it.
+        /// CPU time in microseconds. It covers all threads, to include those of the metadata store.
         private static func cpu() -> Double {
             var usage = rusage()
             getrusage(__rusage_who_t(RUSAGE_SELF.rawValue), &usage)
@@ -114,18 +115,18 @@ struct MeasureTests {
         let group = PGID(pool: PoolID(1), seed: 3)
         let count =
             ProcessInfo.processInfo.environment["NACRE_MEASURE"].flatMap { Int($0) }.map { max($0, 1000) } ?? 1000
-        func place() -> (ObjectID, UInt64) {
+        func randomBlock() -> (ObjectID, UInt64) {
             let n = bench.generator.number(0..<Self.objects * Self.blocksPerObject)
             return (objects[n / Self.blocksPerObject], UInt64(n % Self.blocksPerObject * 4096))
         }
         func write(_ token: UInt64) {
-            let (object, offset) = place()
+            let (object, offset) = randomBlock()
             guard store.canAccept(4 << 20) else { return }
             store.submit(Transaction([.write(object, offset: offset, data: block)]), token: token)
         }
-        /// What the primary and the replicas submit: data, object info, log entry, group info.
+        /// What the primary and the replicas submit: data, object info, log entry, PG info.
         func replicated(_ token: UInt64) {
-            let (object, offset) = place()
+            let (object, offset) = randomBlock()
             guard store.canAccept(4 << 20) else { return }
             store.submit(
                 Transaction([
@@ -136,7 +137,7 @@ struct MeasureTests {
                 ]), token: token)
         }
         func read(_ token: UInt64) {
-            let (object, offset) = place()
+            let (object, offset) = randomBlock()
             store.read(object, offset: offset, length: 4096, token: token)
         }
         try bench.run("4 KiB first touch QD1 ", count: count, depth: 1, bytes: 4096, write)
@@ -157,15 +158,15 @@ struct MeasureTests {
         print(store.counters)
     }
 
-    /// Kilobytes by a name in the process's status.
+    /// The value of a field of `/proc/self/status`, in kilobytes.
     private func status(_ name: String) throws -> Int {
         let text = try String(contentsOfFile: "/proc/self/status", encoding: .utf8)
         let line = text.split(separator: "\n").first { $0.hasPrefix(name) } ?? ""
         return Int(line.filter(\.isNumber)) ?? 0
     }
 
-    /// 400 GiB of thin images: 100,000 objects of 4 MiB with all their metadata, which share their data so that a test has the
-    /// disk for them. DESIGN gives an OSD 512 MiB under load.
+    /// 400 GiB of thin images: 100,000 objects of 4 MiB with all their metadata. They share their data, so that they
+    /// fit on a test disk. An OSD may use 512 MiB under load.
     @Test func memoryOfThinImages() throws {
         let bench = try Bench()
         let store = bench.store
@@ -204,8 +205,8 @@ struct MeasureTests {
         #expect(highest <= 512)
     }
 
-    /// How long the loop stands still for the first write to a shared unit, whose other blocks are read there: each write of
-    /// 4 KiB meets a unit that no memory holds.
+    /// Measures how long the event loop blocks on the first write to a shared unit, which reads the unit's other
+    /// blocks. Each 4 KiB write hits a unit that is not in memory.
     @Test func timeOfCopyOnWrite() throws {
         let bench = try Bench()
         let store = bench.store
@@ -219,20 +220,20 @@ struct MeasureTests {
             try bench.run("clone", count: Self.objects, depth: 16, bytes: 0) { token in
                 store.submit(Transaction([.clone(objects[Int(token)], to: copies[Int(token)])]), token: token)
             }
-            var stood: [UInt64] = []
+            var stalls: [UInt64] = []
             try bench.run("4 KiB into shared units QD\(depth)", count: Self.objects * 64, depth: depth, bytes: 4096) {
                 token in
-                // Units in no order that reads ahead could follow.
+                // Visits the units in an order that defeats read-ahead.
                 let unit = Int(token) &* 2017 % (Self.objects * 64)
                 let began = Bench.now()
                 store.submit(
                     Transaction([.write(copies[unit / 64], offset: UInt64(unit % 64) << 16, data: large[0..<4096])]),
                     token: token)
-                stood.append(Bench.now() - began)
+                stalls.append(Bench.now() - began)
             }
-            stood.sort()
-            let (p50, p99) = (stood[stood.count / 2] / 1000, stood[stood.count * 99 / 100] / 1000)
-            print("the loop stood still: p50 \(p50) us, p99 \(p99) us, at most \(stood[stood.count - 1] / 1000) us")
+            stalls.sort()
+            let (p50, p99) = (stalls[stalls.count / 2] / 1000, stalls[stalls.count * 99 / 100] / 1000)
+            print("the loop stood still: p50 \(p50) us, p99 \(p99) us, at most \(stalls[stalls.count - 1] / 1000) us")
         }
         print(store.counters)
     }

@@ -5,7 +5,7 @@ import Simulation
 import Storage
 import Wire
 
-/// What a store must contain: the plain meaning of the operations.
+/// The expected content of a store: a simple implementation of the operations.
 struct Model: Equatable {
     struct Object: Equatable {
         var data: [UInt8] = []
@@ -76,9 +76,9 @@ struct Model: Equatable {
     }
 }
 
-/// What the tests do most, with whole runs of bytes: one by one they take ten times as long where nothing is optimised.
+/// Bulk versions of the tests' most frequent operations. Byte by byte, they take ten times as long in a debug build.
 extension [UInt8] {
-    /// Cuts the end off, or adds zeros there.
+    /// Truncates the array, or pads it with zeros.
     mutating func resize(to size: Int) {
         self = [UInt8](unsafeUninitializedCapacity: size) { target, count in
             let kept = Swift.min(size, self.count)
@@ -96,7 +96,7 @@ extension [UInt8] {
         }
     }
 
-    /// Makes a part zeros.
+    /// Fills a range with zeros.
     mutating func clear(_ range: Range<Int>) {
         precondition(range.upperBound <= count, "\(range) of \(count)")
         withUnsafeMutableBytes { _ = memset($0.baseAddress! + range.lowerBound, 0, range.count) }
@@ -107,15 +107,15 @@ extension SeededGenerator {
     mutating func number(_ range: Range<Int>) -> Int { Int.random(in: range, using: &self) }
 }
 
-/// Random transactions over few objects and groups, so that they meet.
+/// Random transactions on a few objects and PGs, so that they interact.
 struct Workload {
     var generator: SeededGenerator
     private(set) var objects: [ObjectID]
     let groups: [PGID]
     var largestObject = 400 << 10
-    /// Only writes of whole units, which go to fresh space: on a small disk each takes what another has just left.
+    /// Writes only whole units, which go to new space. On a small disk, each write reuses space that was just freed.
     var wholeUnits = false
-    /// Many operations write to one head, keep versions of it, and remove these, as snapshots do.
+    /// Many operations write to one head, clone it, and remove the clones, as snapshots do.
     var hasVersions = false {
         didSet { if hasVersions { objects += Self.versions } }
     }
@@ -125,7 +125,8 @@ struct Workload {
 
     init(seed: UInt64, objects: Int? = nil) {
         generator = SeededGenerator(seed: seed)
-        // Sometimes few that meet often, sometimes more than the cache holds. Some share hash or name, some names hold zeros.
+        // Sometimes a few objects that are used often, sometimes more than the cache holds. Some share a hash or a
+        // name, and some names contain zero bytes.
         let count = [4, 9, 30][generator.number(0..<3)]
         self.objects = (0..<(objects ?? count)).map(Self.object)
         groups = [PGID(pool: PoolID(1), seed: 0), PGID(pool: PoolID(1), seed: 255), PGID(pool: PoolID(2), seed: 1)]
@@ -172,7 +173,7 @@ struct Workload {
         return (0..<number(60..<90)).map { KeyValue(Bytes("key\(first).\($0)"), bytes(3)) }
     }
 
-    /// Mostly in phase, so that units can be shared; often up to the end of the object.
+    /// Mostly with equal alignment, so that units can be shared. Often extends to the end of the object.
     private mutating func cloneRange(_ object: ObjectID) -> Transaction.Operation {
         let target = objects[number(0..<objects.count)]
         let (offset, length) = range()
@@ -219,7 +220,7 @@ struct Workload {
             let (a, b) = (key(), key())
             return .removeOmapRange(object, from: min(a, b), to: number(0..<3) == 0 ? nil : max(a, b))
         case 30:
-            // More than are removed one by one.
+            // More keys than the store removes one by one.
             return .setOmap(object, entries: manyKeys())
         case 31: return .setGroupKeys(group, entries: manyKeys())
         case 0: return .touch(object)

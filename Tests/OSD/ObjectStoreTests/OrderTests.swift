@@ -6,7 +6,7 @@ import Storage
 import Testing
 import Wire
 
-/// Rules of the format and of the order of writes that random work hardly ever needs, each with the case that needs it.
+/// Targeted tests for rules of the format and of write ordering that random workloads rarely exercise.
 @Suite struct OrderTests {
     private let journalStart: UInt64 = 64 << 10
     private let unit = 64 << 10
@@ -20,8 +20,8 @@ import Wire
         try SimulatedStore.open(harness.device, harness.keys, options: harness.options)
     }
 
-    /// The block's place on the device.
-    private func place(_ block: Bytes, in harness: Harness) throws -> UInt64 {
+    /// The block's offset on the device.
+    private func diskOffset(_ block: Bytes, in harness: Harness) throws -> UInt64 {
         let start = harness.options.dataStart
         return try #require(
             stride(from: start, to: harness.device.size, by: 4096).first {
@@ -35,9 +35,9 @@ import Wire
         }
     }
 
-    /// A record that an earlier start found incomplete stays so, even if what it lacked is there the next time: the
-    /// write was sent again and its data arrived, but not its record.
-    @Test func whatAnEarlierStartLeftIsNeverReplayed() throws {
+    /// A record that an earlier start found incomplete is never replayed, even if its missing data appears later. That
+    /// happens when the write is resent, and its data reaches the disk but its new record does not.
+    @Test func recordDiscardedByEarlierStartIsNeverReplayed() throws {
         var harness = try Harness(seed: baseSeed, journal: 1 << 20)
         let id = harness.workload.objects[0]
         let data = harness.workload.bytes(unit)
@@ -46,9 +46,9 @@ import Wire
         try harness.submit(Transaction([.write(id, offset: 0, data: data)]))
         try harness.settle()
         try harness.device.flushNow()
-        let home = try place(data[0..<4096], in: harness)
+        let home = try diskOffset(data[0..<4096], in: harness)
         powerOff(&harness)
-        // Lost with the power, and there again after the next start.
+        // The data is lost in the power cut, and reappears after the next start.
         harness.device.flipBit(at: home, bit: 0)
         harness.store = try open(harness)
         #expect(try harness.store.stat(id) == 0)
@@ -58,8 +58,8 @@ import Wire
         #expect(try harness.store.stat(id) == 0 && harness.store.attribute(id, "a") == Bytes("before"))
     }
 
-    /// A record that was replaced by another, valid by itself, is noticed by the record behind it.
-    @Test func recordsAreAChain() throws {
+    /// If a record is replaced by another valid one, the following record reveals this.
+    @Test func replacedRecordBreaksChecksumChain() throws {
         var harness = try Harness(seed: baseSeed, journal: 1 << 20)
         let id = harness.workload.objects[0]
         for n in 0..<6 {
@@ -69,7 +69,7 @@ import Wire
         try #require(harness.store.counters.checkpoints == 0)
         try harness.device.flushNow()
         let record = records(in: harness)[2]
-        // The number of the next object, at byte 48, and the checksum of the header.
+        // Changes the next object number, at byte 48, and updates the header checksum.
         var header = harness.device.bytes(at: record, count: 80)
         header[48] ^= 0x10
         let checksum = header[0..<76].withUnsafeBytes { Checksum.crc32c($0) }
@@ -86,8 +86,7 @@ import Wire
         }
     }
 
-    /// A block's checksum knows whose it is and where in the object: records of units that took each other's place do not give
-    /// the data of one for that of the other.
+    /// A block's checksum depends on its object and offset. So swapped unit records cause an error, not wrong data.
     @Test(arguments: [true, false])
     func misplacedUnitsAreCorrupt(isOtherObject: Bool) throws {
         var harness = try Harness(seed: baseSeed, journal: 1 << 20)
@@ -117,7 +116,7 @@ import Wire
         return result
     }
 
-    /// The store with the values of two keys exchanged.
+    /// Swaps the values of two keys, and opens the store.
     private func swapped(_ pairs: [KeyValue], in harness: inout Harness) throws -> SimulatedStore {
         var writer = KeyBatchWriter()
         writer.put(pairs[0].key, pairs[1].value)
@@ -126,7 +125,7 @@ import Wire
         return try open(harness)
     }
 
-    /// Runs until all is committed and no longer.
+    /// Runs just until everything is committed.
     private func commit(_ harness: inout Harness) throws {
         while harness.committed < harness.submitted {
             harness.store.endOfTurn()
@@ -136,21 +135,21 @@ import Wire
         }
     }
 
-    /// Blocks go home only as far as the mark reaches: behind it lies one that a restart must find as it was written beside its record.
+    /// Writeback stops at the commit point. Beyond it is a directly written block, which a restart must find unchanged.
     @Test(arguments: 0..<4)
-    func blocksAboveTheMarkStayInTheJournal(n: Int) throws {
+    func blocksAboveCommitPointStayInJournal(n: Int) throws {
         var harness = try Harness(seed: baseSeed &+ UInt64(n), journal: 2 << 20, kept: 0, objects: 2)
         harness.store = try open(harness)
         let ids = (0..<70).map { n in
             ObjectID(pool: PoolID(1), hash: UInt32(n) &* 0x9e37_79b9, name: ObjectName("o\(n)"), snap: .head)
         }
-        // More blocks than may go home at a time, each at the end of a unit of its own.
+        // More blocks than are written back at a time, each at the end of its own unit.
         for id in ids {
             try harness.submit(Transaction([.write(id, offset: 15 * 4096, data: harness.workload.bytes(4096))]))
         }
         try commit(&harness)
         try #require(harness.store.counters.homeWrites == 0)
-        // All but the last wait at the device.
+        // The device holds back all writes but the last.
         let dataStart = harness.options.dataStart
         harness.device.heldBack = dataStart..<dataStart + UInt64((ids.count - 1) * unit)
         harness.store.requestCheckpoint()
@@ -160,7 +159,8 @@ import Wire
         }
         harness.store.poll()
         try #require(harness.store.checkpointStep == .home && harness.store.counters.homeWrites == 64)
-        // A whole unit beside its record, next to the block that still waits, and its first block again in the record.
+        // Writes a whole unit directly, adjacent to the block that still waits, and then journals its first block
+        // again.
         let data = harness.workload.bytes(unit)
         try harness.submit(
             Transaction([
@@ -168,9 +168,9 @@ import Wire
                 .write(harness.workload.objects[0], offset: 0, data: harness.workload.bytes(4096)),
             ]))
         try commit(&harness)
-        let next = try place(data[4096..<8192], in: harness) - 4096
+        let next = try diskOffset(data[4096..<8192], in: harness) - 4096
         try #require(next == dataStart + UInt64(ids.count * unit))
-        // Everything goes home but the superblock waits.
+        // Writeback completes, but the superblock is held back.
         harness.device.heldBack = 0..<8192
         for _ in 0..<2000 {
             harness.store.poll()

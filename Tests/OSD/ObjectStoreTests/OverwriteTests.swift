@@ -38,7 +38,7 @@ import Wire
         try flat.crash()
     }
 
-    /// A store changes attributes in place. A value that a reader still has must stay as it was.
+    /// A store changes attributes in place. A value that a reader still holds must not change.
     @Test func attributeThatWasReadDoesNotChange() throws {
         var harness = try Harness(seed: baseSeed)
         let object = harness.workload.objects[0]

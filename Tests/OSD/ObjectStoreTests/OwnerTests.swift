@@ -4,9 +4,9 @@ import StoreCheck
 import Testing
 import Wire
 
-/// Root looks into the store of a service, which has to be able to use it afterwards.
+/// After root has checked the store of a service, the service must still be able to use it.
 @Suite struct OwnerTests {
-    /// In a process of its own, as commands are: the metadata store shares its threads with all others of a process.
+    /// Runs in its own process, like a command, because all metadata stores of a process share their threads.
     @Test(.enabled(if: geteuid() == 0, "needs root")) func filesKeepTheirOwner() async {
         await #expect(processExitsWith: .success) {
             let path = NSTemporaryDirectory() + "/nacre-owner-" + UUID().uuidString

@@ -4,11 +4,11 @@ import Storage
 import Testing
 import Wire
 
-/// What a store does in seconds in which nobody writes.
+/// The store's behaviour in seconds without writes.
 @Suite struct QuietTests {
-    /// Changes of keys wait for a checkpoint, and everybody who lists objects looks through them: an OSD that is left alone writes
-    /// them. Few are not worth it.
-    @Test func whatWaitsIsWrittenWhenNobodyWrites() throws {
+    /// Key changes wait for a checkpoint, and every listing has to search them. So an idle OSD writes them out, unless
+    /// there are only a few.
+    @Test func idleStoreCheckpointsPendingKeys() throws {
         var harness = try Harness(seed: baseSeed, journal: 1 << 20)
         let id = harness.workload.objects[0]
         func addEntries(_ bytes: Int) throws {
@@ -16,7 +16,7 @@ import Wire
                 Transaction([.setOmap(id, entries: [KeyValue(Bytes("key"), harness.workload.bytes(bytes))])]))
             try harness.settle()
         }
-        /// Checkpoints until it is quiet and nothing more happens.
+        /// Lets idle seconds pass until nothing more happens, and returns the number of checkpoints.
         func checkpoints() throws -> UInt64 {
             for _ in 0..<3 {
                 harness.store.secondPassed()

@@ -3,9 +3,9 @@ import Glibc
 import Testing
 
 struct RingTests {
-    /// Older kernels take nothing more while their queue of completions is full: whoever submits must make room there, since the owner
-    /// does not reap before it is done.
-    @Test func submitsToAKernelThatIsBusyUntilCompletionsAreReaped() throws {
+    /// Older kernels reject submissions while the completion queue is full. The submit call must drain it, because the
+    /// owner does not reap until that call returns.
+    @Test func submitSucceedsWhenCompletionQueueIsFull() throws {
         let events = nacre_eventfd()
         defer { close(events) }
         var error: Int32 = 0
@@ -20,7 +20,7 @@ struct RingTests {
         defer { bytes.deallocate() }
         for tag in 0..<100 as Range<UInt64> {
             #expect(nacre_ring_read(ring, file, bytes, 4096, 0, tag) == 0)
-            // Some go out one by one, and some when the queue of submissions is full.
+            // Some reads are submitted explicitly, and some when the submission queue is full.
             if tag % 3 == 0 { #expect(nacre_ring_submit(ring) == 0) }
         }
         #expect(nacre_ring_submit(ring) == 0)

@@ -9,7 +9,7 @@ import Storage
 import Testing
 import Wire
 
-/// Containers often forbid it: what says so is the attempt.
+/// Containers often forbid mounting, and only an attempt shows this.
 private var canMount: Bool {
     guard geteuid() == 0, access("/dev/loop-control", W_OK) == 0 else { return false }
     let path = NSTemporaryDirectory() + "/nacre-mount-" + UUID().uuidString
@@ -19,7 +19,7 @@ private var canMount: Bool {
     return umount(path) == 0
 }
 
-/// A file system of its own that is filled to the last byte. Needs to be root, for a loop device.
+/// Fills a dedicated file system to the last byte. Needs root, for a loop device.
 @Suite(.serialized, .enabled(if: canMount, "needs root and loop devices"), .needs(.mkfsExt4))
 struct SmallDiskTests {
     private func run(_ command: String...) throws {
@@ -38,7 +38,7 @@ struct SmallDiskTests {
         try run("truncate", "-s", "\(bytes)", path + "/image")
         try run(ExternalProgram.mkfsExt4.path, "-q", "-m", "0", path + "/image")
         try run("mount", "-o", "loop", path + "/image", path + "/mount")
-        // Lazily, for the sake of a test that has failed with the store open.
+        // Unmounts lazily, in case a test has failed with the store open.
         defer { try? run("umount", "--lazy", path + "/mount") }
         try FileManager.default.createDirectory(atPath: path + "/mount/osd", withIntermediateDirectories: true)
         try body(path + "/mount")
@@ -51,8 +51,8 @@ struct SmallDiskTests {
         return options
     }
 
-    /// Runs until everything is committed and, with `checkpoint`, no checkpoint is under way and what was to be given back to
-    /// the file system is.
+    /// Runs until everything is committed. With `checkpoint`, also waits for checkpoints and for pending holes to be
+    /// punched.
     private func settle(_ store: DiskStore, _ outstanding: inout Int, checkpoint: Bool = true) throws {
         let deadline = Date() + 60
         while outstanding > 0 || checkpoint && (store.isCheckpointing || store.unpunchedHoles > 0) {
@@ -80,8 +80,8 @@ struct SmallDiskTests {
         ObjectID(pool: PoolID(1), hash: UInt32(n) &* 0x9e37_79b9, name: ObjectName("rbd_data.1.\(n)"))
     }
 
-    /// Takes what the file system has left.
-    private func takeTheRest(_ mount: String) throws {
+    /// Uses up all free space of the file system.
+    private func fillFileSystem(_ mount: String) throws {
         let descriptor = open(mount + "/other", O_WRONLY | O_CREAT | O_APPEND, 0o600)
         guard descriptor >= 0 else { throw Failure("cannot create a file") }
         defer { close(descriptor) }
@@ -93,7 +93,7 @@ struct SmallDiskTests {
         fsync(descriptor)
     }
 
-    /// Where a store was made that is empty.
+    /// Creates an empty store and returns its path.
     private func newStore(on mount: String) throws -> String {
         let path = mount + "/osd"
         let identity = StoreIdentity(
@@ -102,19 +102,20 @@ struct SmallDiskTests {
         return path
     }
 
-    @Test(.whenOptimised) func aStoreOnAFullFileSystemStartsDeletesAndRecovers() throws {
+    @Test(.whenOptimised) func storeOnFullFileSystemStartsDeletesAndRecovers() throws {
         try withFileSystem(bytes: 300 << 20) { mount in
             let path = try newStore(on: mount)
             var workload = Workload(seed: baseSeed)
             var outstanding = 0, count = 0
             let data = workload.bytes(1 << 20)
-            // In the order of first times: the metadata store's files come and go, and what the disk holds with them.
+            // In order of first occurrence. Fullness may fall again, because the metadata store creates and deletes
+            // files.
             var steps: [StoreFullness] = []
             do {
                 let directory = try StoreDirectory(path)
                 let store = try directory.openStore(options: options)
                 #expect(store.fullness == .ok)
-                // Clients, then copies that the cluster needs, then what must go on always.
+                // Fills with client writes, then recovery, then essential writes.
                 for (space, atLeast) in [(SpaceClass.client, 100), (.recovery, 1), (.essential, 1)] {
                     let before = count
                     while store.canAccept(data.count, as: space) {
@@ -135,17 +136,17 @@ struct SmallDiskTests {
                 #expect(steps == [.ok, .nearfull, .backfillfull, .full])
                 withExtendedLifetime(directory) {}
             }
-            // Others take what was left to the metadata.
-            try takeTheRest(mount)
+            // Other users take the space that was left for the metadata store.
+            try fillFileSystem(mount)
             for round in 0..<3 {
                 let directory = try StoreDirectory(path)
                 let store = try directory.openStore(options: options)
-                // What the first deletions freed is there in the later rounds.
+                // In later rounds, the space that the first deletions freed is available.
                 if round == 0 {
                     #expect(store.fullness == .full)
                     #expect(!store.canAccept(1))
                 }
-                // Deleting is always possible, and what it frees can be used.
+                // Deletion always works, and the freed space is usable.
                 for n in round * 20..<round * 20 + 20 {
                     store.submit(Transaction([.remove(object(n))]), token: UInt64(n))
                     outstanding += 1
@@ -161,7 +162,7 @@ struct SmallDiskTests {
                 try settle(store, &outstanding)
                 withExtendedLifetime(directory) {}
             }
-            // With room again, clients may write again.
+            // Once there is free space, clients can write again.
             unlink(mount + "/other")
             let directory = try StoreDirectory(path)
             let store = try directory.openStore(options: options)
@@ -171,27 +172,27 @@ struct SmallDiskTests {
         }
     }
 
-    /// Writes a file of so many bytes; false when there is no space for it.
+    /// Writes a file of `bytes` bytes. Returns false if there is no space for it.
     private func fits(_ bytes: Int, in path: String) -> Bool {
         let descriptor = open(path, O_WRONLY | O_CREAT, 0o600)
         defer { close(descriptor) }
         return Glibc.write(descriptor, [UInt8](repeating: 1, count: bytes), bytes) == bytes && fsync(descriptor) == 0
     }
 
-    /// What one has given up for a table is neither for another's ballast nor for another's table.
-    @Test func storesOnAFullFileSystemLeaveEachOtherWhatTheyGaveUp() throws {
+    /// Ballast that one store releases for a table must not be taken by another store's ballast or table.
+    @Test func releasedBallastIsNotTakenByOtherStore() throws {
         try withFileSystem(bytes: 100 << 20) { mount in
             let table = 10 << 20
             let paths = [mount + "/a", mount + "/b"]
             for path in paths { #expect(mkdir(path, 0o700) == 0) }
             let first = Ballast(directory: paths[0]), second = Ballast(directory: paths[1])
             #expect(first.hold(2 * table) == 0 && second.hold(2 * table) == 0)
-            try takeTheRest(mount)
+            try fillFileSystem(mount)
             try second.require(table)
             #expect(fits(table, in: paths[1] + "/1"))
             second.written()
             try first.require(table)
-            // It lacks what it gave up, and looks every second whether there is space for it.
+            // The second store is short of the ballast that it released, and tries to regain it every second.
             #expect(second.hold(2 * table) > 0)
             try second.require(table / 2)
             #expect(fits(table, in: paths[0] + "/1"))
@@ -199,8 +200,9 @@ struct SmallDiskTests {
         }
     }
 
-    /// Again and again others take all that is left, and the next start has to give the journal's keys to a metadata store that
-    /// has only its ballast: it must merge its files in there, and be given what data can spare, or the ballast is used up.
+    /// Other users repeatedly take all free space. Each start must then pass the journal's keys to a metadata store
+    /// that has only its ballast. It has to compact within that space, and get what the data region can spare, or the
+    /// ballast runs out.
     @Test(.whenOptimised) func startsOnAFullFileSystemDoNotUseUpTheBallast() throws {
         try withFileSystem(bytes: 200 << 20) { mount in
             let path = try newStore(on: mount)
@@ -213,11 +215,11 @@ struct SmallDiskTests {
                 for (n, value) in expected.enumerated() {
                     #expect(try store.omapValue(object(n), Bytes("key")) == value, "round \(round)")
                 }
-                try takeTheRest(mount)
+                try fillFileSystem(mount)
                 store.secondPassed()
                 #expect(store.fullness == .full)
                 try settle(store, &outstanding)
-                // At first just less than half the journal, where a checkpoint would begin.
+                // The first round writes just under half the journal, so that no checkpoint begins.
                 let count = round == 0 ? 60 : 30
                 let values = (0..<count).map { _ in workload.bytes(120 << 10) }
                 expected.replaceSubrange(..<min(count, expected.count), with: values)

@@ -6,7 +6,7 @@ import Storage
 import Testing
 import Wire
 
-/// Small objects share units of 64 KiB: what they take, and that none ever gets what is another's.
+/// Small objects share units of 64 KiB. Tests their space usage, and that they never see each other's data.
 @Suite struct SmallObjectTests {
     private func object(_ number: Int) -> ObjectID {
         ObjectID(
@@ -25,7 +25,7 @@ import Wire
         try harness.compare()
     }
 
-    @Test func sixteenOfOneBlockTakeOneUnit() throws {
+    @Test func sixteenSingleBlockObjectsShareOneUnit() throws {
         var harness = try harness()
         for number in 0..<100 {
             try harness.submit(Transaction([.write(object(number), offset: 0, data: harness.workload.bytes(3000))]))
@@ -35,7 +35,7 @@ import Wire
         try harness.compareRunning()
         try reopen(&harness)
         #expect(harness.store.usage.used == used)
-        // What is left of a unit is given to others before another is taken.
+        // Free parts of a unit are reused before another unit is allocated.
         for number in 0..<100 where number % 4 != 0 { try harness.submit(Transaction([.remove(object(number))])) }
         try reopen(&harness)
         for number in 100..<175 {
@@ -48,9 +48,9 @@ import Wire
         #expect(harness.store.usage.used == 0)
     }
 
-    /// It moves to larger places and at last to a unit of its own; what it leaves is free again.
+    /// The object moves to larger extents, and finally to its own unit. The old extents are freed.
     @Test(arguments: [1000, 4096, 9000])
-    func anObjectMayGrow(step: Int) throws {
+    func growingObjectMovesToLargerExtents(step: Int) throws {
         var harness = try harness()
         try harness.submit(Transaction([.write(object(1), offset: 0, data: harness.workload.bytes(4096))]))
         for offset in stride(from: 0, to: 80_000, by: step) {
@@ -64,19 +64,19 @@ import Wire
         #expect(harness.store.usage.used == 3 * 65536)
     }
 
-    /// A clone has the same place until one of the two is written, which then takes as little.
-    @Test func clonesShareTheirPlace() throws {
+    /// A clone shares the extent until either object is written. That object then gets an equally small extent.
+    @Test func clonesShareTheirExtent() throws {
         var harness = try harness()
         try harness.submit(Transaction([.write(object(0), offset: 0, data: harness.workload.bytes(9000))]))
         for number in 1...5 { try harness.submit(Transaction([.clone(object(0), to: object(number))])) }
-        #expect(harness.store.usage.used == 65536 && harness.store.counters.smallPlaces == 1)
+        #expect(harness.store.usage.used == 65536 && harness.store.counters.smallExtents == 1)
         try reopen(&harness)
         for number in 0...3 {
             let data = harness.workload.bytes(100)
             try harness.submit(Transaction([.write(object(number), offset: UInt64(number) * 2500, data: data)]))
             try harness.compareRunning()
         }
-        #expect(harness.store.usage.used == 65536 && harness.store.counters.smallPlaces == 4)
+        #expect(harness.store.usage.used == 65536 && harness.store.counters.smallExtents == 4)
         try reopen(&harness)
         for number in 0...4 { try harness.submit(Transaction([.remove(object(number))])) }
         try reopen(&harness)
@@ -86,9 +86,9 @@ import Wire
         #expect(harness.store.usage.used == 0)
     }
 
-    /// Random work that objects of a few blocks are most of, with crashes at any moment and during starts.
+    /// A random workload of mostly small objects, with crashes at any time, including during starts.
     @Test(.whenOptimised, arguments: 0..<12)
-    func theySurviveCrashes(n: Int) throws {
+    func smallObjectsSurviveCrashes(n: Int) throws {
         var harness = try Harness(seed: baseSeed &+ UInt64(n), capacity: n % 2 == 0 ? 32 << 20 : 5 << 20)
         harness.workload.largestObject = 48 << 10
         for _ in 0..<8 {
@@ -103,11 +103,11 @@ import Wire
         let used = harness.store.usage.used
         try reopen(&harness)
         #expect(harness.store.usage.used == used)
-        #expect(harness.coverage.counters.smallPlaces > 10 && harness.coverage.counters.corruptBlocks == 0)
+        #expect(harness.coverage.counters.smallExtents > 10 && harness.coverage.counters.corruptBlocks == 0)
     }
 
-    /// Format 4 had no parts of units, and nothing else that is not as it was.
-    @Test func aStoreOfTheFormatBeforeOpens() throws {
+    /// Format 4 differs only in having no parts of units.
+    @Test func format4StoreOpens() throws {
         var harness = try Harness(seed: baseSeed, isNewest: false)
         try harness.submit(
             Transaction([

@@ -9,7 +9,7 @@ import StoreCheck
 import Testing
 import Wire
 
-/// Groups that go from store to store, and streams that must not come in.
+/// Moving PGs between stores, and rejecting invalid streams.
 @Suite struct TransferTests {
     private let cluster = UniqueID(high: 1, low: 2)
     private let groups = [
@@ -45,7 +45,7 @@ import Wire
         ObjectID(pool: PoolID(pool), hash: hash, name: ObjectName(name), snap: snap)
     }
 
-    /// Objects of groups 1.0 (pg_num 3: hashes ending in 00), 1.2 (ending in 10) and 2.0.
+    /// Objects of PGs 1.0 (pg_num 3: hashes ending in 00), 1.2 (ending in 10) and 2.0.
     private var objects: [(ObjectID, PGID)] {
         [
             (object(1, 0b0100, "even"), groups[0]), (object(1, 0b1000, "even"), groups[0]),
@@ -113,7 +113,7 @@ import Wire
         }
     }
 
-    /// Everything a store says of these objects and groups.
+    /// Describes everything that a store has of these objects and PGs.
     private func contents(_ path: String, _ wanted: (PGID) -> Bool = { _ in true }) throws -> [String] {
         let directory = try StoreDirectory(path)
         let store = try directory.openStore(options: options(withoutRing: true))
@@ -144,7 +144,7 @@ import Wire
         return lines
     }
 
-    @Test(.whenOptimised) func movesEverything() throws {
+    @Test(.whenOptimised) func exportAndImportMoveAllPGs() throws {
         try withStores(2) { paths in
             try fill(paths[0])
             let (stream, summary) = try export(paths[0])
@@ -157,7 +157,7 @@ import Wire
         }
     }
 
-    @Test(.whenOptimised) func movesOneGroupIntoAStoreWithOthers() throws {
+    @Test(.whenOptimised) func singlePGIsImportedAlongsideOthers() throws {
         try withStores(2) { paths in
             try fill(paths[0])
             let range = ObjectRange(pool: groups[0].pool, seed: 0, bits: 2)
@@ -170,14 +170,14 @@ import Wire
         }
     }
 
-    /// `pg_num` went from 4 to 8 after the export, or back: what it has of a group is another's now.
-    @Test(.whenOptimised) func refusesGroupsWhoseObjectsAreAnothersNow() throws {
+    /// `pg_num` changed from 4 to 8, or back, after the export. So some exported objects now belong to another PG.
+    @Test(.whenOptimised) func importOfOverlappingPGIsRejected() throws {
         func range(_ seed: UInt32, _ bits: Int) -> ObjectRange { ObjectRange(pool: PoolID(1), seed: seed, bits: bits) }
-        func copy(_ range: ObjectRange, saysRange: Bool = true) -> [Transaction] {
+        func copy(_ range: ObjectRange, storesRange: Bool = true) -> [Transaction] {
             // An object at each end of the range.
             let hashes = [range.seed, range.seed | UInt32.max << UInt32(range.bits)]
             var keys = [KeyValue(Bytes("i"), Bytes("info"))]
-            if saysRange { keys.append(KeyValue(ObjectRange.groupKey, range.encoded)) }
+            if storesRange { keys.append(KeyValue(ObjectRange.groupKey, range.encoded)) }
             return [
                 Transaction(hashes.map { .write(object(1, $0, "o"), offset: 0, data: Bytes("\(range.seed)")) }),
                 Transaction([.setGroupKeys(PGID(pool: range.pool, seed: range.seed), entries: keys)]),
@@ -188,10 +188,10 @@ import Wire
             (range(2, 2), range(5, 3), true),
         ]
         for (exported, present, fits) in cases {
-            // Exports of earlier versions do not say what a group covers; its objects do.
-            for saysRange in [true, false] {
+            // Exports of earlier versions lack a PG's range, so it is inferred from the objects.
+            for storesRange in [true, false] {
                 try withStores(2) { paths in
-                    try submit(paths[0], copy(exported, saysRange: saysRange))
+                    try submit(paths[0], copy(exported, storesRange: storesRange))
                     try submit(paths[1], copy(present))
                     let stream = try export(paths[0]).bytes, before = try export(paths[1]).bytes
                     if fits {
@@ -207,8 +207,8 @@ import Wire
         }
     }
 
-    /// Groups that an earlier version has stored: here it may have been before `pg_num` was lowered, or after it.
-    @Test(.whenOptimised) func asksForAStartWhereAGroupDoesNotSayWhatItCovers() throws {
+    /// An earlier version stored the PGs without their ranges. They may date from before or after `pg_num` was lowered.
+    @Test(.whenOptimised) func importAsksForOSDStartIfPGRangeIsUnknown() throws {
         try withStores(2) { paths in
             try fill(paths[0])
             try submit(paths[1], [Transaction([.setGroupKeys(groups[0], entries: [KeyValue(Bytes("l"), Bytes("x"))])])])
@@ -221,8 +221,8 @@ import Wire
         }
     }
 
-    /// What an import that was cut off has left does not stay.
-    @Test(.whenOptimised) func replacesWhatACutOffImportLeft() throws {
+    /// An import replaces the remains of an interrupted import.
+    @Test(.whenOptimised) func importReplacesRemainsOfInterruptedImport() throws {
         try withStores(2) { paths in
             try fill(paths[0])
             let id = objects[2].0
@@ -251,7 +251,7 @@ import Wire
         #expect(try DirectoryImage(path) == before, "something was written")
     }
 
-    @Test(.whenOptimised) func refusesStreamsThatAreNotWhole() throws {
+    @Test(.whenOptimised) func truncatedOrDamagedStreamIsRejected() throws {
         try withStores(2) { paths in
             try fill(paths[0])
             let stream = try export(paths[0]).bytes
@@ -274,7 +274,7 @@ import Wire
         }
     }
 
-    @Test(.whenOptimised) func refusesStoresThatDoNotFit() throws {
+    @Test(.whenOptimised) func unsuitableStoreIsRejected() throws {
         try withStores(2) { paths in
             try fill(paths[0])
             let stream = try export(paths[0]).bytes
@@ -296,7 +296,7 @@ import Wire
         }
     }
 
-    @Test func refusesWhatDoesNotFitIn() throws {
+    @Test func importWithoutSpaceIsRejected() throws {
         try withStores(2) { paths in
             let large = (0..<7).map { n in
                 Transaction([.write(object(1, 4, "o\(n)"), offset: 0, data: Bytes(repeating: 1, count: 4 << 20))])
@@ -312,8 +312,8 @@ import Wire
         }
     }
 
-    /// A copy that rotted is not passed on as good.
-    @Test func doesNotExportWhatDoesNotVerify() throws {
+    /// A corrupt copy must not be exported as valid.
+    @Test func corruptDataFailsExport() throws {
         try withStores(1) { paths in
             try fill(paths[0])
             try StoreDirectory(paths[0]).checkpoint()
@@ -332,7 +332,7 @@ import Wire
 }
 
 extension StoreDirectory {
-    /// Opens the store, which brings every block home, and closes it.
+    /// Opens the store, which writes every block back, and closes it.
     func checkpoint() throws { _ = try check(readingData: false) { _ in } }
 }
 

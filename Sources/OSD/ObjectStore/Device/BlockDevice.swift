@@ -2,16 +2,16 @@
 public final class BlockBuffer {
     /// The first byte.
     public let base: UnsafeMutableRawPointer
-    /// Bytes.
+    /// The size in bytes.
     public let count: Int
 
-    /// Where the memory came from and goes back to.
+    /// The pool that the memory came from and returns to.
     private let pool: BufferPool?
 
     /// Uninitialised memory of `count` bytes, a multiple of the block size.
     public convenience init(count: Int) { self.init(count: count, from: nil) }
 
-    /// The same with memory from a pool; the buffer belongs to the pool's thread.
+    /// Like `init(count:)`, with memory from a pool. The buffer is confined to the pool's thread.
     init(count: Int, from pool: BufferPool?) {
         precondition(count > 0 && count % StoreLimits.blockSize == 0, "a buffer of \(count) bytes")
         self.count = count
@@ -34,12 +34,11 @@ public final class BlockBuffer {
         UnsafeMutableRawBufferPointer(start: base + index * StoreLimits.blockSize, count: StoreLimits.blockSize)
     }
 
-    /// All bytes.
     @inlinable
     public var bytes: UnsafeMutableRawBufferPointer { UnsafeMutableRawBufferPointer(start: base, count: count) }
 }
 
-/// The store's name for an operation in flight, returned with its result.
+/// Identifies an operation in flight, and is returned with its result.
 public typealias IOTag = UInt64
 
 /// A finished operation: bytes moved, or a negative errno.
@@ -49,7 +48,6 @@ public struct IOCompletion: Sendable {
     /// Bytes moved, or a negative errno.
     public var result: Int64
 
-    /// The completion of the operation `tag`.
     public init(tag: IOTag, result: Int64) {
         self.tag = tag
         self.result = result
@@ -64,9 +62,8 @@ public struct DeviceError: Error, CustomStringConvertible {
     public let description: String
 
     /// The medium cannot return these bytes, though it may return others: EIO, ENODATA or EILSEQ.
-    var isOfMedium: Bool { [5, 61, 84].contains(code) }
+    var isMediumError: Bool { [5, 61, 84].contains(code) }
 
-    /// A failure with its errno.
     public init(code: Int32, _ description: String) {
         self.code = code
         self.description = description
@@ -77,10 +74,9 @@ public struct DeviceError: Error, CustomStringConvertible {
 public struct PlacedWrite {
     /// Where the first part begins.
     public var offset: UInt64
-    /// Whole blocks; their memory stays its owner's.
+    /// Whole blocks. The caller keeps ownership of their memory.
     public var parts: [UnsafeRawBufferPointer]
 
-    /// A write of `parts` at `offset`.
     public init(offset: UInt64, parts: [UnsafeRawBufferPointer]) {
         self.offset = offset
         self.parts = parts
@@ -106,7 +102,8 @@ public protocol BlockDevice: AnyObject {
     func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64, durable: Bool, tag: IOTag)
     func read(into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64, tag: IOTag)
     func flush(tag: IOTag)
-    /// Allocates space physically up to `size`, which `self.size` is from the completion on. Its content is arbitrary.
+    /// Physically allocates space up to `size`. On completion, `self.size` has that value. The new content is
+    /// arbitrary.
     func grow(to size: UInt64, tag: IOTag)
     /// Returns the space of a range within `size` to the file system. Until it is filled, nothing may write there, and
     /// reads return arbitrary bytes.
@@ -117,7 +114,7 @@ public protocol BlockDevice: AnyObject {
 
     /// Submits the queued operations.
     func submit() throws(DeviceError)
-    /// Appends what has finished.
+    /// Appends the completions of finished operations.
     func poll(_ completions: inout [IOCompletion])
 
     /// These calls wait until the operation ends. They are for open and format, and for writes that must be merged with
@@ -127,7 +124,7 @@ public protocol BlockDevice: AnyObject {
     /// Writes all of these, in any order.
     func writeNow(_ writes: [PlacedWrite]) throws(DeviceError)
     func flushNow() throws(DeviceError)
-    /// Allocates too. But while a `grow` is in progress, it only waits for that.
+    /// Blocking form of `grow`. If a `grow` is in progress, it only waits for that.
     func growNow(to size: UInt64) throws(DeviceError)
     func punchNow(at offset: UInt64, count: Int) throws(DeviceError)
     func fillNow(at offset: UInt64, count: Int) throws(DeviceError)
@@ -164,30 +161,31 @@ extension BlockDevice {
         }
     }
 
-    /// Reads one block. False when it is a bad one; the buffer then has arbitrary content. Throws while the device
-    /// reads nothing at all.
+    /// Reads one block. Returns false if the block is bad; the buffer then has arbitrary content. Throws if the device
+    /// cannot read anything.
     func readUnlessBad(_ block: UnsafeMutableRawBufferPointer, at offset: UInt64) throws(DeviceError) -> Bool {
         guard let error = failure(ofReading: offset, into: block) else { return true }
         // If no superblock can be read either, the sector is not bad: the device may work again, and then has all of
         // the data.
-        guard error.isOfMedium,
+        guard error.isMediumError,
             StoreLimits.superblockOffsets.contains(where: { failure(ofReading: $0, into: block) == nil })
         else { throw error }
         // The device may have begun to work between the two reads.
         return failure(ofReading: offset, into: block) == nil
     }
 
-    /// Reads whole blocks. Bad ones become zeros, which do not verify. Throws while the device reads nothing at all.
-    func readWhatIsThere(into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64) throws(DeviceError) {
+    /// Reads whole blocks. Bad ones become zeros, which do not verify. Throws if the device cannot read anything.
+    func readZeroingBadBlocks(into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64) throws(DeviceError) {
         guard buffer.count > StoreLimits.blockSize else {
             if try !readUnlessBad(buffer, at: offset) { _ = buffer.initializeMemory(as: UInt8.self, repeating: 0) }
             return
         }
         guard let error = failure(ofReading: offset, into: buffer) else { return }
-        guard error.isOfMedium else { throw error }
+        guard error.isMediumError else { throw error }
         // Continues with each half: one bad block must not cost a call for each good one.
         let half = buffer.count / StoreLimits.blockSize / 2 * StoreLimits.blockSize
-        try readWhatIsThere(into: UnsafeMutableRawBufferPointer(rebasing: buffer[..<half]), at: offset)
-        try readWhatIsThere(into: UnsafeMutableRawBufferPointer(rebasing: buffer[half...]), at: offset + UInt64(half))
+        try readZeroingBadBlocks(into: UnsafeMutableRawBufferPointer(rebasing: buffer[..<half]), at: offset)
+        try readZeroingBadBlocks(
+            into: UnsafeMutableRawBufferPointer(rebasing: buffer[half...]), at: offset + UInt64(half))
     }
 }

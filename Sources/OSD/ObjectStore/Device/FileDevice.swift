@@ -21,19 +21,19 @@ public final class FileDevice: BlockDevice {
     public private(set) var size: UInt64
     private let descriptor: Int32
     private let path: String
-    /// The file that has the journal's ring, if that is another one.
+    /// The file that holds the journal's ring, if it is separate from the block file.
     let journal: JournalFile?
     private let engine: Engine
     /// Why threads are used instead of io_uring, in one line; nil when io_uring is used.
     public let fallbackReason: String?
-    /// Remarks about the file for the administrator, each in one line.
+    /// One-line warnings about the file, for the administrator.
     private(set) var remarks: [String] = []
     /// Bytes that are kept free, because some allocated data needs new space when it is overwritten.
     private var keptFree: UInt64 = 0
     private let unsafeNoFlush: Bool
     /// Vectors of the writes queued since the last submission. The kernel has copied them when the submission returns.
     private var vectors: [UnsafeMutablePointer<iovec>] = []
-    /// Tags that are completed without the kernel: flushes that are left out.
+    /// Completions that did not involve the kernel: skipped flushes.
     private var ready: [IOCompletion] = []
     private var growing: Growth?
 
@@ -83,8 +83,8 @@ public final class FileDevice: BlockDevice {
         if withoutRing {
             engine = .threads(FileOperation.threads(eventDescriptor: events))
             fallbackReason = "it is switched off"
-        } else if let reason = FileSpace(descriptor: opened, path: path).reasonAgainstRing
-            ?? journal.flatMap({ FileSpace(descriptor: $0.descriptor, path: $0.path).reasonAgainstRing })
+        } else if let reason = FileSpace(descriptor: opened, path: path).ringUnsafeReason
+            ?? journal.flatMap({ FileSpace(descriptor: $0.descriptor, path: $0.path).ringUnsafeReason })
         {
             engine = .threads(FileOperation.threads(eventDescriptor: events))
             fallbackReason = reason
@@ -150,32 +150,32 @@ public final class FileDevice: BlockDevice {
     }
 
     /// Checks whether allocated space accepts every later write. If not, because a snapshot or a copy shares it, up to
-    /// `journal` bytes are kept free: that much may have to be written when clients may write no more. Keeping as much
-    /// free as is shared would be too much, and OSDs with enough space would be full.
+    /// `journal` bytes are kept free: that much may still have to be written after client writes are stopped. Keeping
+    /// as much free as is shared would be too much, and OSDs with enough space would be full.
     func examineFile(journal: UInt64) {
         let found = space.examine()
         (remarks, keptFree) = (found.remarks, min(found.shared, journal))
     }
 
-    /// Bytes that the file system has left for all its users. Until it is known whether a growth gets its space, the
-    /// value from before it counts. A system call, so it is not for every operation.
+    /// Bytes that the file system has left for all its users. During a growth, returns the value from before it. Makes
+    /// a system call, so do not use it for every operation.
     public var growable: UInt64 { growing?.leftBefore ?? left }
 
     private var left: UInt64 {
-        let left = Self.freeBytes(beside: descriptor)
+        let left = Self.freeBytes(onFileSystemOf: descriptor)
         return left - min(left, keptFree)
     }
 
-    /// What is left on the journal's file system, where the metadata store is too, unless that has the block file.
+    /// Free bytes on the file system of the journal and the metadata store; nil if that also holds the block file.
     public var metadataSpace: UInt64? {
         guard let journal else { return nil }
         var (own, other) = (stat(), stat())
         let isSame =
             fstat(descriptor, &own) == 0 && fstat(journal.descriptor, &other) == 0 && own.st_dev == other.st_dev
-        return isSame ? nil : Self.freeBytes(beside: journal.descriptor)
+        return isSame ? nil : Self.freeBytes(onFileSystemOf: journal.descriptor)
     }
 
-    private static func freeBytes(beside file: Int32) -> UInt64 {
+    private static func freeBytes(onFileSystemOf file: Int32) -> UInt64 {
         var info = statvfs()
         return fstatvfs(file, &info) == 0 ? UInt64(info.f_bavail) * UInt64(info.f_frsize) : 0
     }

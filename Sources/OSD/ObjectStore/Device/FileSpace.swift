@@ -30,7 +30,7 @@ struct FileSpace {
     }
 
     /// Why io_uring must not write to the file, in one line; nil if it may.
-    var reasonAgainstRing: String? {
+    var ringUnsafeReason: String? {
         guard case .btrfs = kind, let kernel = KernelVersion.running, kernel.losesWritesToBtrfs else { return nil }
         return "Linux \(kernel) can lose what io_uring writes to btrfs; update it to 5.15.78, 6.0.8 or later"
     }

@@ -1,15 +1,15 @@
 import CUring
 import Glibc
 
-/// The ring of the journal as a file of its own, on a faster device. The block file has a hole in its place, so all
-/// offsets stay the same.
+/// The journal's ring as a separate file on a faster device. The block file has a hole in that range, so all offsets
+/// stay the same.
 final class JournalFile {
     let descriptor: Int32
     let path: String
     /// The offsets of the device that it holds.
     let range: Range<UInt64>
 
-    /// Opens the file. With `length`, it is created with so many bytes, and must not exist.
+    /// Opens the file. With `length`, it is created with that size, and must not exist.
     init(path: String, creating length: UInt64? = nil) throws(DeviceError) {
         let descriptor = nacre_open_direct(path, length == nil ? 0 : 1)
         guard descriptor >= 0 else { throw .system("cannot open \(path)") }

@@ -1,6 +1,6 @@
 import Glibc
 
-/// A release of Linux, which shows what is fixed in it.
+/// A Linux release, used to decide which kernel bugs are fixed.
 package struct KernelVersion: Equatable, CustomStringConvertible {
     package var major: Int
     package var minor: Int

@@ -1,18 +1,19 @@
-/// Finds disks that hang: their operations neither end nor fail. This happens when the host of a virtual disk stands
-/// still, when a path queues requests, or when a command is lost.
+/// Finds disks that hang: their operations neither end nor fail. This happens when the host of a virtual disk stalls,
+/// when a path queues requests, or when a command is lost.
 ///
-/// The store checks whether the device makes progress with the oldest work of each kind. Work that only waits its turn
-/// does not count. Neither does the metadata store's work on its own thread: merging its files may take minutes.
+/// The store checks whether the device makes progress with the oldest work of each kind. Work that is only queued does
+/// not count. Neither does the metadata store's work on its own thread: merging its files may take minutes.
 extension ObjectStore {
-    /// The operation with which the device has made no progress for too long; nil while it works, or has failed. To be
-    /// called in every second in which the owner runs. Seconds are counted and not measured, since a disk has not hung
-    /// while its process was stopped or the machine slept.
+    /// The operation with which the device has made no progress for too long; nil while it works, or has failed. Call
+    /// this once a second while the owner runs. Seconds are counted and not measured, since a disk has not hung while
+    /// its process was stopped or the machine slept.
     public func hangingOperation() -> String? {
         guard stopReason == nil else { return nil }
-        if let work = deviceWatch.secondPassed(workOfDevice) {
+        if let work = deviceTracker.secondPassed(workOfDevice) {
             return "a \(work.kind) operation has neither ended nor failed for \(work.longest) s"
         }
-        // Otherwise the OSD would come back for a few seconds, and then hang in the same sector again.
+        // A retried read still counts as hanging. Otherwise the OSD would come back for a few seconds, and then hang on
+        // the same sector again.
         return reads.values.contains { $0.refusals > 0 } ? "a read operation that it hung in is tried again" : nil
     }
 
@@ -24,9 +25,9 @@ extension ObjectStore {
             works.append(DeviceWork(kind: .read, number: number, left: read.outstanding))
         }
         if let read = loads.oldestRead { works.append(read) }
-        if let coming = writeBack {
-            let left = coming.reads + coming.writes + coming.blocks.count - coming.next
-            works.append(DeviceWork(kind: .home, number: coming.first, left: left))
+        if let round = writeBack {
+            let left = round.reads + round.writes + round.blocks.count - round.next
+            works.append(DeviceWork(kind: .home, number: round.first, left: left))
         }
         if let write = journal.preparingWrite { works.append(write) }
         switch checkpoint {
@@ -47,7 +48,7 @@ struct DeviceWork: Equatable {
     /// Operations until it is done.
     var left = 1
 
-    /// Seconds that it may make no progress.
+    /// How many seconds it may go without progress.
     var longest: Int { kind == .flush ? StoreLimits.longestFlush : StoreLimits.longestOperation }
 }
 

@@ -22,16 +22,16 @@ final class Batch {
     var keyBytes = 0
     var blocks: [Block] = []
     /// Blocks written directly to new units.
-    var beside: [BlockEntry] = []
-    /// Their units, if these belong to one object each.
-    var besideUnits: [UInt32] = []
-    /// The parts among them of units that small objects share.
-    var besideParts: [UnitExtent] = []
-    /// The memory of these writes, until they are complete.
-    var besideBuffers: [BlockBuffer] = []
-    /// Bytes of these writes.
-    var besideBytes = 0
-    /// Places this batch frees.
+    var direct: [BlockEntry] = []
+    /// The units of the direct writes, if each belongs to one object.
+    var directUnits: [UInt32] = []
+    /// The extents of the direct writes that are parts of units shared by small objects.
+    var directParts: [UnitExtent] = []
+    /// The buffers of the direct writes, kept until they complete.
+    var directBuffers: [BlockBuffer] = []
+    /// Bytes of the direct writes.
+    var directBytes = 0
+    /// Extents that this batch frees.
     var freed: [UnitExtent] = []
     /// Stretches of units that become holes once this batch is committed and the commit point covers it.
     var holes: [UInt32] = []
@@ -40,7 +40,7 @@ final class Batch {
     var isSealed = false
     /// The record's header, keys and tables.
     var meta: BlockBuffer?
-    var mark: UInt64 = 0
+    var commitPoint: UInt64 = 0
     var nextObject: UInt64 = 0
     /// Where the next record begins.
     var end = JournalPosition(lsn: 0, offset: 0, previous: 0)
@@ -54,7 +54,7 @@ final class Batch {
     }
 
     /// Bytes of keys and tables.
-    var bodyBytes: Int { keyBytes + 12 * (blocks.count + beside.count) }
+    var bodyBytes: Int { keyBytes + 12 * (blocks.count + direct.count) }
 
     /// Bytes of the record.
     var recordBytes: Int { RecordHeader.metaBytes(body: bodyBytes) + blocks.count * StoreLimits.blockSize }
@@ -93,7 +93,7 @@ struct Queue<Element> {
     }
 }
 
-/// What a tag of the device means: the kind in the highest byte, a number below.
+/// A device tag has the kind in its highest byte, and a number in the others.
 enum TagKind: UInt8 {
     case journal = 1, beside, home, read, flush, superblock, grow, recall, prepare, load, punch, fill, fillFlush
 }

@@ -1,10 +1,10 @@
 import KeyValueStore
 import Wire
 
-/// The records of the journal: where the next one goes, which batches are on their way, and how far they are committed.
+/// The records of the journal: where the next one goes, which batches are pending, and how far they are committed.
 ///
-/// A batch gathers transactions, is closed, waits for its turn, is in flight, and is committed. Batches pass each of
-/// these steps in the order of their LSNs.
+/// A batch gathers transactions, is closed, is queued, is in flight, and is committed. Batches pass each of these steps
+/// in the order of their LSNs.
 ///
 /// What each write reads here is inlined, because a call would copy all of this.
 struct Journal {
@@ -17,9 +17,9 @@ struct Journal {
     /// The next object number, as of the last committed record.
     private var committedNextObject: UInt64
     /// The highest commit point that is on disk.
-    private(set) var durableMark: UInt64
+    private(set) var durableCommitPoint: UInt64
     /// The last LSN that the commit point was asked to cover.
-    private var markWanted: UInt64 = 0
+    private var wantedCommitPoint: UInt64 = 0
 
     /// The batch that collects transactions.
     private(set) var gathering: Batch?
@@ -40,7 +40,7 @@ struct Journal {
         nextLSN = superblock.position.lsn
         committed = superblock.position
         committedNextObject = superblock.nextObject
-        durableMark = superblock.mark
+        durableCommitPoint = superblock.commitPoint
         mostInFlight = batchesInFlight
         preparation = JournalPreparation(upTo: superblock.prepared)
     }
@@ -100,10 +100,10 @@ struct Journal {
     func mayBeginEarly(_ batch: Batch) -> Bool { gathering === batch && waiting.isEmpty && mayBegin(batch) }
 
     /// Whether one more batch may be in flight. Small transactions collect in the meantime, which makes fewer batches
-    /// of them. Large batches may be twice as many, to keep the device busy.
+    /// of them. Twice as many large batches may be in flight, to keep the device busy.
     @inline(__always)
     private func mayBegin(_ batch: Batch) -> Bool {
-        let isLarge = batch.besideBytes >= StoreLimits.largeBatch
+        let isLarge = batch.directBytes >= StoreLimits.largeBatch
         return inFlight.count < mostInFlight * (isLarge ? 2 : 1)
     }
 
@@ -118,7 +118,7 @@ struct Journal {
 
     /// Whether the space for the batch's record is free, and no zeros are being written to it.
     @inline(__always)
-    func hasRoom(for batch: Batch, _ superblock: Superblock) -> Bool {
+    func hasSpace(for batch: Batch, _ superblock: Superblock) -> Bool {
         let bytes = UInt64(batch.recordBytes)
         return bytes <= freeBytes(superblock) && !preparation.isUnderway(before: head.offset + bytes)
     }
@@ -127,7 +127,7 @@ struct Journal {
     /// in flight from now on: the caller must write it.
     mutating func seal(_ batch: Batch, into meta: BlockBuffer, _ superblock: Superblock) {
         precondition(batch.lsn == head.lsn, "batch \(batch.lsn) after record \(head.lsn)")
-        batch.mark = committedLSN
+        batch.commitPoint = committedLSN
         batch.encode(into: meta, at: head, superblock)
         batch.meta = meta
         batch.isSealed = true
@@ -144,7 +144,7 @@ struct Journal {
 
     // MARK: Committing
 
-    /// A write of a record, or next to it, is complete.
+    /// A write of a record, or one of its direct writes, is complete.
     mutating func completeWrite(of lsn: UInt64) {
         let batch: Batch
         if let found = inFlight.first(where: { $0.lsn == lsn }) {
@@ -166,45 +166,49 @@ struct Journal {
         inFlight.removeFirst()
         committed = batch.end
         committedNextObject = batch.nextObject
-        durableMark = max(durableMark, batch.mark)
+        durableCommitPoint = max(durableCommitPoint, batch.commitPoint)
         return batch
     }
 
     // MARK: The commit point
 
     /// Requests that the commit point on the device cover every batch so far.
-    mutating func requestMark() { markWanted = lastLSN }
+    mutating func requestMark() { wantedCommitPoint = lastLSN }
 
     /// True when the commit point on the device covers every batch.
     @inline(__always)
-    var isMarked: Bool { durableMark >= lastLSN }
+    var isCommitPointCurrent: Bool { durableCommitPoint >= lastLSN }
 
-    /// Whether a superblock has to bring the requested commit point: it is committed, and no record has included it.
+    /// Whether a superblock must be written for the requested commit point: that LSN is committed, but no record has
+    /// carried it.
     @inline(__always)
-    var isMarkDue: Bool { durableMark < markWanted && markWanted < committed.lsn }
+    var isCommitPointDue: Bool { durableCommitPoint < wantedCommitPoint && wantedCommitPoint < committed.lsn }
 
     /// The next superblock, with what is committed and prepared by now. Replay will begin at `position`.
     func superblock(after last: Superblock, position: JournalPosition) -> Superblock {
         var next = last
         next.generation += 1
         next.position = position
-        next.mark = committedLSN
+        next.commitPoint = committedLSN
         next.nextObject = committedNextObject
         next.prepared = preparation.end
         return next
     }
 
     /// The superblock is on disk, and so is its commit point.
-    mutating func noteDurable(_ superblock: Superblock) { durableMark = max(durableMark, superblock.mark) }
+    mutating func noteDurable(_ superblock: Superblock) {
+        durableCommitPoint = max(durableCommitPoint, superblock.commitPoint)
+    }
 
     // MARK: Quiet seconds and preparation
 
-    /// To be called every second. Returns whether the second had few writes. Then more of the journal may be prepared,
-    /// but only after much has been written, so that a store that is only tried out costs the disk nothing.
+    /// To be called every second. Returns whether the second was quiet (had few writes). Then more of the journal may
+    /// be prepared, but only after much has been written, so that a store that is only tried out costs the disk
+    /// nothing.
     ///
-    /// - Parameter besideBytes: the total of bytes written next to records.
-    mutating func secondPassed(besideBytes: UInt64, _ superblock: Superblock) -> Bool {
-        let written = head.offset + besideBytes
+    /// - Parameter directBytes: the total bytes of direct writes.
+    mutating func secondPassed(directBytes: UInt64, _ superblock: Superblock) -> Bool {
+        let written = head.offset + directBytes
         let isQuiet = written - lastSeenBytes < StoreLimits.bytesOfQuietSecond && waiting.isEmpty
         lastSeenBytes = written
         let isUsed = head.offset >= superblock.journalLength / 4
@@ -252,13 +256,13 @@ extension Batch {
             at += 12
         }
         for block in blocks { store(block.entry) }
-        for entry in beside { store(entry) }
+        for entry in direct { store(entry) }
         let used = RecordHeader.size + body
         (meta.base + used).initializeMemory(as: UInt8.self, repeating: 0, count: meta.count - used)
         let header = RecordHeader(
             store: superblock.journalID, incarnation: superblock.incarnation, lsn: lsn, offset: position.offset,
-            mark: mark, nextObject: nextObject, previous: position.previous, keyBytes: UInt32(keyBytes),
-            journalled: UInt32(blocks.count), beside: UInt32(beside.count),
+            commitPoint: commitPoint, nextObject: nextObject, previous: position.previous, keyBytes: UInt32(keyBytes),
+            journalled: UInt32(blocks.count), direct: UInt32(direct.count),
             bodyChecksum: Checksum.crc32c(UnsafeRawBufferPointer(start: meta.base + RecordHeader.size, count: body)))
         let checksum = header.encode(into: meta.base)
         end = JournalPosition(lsn: lsn + 1, offset: position.offset + UInt64(recordBytes), previous: checksum)

@@ -11,25 +11,26 @@ import Wire
 /// | 16 | 8 | incarnation of the store's opening |
 /// | 24 | 8 | LSN: one more than the record before |
 /// | 32 | 8 | offset of this record, which keeps growing around the ring |
-/// | 40 | 8 | commit point: highest LSN known complete (record and data next to it) when this was made |
+/// | 40 | 8 | commit point: highest LSN known complete (record and its direct writes) when this was made |
 /// | 48 | 8 | next object number after this record |
 /// | 56 | 4 | header checksum of the record before |
 /// | 60 | 4 | bytes of keys and values (`KeyBatch`) |
 /// | 64 | 4 | number of journalled blocks |
-/// | 68 | 4 | number of blocks written next to the record |
+/// | 68 | 4 | number of directly written blocks |
 /// | 72 | 4 | CRC32C of keys and tables |
 /// | 76 | 4 | CRC32C of the bytes before |
 /// | 80 | … | keys and values |
 /// | … | 12 each | per journalled block: block number in the file, CRC32C |
-/// | … | 12 each | per block written next to it: the same |
+/// | … | 12 each | per directly written block: the same |
 ///
 /// The checksum of the tables covers the checksums of all data, and the header's checksum covers that of the tables. So
 /// one value in the next header verifies everything before it.
 ///
-/// The record and the data next to it are written at the same time, each durably. The record is valid when both are
-/// complete and every record before it is valid. A journalled block is written to its final location, and a freed unit
-/// is used again, only when a complete record has a commit point at or above it. Replay checks the blocks next to a
-/// record only above the commit point, so nothing that it checks can have been overwritten since.
+/// A direct write bypasses the journal and goes to newly allocated space. The record and its direct writes are issued
+/// at the same time, each durably. The record is valid when both are complete and every record before it is valid. A
+/// journalled block is written to its final location, and a freed unit is used again, only when a complete record has a
+/// commit point at or above it. Replay checks directly written blocks only above the commit point, so nothing that it
+/// checks can have been overwritten since.
 struct RecordHeader: Equatable {
     static let size = 80
     private static let magic: UInt64 = 0x4e524a_455243414e
@@ -38,16 +39,16 @@ struct RecordHeader: Equatable {
     var incarnation: UInt64
     var lsn: UInt64
     var offset: UInt64
-    var mark: UInt64
+    var commitPoint: UInt64
     var nextObject: UInt64
     var previous: UInt32
     var keyBytes: UInt32
     var journalled: UInt32
-    var beside: UInt32
+    var direct: UInt32
     var bodyChecksum: UInt32
 
     /// Bytes of keys and tables.
-    var bodyBytes: Int { Int(keyBytes) + 12 * (Int(journalled) + Int(beside)) }
+    var bodyBytes: Int { Int(keyBytes) + 12 * (Int(journalled) + Int(direct)) }
     /// Bytes of header, keys, tables and padding.
     var metaBytes: Int { Self.metaBytes(body: bodyBytes) }
     /// Bytes of the whole record.
@@ -60,11 +61,11 @@ struct RecordHeader: Equatable {
 
     /// Writes the header and returns its checksum.
     func encode(into target: UnsafeMutableRawPointer) -> UInt32 {
-        let longs = [Self.magic, store, incarnation, lsn, offset, mark, nextObject]
+        let longs = [Self.magic, store, incarnation, lsn, offset, commitPoint, nextObject]
         for (n, value) in longs.enumerated() {
             target.storeBytes(of: value.littleEndian, toByteOffset: n * 8, as: UInt64.self)
         }
-        for (n, value) in [previous, keyBytes, journalled, beside, bodyChecksum].enumerated() {
+        for (n, value) in [previous, keyBytes, journalled, direct, bodyChecksum].enumerated() {
             target.storeBytes(of: value.littleEndian, toByteOffset: 56 + n * 4, as: UInt32.self)
         }
         let checksum = Checksum.crc32c(UnsafeRawBufferPointer(start: target, count: 76))
@@ -80,9 +81,9 @@ struct RecordHeader: Equatable {
             return nil
         }
         let header = RecordHeader(
-            store: long(8), incarnation: long(16), lsn: long(24), offset: long(32), mark: long(40),
+            store: long(8), incarnation: long(16), lsn: long(24), offset: long(32), commitPoint: long(40),
             nextObject: long(48),
-            previous: word(56), keyBytes: word(60), journalled: word(64), beside: word(68), bodyChecksum: word(72))
+            previous: word(56), keyBytes: word(60), journalled: word(64), direct: word(68), bodyChecksum: word(72))
         return (header, word(76))
     }
 }

@@ -2,16 +2,16 @@ import DequeModule
 import KeyValueStore
 import Wire
 
-/// Where the newest content is of blocks that are in the journal and not at their final location (`home`).
+/// Tracks blocks whose newest content is in the journal and not yet at their final location (`home`).
 ///
-/// A place is the number of a block in the journal. These numbers keep growing around the ring, so a place permanently
-/// names one record's block. For each stretch of the journal, the metadata store has a list of the blocks in it whose
-/// content was needed at the last checkpoint. A replay finds later blocks in the records.
+/// A journal index is the number of a block in the journal. These numbers keep growing around the ring, so an index
+/// permanently names one record's block. For each stretch of the journal, the metadata store has a list of the blocks
+/// in it whose content was needed at the last checkpoint. A replay finds later blocks in the records.
 package struct KeptBlocks {
     /// Blocks of the journal that share a list.
     private struct Stretch {
-        /// By place, the block's final location (its number in the file), or 0 if nothing is needed there: block 0 is a
-        /// superblock.
+        /// By journal index, the block's final location (its number in the file), or 0 if nothing is needed there:
+        /// block 0 is a superblock.
         var homes = [UInt64](repeating: 0, count: StoreLimits.blocksPerStretch)
         /// The number of blocks that are needed.
         var needed = 0
@@ -21,7 +21,7 @@ package struct KeptBlocks {
         var isStored = false
     }
 
-    private var places = BlockTable<UInt64>()
+    private var journalIndices = BlockTable<UInt64>()
     /// The first stretch always contains a block that is needed.
     private var stretches = Deque<Stretch>()
     /// The number of the first stretch.
@@ -34,53 +34,53 @@ package struct KeptBlocks {
     package init() {}
 
     /// How many blocks there are.
-    var count: Int { places.count }
+    var count: Int { journalIndices.count }
 
-    /// The place of the block whose final location is `home`; nil when its content is there.
-    package func place(of home: UInt64) -> UInt64? { places[home] }
+    /// The journal index of the block whose final location is `home`; nil when its content is there.
+    package func journalIndex(of home: UInt64) -> UInt64? { journalIndices[home] }
 
     /// False when none of the blocks with these final locations is in the journal.
-    func mayHave(anyOf homes: Range<UInt64>) -> Bool { places.mayHave(anyOf: homes) }
+    func mayHave(anyOf homes: Range<UInt64>) -> Bool { journalIndices.mayHave(anyOf: homes) }
 
-    /// The oldest place that is needed.
+    /// The oldest journal index that is needed.
     var oldest: UInt64? {
         stretches.first?.homes.firstIndex { $0 != 0 }.map { first * Self.length + UInt64($0) }
     }
 
-    /// Whether nothing before a place is needed.
-    func isEmpty(before place: UInt64) -> Bool { oldest.map { $0 >= place } ?? true }
+    /// Whether no block before a journal index is needed.
+    func isEmpty(before journalIndex: UInt64) -> Bool { oldest.map { $0 >= journalIndex } ?? true }
 
-    /// The blocks in a range of places: their final locations, and where they are.
-    func blocks(in range: Range<UInt64>) -> [(home: UInt64, place: UInt64)] {
-        var found: [(home: UInt64, place: UInt64)] = []
-        for place in range.clamped(to: first * Self.length..<(first + UInt64(stretches.count)) * Self.length) {
-            let home = stretches[Int(place / Self.length - first)].homes[Int(place % Self.length)]
-            if home != 0 { found.append((home, place)) }
+    /// The blocks in a range of journal indices: their final locations, and where they are.
+    func blocks(in range: Range<UInt64>) -> [(home: UInt64, journalIndex: UInt64)] {
+        var found: [(home: UInt64, journalIndex: UInt64)] = []
+        for journalIndex in range.clamped(to: first * Self.length..<(first + UInt64(stretches.count)) * Self.length) {
+            let home = stretches[Int(journalIndex / Self.length - first)].homes[Int(journalIndex % Self.length)]
+            if home != 0 { found.append((home, journalIndex)) }
         }
         return found
     }
 
     /// All blocks.
-    var all: [(home: UInt64, place: UInt64)] { blocks(in: 0 ..< .max) }
+    var all: [(home: UInt64, journalIndex: UInt64)] { blocks(in: 0 ..< .max) }
 
-    /// The newest content of the block is at `place` from now on.
-    mutating func put(_ home: UInt64, at place: UInt64) {
+    /// The newest content of the block is at `journalIndex` from now on.
+    mutating func put(_ home: UInt64, at journalIndex: UInt64) {
         remove(home)
-        let index = index(of: place / Self.length), slot = Int(place % Self.length)
+        let index = index(of: journalIndex / Self.length), slot = Int(journalIndex % Self.length)
         // Only a damaged metadata store lists another block there.
         let before = stretches[index].homes[slot]
-        if before != 0 { places.removeValue(for: before) }
+        if before != 0 { journalIndices.removeValue(for: before) }
         stretches[index].homes[slot] = home
         stretches[index].needed += before == 0 ? 1 : 0
         stretches[index].isChanged = true
-        places[home] = place
+        journalIndices[home] = journalIndex
     }
 
     /// The block is at its final location, or is no longer needed.
     mutating func remove(_ home: UInt64) {
-        guard !places.isEmpty, let place = places.removeValue(for: home) else { return }
-        let index = Int(place / Self.length - first)
-        stretches[index].homes[Int(place % Self.length)] = 0
+        guard !journalIndices.isEmpty, let journalIndex = journalIndices.removeValue(for: home) else { return }
+        let index = Int(journalIndex / Self.length - first)
+        stretches[index].homes[Int(journalIndex % Self.length)] = 0
         stretches[index].needed -= 1
         stretches[index].isChanged = true
         while let stretch = stretches.first, stretch.needed == 0 {
@@ -89,7 +89,7 @@ package struct KeptBlocks {
             first += 1
         }
         // After a busy time the table is large.
-        if places.isEmpty { places = BlockTable() }
+        if journalIndices.isEmpty { journalIndices = BlockTable() }
     }
 
     /// The index of the stretch with that number, which is created if necessary.
@@ -123,8 +123,8 @@ package struct KeptBlocks {
         }
     }
 
-    /// The lists that `writeChanges` wrote last. All places must be in `range`, and all final locations at `first` or
-    /// after it.
+    /// The lists that `writeChanges` wrote last. All journal indices must be in `range`, and all final locations at
+    /// `first` or after it.
     static func stored(in keys: some KeyValueStore, within range: Range<UInt64>, homesFrom first: UInt64)
         throws(StoreError)
         -> KeptBlocks
@@ -162,12 +162,12 @@ package struct KeptBlocks {
             throw WireError("a list of \(reader.remaining) bytes of blocks in the journal")
         }
         for slot in 0..<Self.length {
-            let home = try reader.readU64(), place = stretch * Self.length + slot
+            let home = try reader.readU64(), journalIndex = stretch * Self.length + slot
             guard home != 0 else { continue }
-            guard range.contains(place), homes.contains(home), places[home] == nil else {
-                throw WireError("block \(home) cannot be at \(place) in the journal, which has \(range)")
+            guard range.contains(journalIndex), homes.contains(home), journalIndices[home] == nil else {
+                throw WireError("block \(home) cannot be at \(journalIndex) in the journal, which has \(range)")
             }
-            put(home, at: place)
+            put(home, at: journalIndex)
         }
     }
 }

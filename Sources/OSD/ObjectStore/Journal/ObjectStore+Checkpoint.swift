@@ -17,8 +17,7 @@ public enum CheckpointStep: CaseIterable, Sendable {
 /// The step that a checkpoint has reached. The position is where replay will begin.
 enum CheckpointPhase: Equatable {
     case idle
-    /// The commit point is being written: so that the blocks may be written to their final location, or for its own
-    /// sake.
+    /// The commit point is being written, either to allow writeback or because it was requested.
     case writingMark(JournalPosition?, Superblock)
     /// The blocks that records from the position on will overwrite are being written to their final location.
     case writingHome(JournalPosition)
@@ -32,8 +31,8 @@ enum CheckpointPhase: Equatable {
 
 /// A checkpoint moves the start of replay, in this order:
 ///
-/// - The commit point becomes durable. This allows blocks to be written to their final location.
-/// - The blocks that the journal will overwrite from the new start on are written there.
+/// - The commit point becomes durable. This allows writeback.
+/// - The blocks that the journal will overwrite from the new start on are written back to their final locations.
 /// - The device is flushed. This comes before the keys, which may say that a block is at its final location.
 /// - The metadata store takes the keys of all records before the new start, and the changes in the lists of blocks that
 ///   stay in the journal. It is flushed.
@@ -59,11 +58,11 @@ extension ObjectStore {
             guard
                 isCheckpointWanted || journal.freeBytes(superblock) < superblock.journalLength / 2 || changes.hasEnded
                     || changes.youngBytes > StoreLimits.settledKeys
-            else { return writeMark() }
+            else { return writeSuperblockIfDue() }
             if !changes.hasEnded { closeGeneration() }
             // It begins when the last record of the oldest generation is committed.
             guard let target = changes.firstEnd else { return }
-            if journal.durableMark < target.lsn - 1 {
+            if journal.durableCommitPoint < target.lsn - 1 {
                 checkpoint = .writingMark(target, writeSuperblock(position: superblock.position))
             } else {
                 checkpoint = .writingHome(target)
@@ -91,19 +90,20 @@ extension ObjectStore {
         }
     }
 
-    /// In a second with few writes: requests a checkpoint if it is worth one. Otherwise reads would search the waiting
-    /// changes until there are more writes.
-    func settleQuietly() {
+    /// Called in a quiet second. Requests a checkpoint if enough is waiting for one. Otherwise reads would have to
+    /// search the pending changes until more writes trigger a checkpoint.
+    func checkpointIfWorthwhile() {
         guard checkpoint == .idle, !isCheckpointWanted,
-            changes.youngBytes >= StoreLimits.quietKeys(journal: superblock.journalLength) || areReturnsHeldUp
+            changes.youngBytes >= StoreLimits.quietKeys(journal: superblock.journalLength) || isWritebackBlocked
         else { return }
         requestCheckpoint()
         counters.quietCheckpoints += 1
     }
 
-    /// Writes a superblock alone: for its version, or for a requested commit point that no record has included.
-    private func writeMark() {
-        guard journal.isMarkDue || conversion.isMarkDue else { return }
+    /// Writes a superblock outside a checkpoint: to store a new format version, or a requested commit point that no
+    /// record has carried.
+    private func writeSuperblockIfDue() {
+        guard journal.isCommitPointDue || conversion.isVersionWriteDue else { return }
         checkpoint = .writingMark(nil, writeSuperblock(position: superblock.position))
     }
 
@@ -128,7 +128,7 @@ extension ObjectStore {
     /// Begins to write the next superblock, with what is known by now.
     private func writeSuperblock(position: JournalPosition) -> Superblock {
         var next = journal.superblock(after: superblock, position: position)
-        if conversion.isMarkDue { next.version = Superblock.newestVersion }
+        if conversion.isVersionWriteDue { next.version = Superblock.newestVersion }
         let buffer = BlockBuffer(count: StoreLimits.blockSize, from: buffers)
         next.encode(into: buffer.bytes)
         superblockBuffer = buffer
@@ -140,7 +140,7 @@ extension ObjectStore {
     func completeSuperblock() {
         superblockBuffer = nil
         // The other copy was written before this one, and a version never falls.
-        if superblock.version == Superblock.newestVersion { conversion.noteMarked() }
+        if superblock.version == Superblock.newestVersion { conversion.noteVersionWritten() }
         switch checkpoint {
         case .writingMark(let target, let next):
             superblock = next

@@ -11,7 +11,7 @@ extension ObjectStore {
     /// Writes the oldest closed batch as the next record. False when the journal has no space for it yet, or too many
     /// keys are in memory.
     func seal(_ batch: Batch) -> Bool {
-        guard journal.hasRoom(for: batch, superblock), !hasTooManyKeys(batch) else {
+        guard journal.hasSpace(for: batch, superblock), !hasTooManyKeys(batch) else {
             counters.journalFull += 1
             return false
         }
@@ -37,8 +37,8 @@ extension ObjectStore {
         precondition(kept.isEmpty(before: overwritten), "record \(batch.lsn) goes over blocks that are not home")
         let offset = (batch.end.offset - UInt64(batch.recordBytes)) % length
         let tag = IOTag(.journal, batch.lsn)
-        let room = Int(length - offset)
-        if batch.recordBytes <= room {
+        let bytesToEnd = Int(length - offset)
+        if batch.recordBytes <= bytesToEnd {
             batch.outstanding += 1
             device.write(parts, at: StoreLimits.journalStart + offset, durable: true, tag: tag)
             return
@@ -46,7 +46,7 @@ extension ObjectStore {
         counters.wraps += 1
         var first: [UnsafeRawBufferPointer] = []
         var second: [UnsafeRawBufferPointer] = []
-        var left = room
+        var left = bytesToEnd
         for part in parts {
             if part.count <= left {
                 first.append(part)
@@ -63,19 +63,20 @@ extension ObjectStore {
 
     // MARK: - Committing
 
-    /// A write of the record, or next to it, is complete.
+    /// A write of the record, or one of its direct writes, is complete.
     func completeBatchWrite(_ lsn: UInt64) {
         journal.completeWrite(of: lsn)
         while stopReason == nil, let batch = journal.commitNext() { commit(batch) }
     }
 
-    /// The record and everything before it are durable. Notifies the owner, and lets keys and blocks move on.
+    /// The record and everything before it are durable. Notifies the owner, and makes its keys and blocks eligible for
+    /// checkpoint and writeback.
     private func commit(_ batch: Batch) {
         for token in batch.tokens { completions.append(.committed(token)) }
         changes.committed(batch.lsn, end: batch.end)
-        for unit in batch.besideUnits { uncommittedUnits[unit] = nil }
-        for place in batch.besideParts {
-            for block in blocks(of: place) where journalled[block]?.lsn == batch.lsn {
+        for unit in batch.directUnits { uncommittedUnits[unit] = nil }
+        for extent in batch.directParts {
+            for block in blocks(of: extent) where journalled[block]?.lsn == batch.lsn {
                 journalled.removeValue(for: block)
             }
         }
@@ -88,19 +89,19 @@ extension ObjectStore {
         while latest.count > options.blocksInMemory, let (block, lsn) = latest.popFirst() {
             if journalled[block]?.lsn == lsn { journalled.removeValue(for: block) }
         }
-        for place in batch.freed { forget(place) }
+        for extent in batch.freed { forget(extent) }
         space.committed(batch)
     }
 
-    /// The numbers of a place's blocks in the file.
-    private func blocks(of place: UnitExtent) -> Range<UInt64> {
-        let first = firstBlock(of: place)
-        return first..<first + UInt64(place.count)
+    /// The numbers of an extent's blocks in the file.
+    private func blocks(of extent: UnitExtent) -> Range<UInt64> {
+        let first = firstBlock(of: extent)
+        return first..<first + UInt64(extent.count)
     }
 
-    /// The content of a freed place is no longer needed.
-    private func forget(_ place: UnitExtent) {
-        let blocks = blocks(of: place)
+    /// The content of a freed extent is no longer needed.
+    private func forget(_ extent: UnitExtent) {
+        let blocks = blocks(of: extent)
         if kept.mayHave(anyOf: blocks) { for block in blocks { kept.remove(block) } }
         if journalled.mayHave(anyOf: blocks) { for block in blocks { journalled.removeValue(for: block) } }
         for block in blocks { forgetRead(at: block) }

@@ -3,7 +3,7 @@
 /// For a durable write to space that was only allocated, the file system has to update its own metadata. This takes a
 /// third longer, and up to twice as long. So zeros are written to the journal's space before it is used: to the first
 /// part when the store is created, to the rest ahead of the records. More is prepared in seconds with few writes, until
-/// the next read. The superblock says how far this has come. If it says too much, only time is lost.
+/// the next read. The superblock records the progress. If that value is too high, only performance suffers.
 extension ObjectStore {
     /// Begins to prepare the next piece, if one is due.
     func prepareJournal() {

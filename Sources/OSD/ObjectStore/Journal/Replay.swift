@@ -5,31 +5,31 @@ import Wire
 /// Brings device and metadata store to the state of the last complete record, and finds where the journal continues.
 ///
 /// First it follows the chain of records from the position in the superblock, which also finds the highest commit
-/// point. Above the commit point, the chain ends at the first record that fails a check, or that has a block next to it
-/// that does. That record was never complete. At or below the commit point, a failure is damage:
+/// point. Above the commit point, the chain ends at the first record that fails a check, or whose direct writes fail
+/// one. That record was never complete. At or below the commit point, a failure is damage:
 ///
-/// - If the header or the keys of a record fail, the store is refused, because nobody knows what the record changed.
+/// - If the header or the keys of a record fail, the store is refused, because the record's changes are unknown.
 /// - If a journalled block fails, it is left out. The keys say which object it belongs to and what its checksum must
 ///   be, so reads of it fail. It also gets a key, so that each start reports it until the owner has recorded it.
 ///
 /// What the device cannot read counts as not verified if the device can read anything at all. Otherwise the start
 /// fails, and has changed nothing that the next one needs.
 ///
-/// Then the keys are applied, and the places of blocks in the journal are listed. Only those blocks that the journal
-/// will soon overwrite are written to their final location.
+/// Then the keys are applied, and the blocks in the journal are listed. Only those blocks that the journal will soon
+/// overwrite are written to their final location.
 ///
 /// Order of writes: first the records are flushed, since a killed process may have left them unflushed. Then, before
 /// any block is written to its final location, the superblock says, durably, that the records up to the end are
-/// complete. Otherwise replay could overwrite a block that was written next to an earlier record, and after a crash the
-/// check of that block would fail. At the end, device and metadata store are flushed. Then the superblock moves the
-/// start to the end and begins a new incarnation.
+/// complete. Otherwise replay could overwrite a direct write of an earlier record, and after a crash the check of that
+/// block would fail. At the end, device and metadata store are flushed. Then the superblock moves the start to the end
+/// and begins a new incarnation.
 package struct Replay<Device: BlockDevice, Keys: KeyValueStore> {
     let device: Device
     let keys: Keys
     var superblock: Superblock
     package private(set) var counters = StoreCounters()
     /// Numbers in the file of blocks whose newest content is lost, unless it had reached its final location.
-    private var unvouched: Set<UInt64> = []
+    private var lostBlocks: Set<UInt64> = []
     /// Blocks that are in the journal, as the metadata store lists them at the end.
     package private(set) var kept = KeptBlocks()
     /// How far the store is converted at the end.
@@ -39,7 +39,7 @@ package struct Replay<Device: BlockDevice, Keys: KeyValueStore> {
         var header: RecordHeader
         var checksum: UInt32
         var journalled: [BlockEntry]
-        var beside: [BlockEntry]
+        var direct: [BlockEntry]
         /// Which of the journalled blocks do not verify.
         var damaged: Set<Int>
 
@@ -72,7 +72,7 @@ package struct Replay<Device: BlockDevice, Keys: KeyValueStore> {
             // them.
             try attempt { () throws(DeviceError) in try device.flushNow() }
             superblock.nextObject = last.header.nextObject
-            superblock.mark = end.lsn - 1
+            superblock.commitPoint = end.lsn - 1
             try writeSuperblock()
         }
         let holes = try applyKeys(of: records)
@@ -81,14 +81,14 @@ package struct Replay<Device: BlockDevice, Keys: KeyValueStore> {
         kept = try .stored(
             in: keys, within: oldest..<end.offset / blockSize, homesFrom: superblock.dataStart / blockSize)
         findBlocks(of: records)
-        // The places of these blocks were freed. Writing there would take space that may not be available.
+        // The extents of these blocks were freed. Writing there would take space that may not be available.
         for (home, _) in kept.all where holes.contains(unit(of: home) / UInt32(StoreLimits.unitsPerHole)) {
             kept.remove(home)
         }
-        unvouched = unvouched.filter { !holes.contains(unit(of: $0) / UInt32(StoreLimits.unitsPerHole)) }
+        lostBlocks = lostBlocks.filter { !holes.contains(unit(of: $0) / UInt32(StoreLimits.unitsPerHole)) }
         // The journal continues at the end, and overwrites there what is a lap older.
         let leaving = kept.blocks(in: oldest..<(end.offset - min(end.offset, superblock.keptLength)) / blockSize)
-        try writeHome(leaving)
+        try writeBack(leaving)
         try attempt { () throws(DeviceError) in try device.flushNow() }
         for (home, _) in leaving { kept.remove(home) }
         let isNew = superblock.incarnation == 1 && superblock.version == Superblock.newestVersion
@@ -97,7 +97,7 @@ package struct Replay<Device: BlockDevice, Keys: KeyValueStore> {
             if isNew { writer.put(StoreKeys.conversion, conversion.noteStored(before: 0, of: 0, lsn: 0)) }
             kept.writeChanges(into: &writer)
             // No later start reads these records again.
-            for block in unvouched.sorted() { writer.put(StoreKeys.lost(block), .empty) }
+            for block in lostBlocks.sorted() { writer.put(StoreKeys.lost(block), .empty) }
             writer.put(StoreKeys.binding, Binding(store: superblock.identity.store, lsn: end.lsn).encoded())
         }
         do throws(KeyValueError) {
@@ -124,20 +124,20 @@ package struct Replay<Device: BlockDevice, Keys: KeyValueStore> {
     /// Notes where the newest content of each journalled block is.
     private mutating func findBlocks(of records: [Record]) {
         for record in records {
-            // A unit written next to a record was new, so blocks that the same record journals for it are newer.
-            for entry in record.beside {
+            // A directly written unit was new, so blocks that the same record journals for it are newer.
+            for entry in record.direct {
                 kept.remove(entry.block)
-                unvouched.remove(entry.block)
+                lostBlocks.remove(entry.block)
             }
             let first = (record.header.offset + UInt64(record.header.metaBytes)) / UInt64(StoreLimits.blockSize)
             for (n, entry) in record.journalled.enumerated() {
                 if record.damaged.contains(n) {
                     // It may have reached its final location since.
                     kept.remove(entry.block)
-                    unvouched.insert(entry.block)
+                    lostBlocks.insert(entry.block)
                 } else {
                     kept.put(entry.block, at: first + UInt64(n))
-                    unvouched.remove(entry.block)
+                    lostBlocks.remove(entry.block)
                 }
             }
         }
@@ -269,26 +269,26 @@ package struct Replay<Device: BlockDevice, Keys: KeyValueStore> {
     private func completeRecords() throws(StoreError) -> [Record] {
         var records: [Record] = []
         var position = superblock.position
-        var mark = superblock.mark
+        var commitPoint = superblock.commitPoint
         while let record = try record(at: position) {
             records.append(record)
-            mark = max(mark, record.header.mark)
+            commitPoint = max(commitPoint, record.header.commitPoint)
             position = record.end
         }
-        guard mark < position.lsn else { throw damage(at: position, mark: mark) }
-        if let later = try markBehind(position) { throw damage(at: position, mark: later) }
+        guard commitPoint < position.lsn else { throw damage(at: position, commitPoint: commitPoint) }
+        if let later = try laterCommitPoint(position) { throw damage(at: position, commitPoint: later) }
         // Only above the commit point may blocks be missing because their record was never complete.
-        for (n, record) in records.enumerated() where record.header.lsn > mark {
-            guard record.damaged.isEmpty, try besideIsComplete(record) else { return Array(records[0..<n]) }
+        for (n, record) in records.enumerated() where record.header.lsn > commitPoint {
+            guard record.damaged.isEmpty, try areDirectWritesComplete(record) else { return Array(records[0..<n]) }
         }
         return records
     }
 
-    private func damage(at position: JournalPosition, mark: UInt64) -> StoreError {
+    private func damage(at position: JournalPosition, commitPoint: UInt64) -> StoreError {
         StoreError(
             .failed,
             "the journal is damaged at record \(position.lsn) (offset \(position.offset % superblock.ringLength)), which "
-                + "was complete: a later one vouches for all up to \(mark). Recreate this OSD from its peers")
+                + "was complete: a later one vouches for all up to \(commitPoint). Recreate this OSD from its peers")
     }
 
     private func record(at position: JournalPosition) throws(StoreError) -> Record? {
@@ -315,12 +315,12 @@ package struct Replay<Device: BlockDevice, Keys: KeyValueStore> {
                 if Checksum.crc32c(bytes) != entry.checksum { damaged.insert(n) }
                 journalled.append(entry)
             }
-            var beside: [BlockEntry] = []
-            for _ in 0..<header.beside {
-                beside.append(BlockEntry(block: try reader.readU64(), checksum: try reader.readU32()))
+            var direct: [BlockEntry] = []
+            for _ in 0..<header.direct {
+                direct.append(BlockEntry(block: try reader.readU64(), checksum: try reader.readU32()))
             }
             return Record(
-                header: header, checksum: checksum, journalled: journalled, beside: beside, damaged: damaged)
+                header: header, checksum: checksum, journalled: journalled, direct: direct, damaged: damaged)
         } catch {
             throw StoreError(.failed, "record \(header.lsn) of the journal verifies and is not understood: \(error)")
         }
@@ -328,7 +328,7 @@ package struct Replay<Device: BlockDevice, Keys: KeyValueStore> {
 
     /// The commit point of a later record that covers the one missing at `position`. Searches as far as there may be
     /// records. A record of a later incarnation proves that this superblock is not the last that was written.
-    private func markBehind(_ position: JournalPosition) throws(StoreError) -> UInt64? {
+    private func laterCommitPoint(_ position: JournalPosition) throws(StoreError) -> UInt64? {
         let end = superblock.position.offset + superblock.journalLength
         for at in stride(from: position.offset, to: end, by: UInt64.Stride(StoreLimits.blockSize)) {
             let block = try ringBytes(at, StoreLimits.blockSize)
@@ -343,19 +343,19 @@ package struct Replay<Device: BlockDevice, Keys: KeyValueStore> {
                 )
             }
             guard header.incarnation == superblock.incarnation, header.lsn > position.lsn,
-                header.mark >= position.lsn
+                header.commitPoint >= position.lsn
             else { continue }
-            return header.mark
+            return header.commitPoint
         }
         return nil
     }
 
-    private func besideIsComplete(_ record: Record) throws(StoreError) -> Bool {
+    private func areDirectWritesComplete(_ record: Record) throws(StoreError) -> Bool {
         let buffer = BlockBuffer(count: StoreLimits.blockSize)
-        for entry in record.beside {
+        for entry in record.direct {
             let offset = entry.block * UInt64(StoreLimits.blockSize)
             guard offset + UInt64(StoreLimits.blockSize) <= device.size else { return false }
-            try attempt { () throws(DeviceError) in try device.readWhatIsThere(into: buffer.bytes, at: offset) }
+            try attempt { () throws(DeviceError) in try device.readZeroingBadBlocks(into: buffer.bytes, at: offset) }
             guard Checksum.crc32c(UnsafeRawBufferPointer(buffer.bytes)) == entry.checksum else { return false }
         }
         return true
@@ -372,10 +372,10 @@ package struct Replay<Device: BlockDevice, Keys: KeyValueStore> {
         }
     }
 
-    // MARK: - Home locations
+    // MARK: - Writeback
 
     /// Writes blocks of the journal to their final location: adjacent ones in one write, and many writes at a time.
-    private func writeHome(_ blocks: [(home: UInt64, place: UInt64)]) throws(StoreError) {
+    private func writeBack(_ blocks: [(home: UInt64, journalIndex: UInt64)]) throws(StoreError) {
         let blockSize = StoreLimits.blockSize
         let blocks = blocks.sorted { $0.home < $1.home }
         guard let last = blocks.last else { return }
@@ -390,7 +390,7 @@ package struct Replay<Device: BlockDevice, Keys: KeyValueStore> {
                 blocks[start].home * UInt64(blockSize) == write.offset + UInt64(write.parts.count * blockSize)
             {
                 // A block never wraps around the end of the ring.
-                write.parts.append(try ringBytes(blocks[start].place * UInt64(blockSize), blockSize).bytes)
+                write.parts.append(try ringBytes(blocks[start].journalIndex * UInt64(blockSize), blockSize).bytes)
                 start += 1
             }
             writes.append(write)

@@ -1,6 +1,6 @@
 import Glibc
 
-/// The journal's ring in memory, for a start. It is read in large pieces, as needed.
+/// The journal's ring in memory, for replay. It is read in large pieces, as needed.
 final class RingImage<Device: BlockDevice> {
     private let device: Device
     private let length: UInt64
@@ -59,7 +59,7 @@ final class RingImage<Device: BlockDevice> {
             guard mprotect(target.baseAddress, target.count, PROT_READ | PROT_WRITE) == 0 else {
                 throw DeviceError(code: errno, "no memory for the journal: \(String(cString: strerror(errno)))")
             }
-            try device.readWhatIsThere(into: target, at: StoreLimits.journalStart + from)
+            try device.readZeroingBadBlocks(into: target, at: StoreLimits.journalStart + from)
             isRead[piece] = true
         }
     }

@@ -49,7 +49,7 @@ package struct Superblock: Equatable {
     var journalLength: UInt64
     var capacity: UInt64
     var position: JournalPosition
-    var mark: UInt64
+    var commitPoint: UInt64
     package var nextObject: UInt64
     /// Only the store itself knows this.
     var salt: UInt64
@@ -67,9 +67,9 @@ package struct Superblock: Equatable {
     package var dataStart: UInt64 { StoreLimits.journalStart + ringLength }
 
     /// The number in the file of a block of the journal. Its number in the journal keeps growing around the ring.
-    package func block(ofJournal place: UInt64) -> UInt64 {
+    package func block(ofJournal journalIndex: UInt64) -> UInt64 {
         let blockSize = UInt64(StoreLimits.blockSize)
-        return StoreLimits.journalStart / blockSize + place % (ringLength / blockSize)
+        return StoreLimits.journalStart / blockSize + journalIndex % (ringLength / blockSize)
     }
 
     /// Which copy this generation is written to.
@@ -86,7 +86,7 @@ package struct Superblock: Equatable {
                 writer.writeU64(value)
             }
             writer.writeU32(position.previous)
-            writer.writeU64(mark)
+            writer.writeU64(commitPoint)
             writer.writeU64(nextObject)
             writer.writeU64(salt)
             writer.writeU64(keptLength)
@@ -127,7 +127,7 @@ package struct Superblock: Equatable {
             capacity = try reader.readU64()
             let lsn = try reader.readU64()
             position = JournalPosition(lsn: lsn, offset: try reader.readU64(), previous: try reader.readU32())
-            mark = try reader.readU64()
+            commitPoint = try reader.readU64()
             nextObject = try reader.readU64()
             salt = try reader.readU64()
             keptLength = version > 2 ? try reader.readU64() : 0
@@ -157,7 +157,7 @@ package struct Superblock: Equatable {
         self.capacity = capacity
         self.salt = salt
         position = JournalPosition(lsn: 1, offset: 0, previous: 0)
-        mark = 0
+        commitPoint = 0
         nextObject = 1
     }
 }

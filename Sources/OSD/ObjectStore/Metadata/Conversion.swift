@@ -9,7 +9,7 @@ package struct Conversion {
     private static let complete = UInt32.max
 
     /// Whether both superblocks have the new version.
-    private(set) var isMarked = false
+    private(set) var hasNewVersion = false
     private(set) var storedPages: UInt32 = 0
     /// Whether the owner lets it go on.
     var isAllowed = false
@@ -21,7 +21,7 @@ package struct Conversion {
 
     /// A store in format 6 with this value of the key `V`.
     package init(stored: Bytes?) throws(WireError) {
-        isMarked = true
+        hasNewVersion = true
         guard let stored else { return }
         var reader = ByteReader(stored)
         storedPages = try reader.readU32()
@@ -30,14 +30,14 @@ package struct Conversion {
 
     package var isComplete: Bool { storedPages == Self.complete }
 
-    /// True if the map has the place's references. Otherwise only a shared place has a key for them.
+    /// True if the map has the extent's references. Otherwise only a shared extent has a key for them.
     @inline(__always)
-    package func isMapped(_ place: UnitExtent) -> Bool { MapPage.number(of: place) < storedPages }
+    package func isMapped(_ extent: UnitExtent) -> Bool { MapPage.number(of: extent) < storedPages }
 
     /// True while superblocks are to be written for the sake of their version.
-    var isMarkDue: Bool { isAllowed && !isMarked }
+    var isVersionWriteDue: Bool { isAllowed && !hasNewVersion }
 
-    mutating func noteMarked() { isMarked = true }
+    mutating func noteVersionWritten() { hasNewVersion = true }
 
     /// The record with this LSN stores the pages before `end`, of `total`. Returns the new value of the key `V`.
     mutating func noteStored(before end: UInt32, of total: UInt32, lsn: UInt64) -> Bytes {

@@ -2,7 +2,7 @@ import KeyValueStore
 import Storage
 import Wire
 
-/// The changes of keys of a run of records, which one checkpoint writes to the metadata store.
+/// The changes of keys of consecutive records, which one checkpoint writes to the metadata store.
 ///
 /// Changes are here as soon as they are submitted, so that reads find them. A generation ends between two batches. So
 /// no change has to move when it is committed: the metadata store gets whole generations, each after its last record is

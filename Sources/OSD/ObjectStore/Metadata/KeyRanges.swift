@@ -36,7 +36,7 @@ package struct KeyRanges: Sendable {
             range.lower = before.key
             range.upper = max(range.upper, before.value)
         }
-        while let next = ends[ends.place(of: range.lower)], !(range.upper < next.key) {
+        while let next = ends[ends.cursor(of: range.lower)], !(range.upper < next.key) {
             range.upper = max(range.upper, next.value)
             ends.removeRange(next.key, Bytes(next.key.array + [0]))
         }
@@ -46,10 +46,10 @@ package struct KeyRanges: Sendable {
     /// All of them in order.
     package var all: [KeyRange] {
         var result: [KeyRange] = []
-        var place = ends.place(of: .empty)
-        while let entry = ends[place] {
+        var cursor = ends.cursor(of: .empty)
+        while let entry = ends[cursor] {
             result.append(KeyRange(entry.key, entry.value))
-            place = ends.place(after: place)
+            cursor = ends.cursor(after: cursor)
         }
         return result
     }

@@ -52,18 +52,18 @@ package struct KeyTable: Sendable {
 package struct NewerChanges {
     private struct Source {
         let table: KeyTable
-        /// The place and key of the table's next change; the key is nil when none is left in the range.
-        var place: OrderedKeys<Bytes?>.Place
+        /// The cursor and key of the table's next change; the key is nil when none is left in the range.
+        var cursor: OrderedKeys<Bytes?>.Cursor
         var key: Bytes?
 
         init(_ table: KeyTable, from lower: Bytes, to upper: Bytes) {
             self.table = table
-            place = table.changes.place(of: lower)
+            cursor = table.changes.cursor(of: lower)
             look(before: upper)
         }
 
         mutating func look(before upper: Bytes) {
-            key = table.changes[place].flatMap { $0.key < upper ? $0.key : nil }
+            key = table.changes[cursor].flatMap { $0.key < upper ? $0.key : nil }
         }
     }
 
@@ -84,7 +84,7 @@ package struct NewerChanges {
     package mutating func removeFirst() {
         guard let key = first?.key else { return }
         for index in sources.indices where sources[index].key == key {
-            sources[index].place = sources[index].table.changes.place(after: sources[index].place)
+            sources[index].cursor = sources[index].table.changes.cursor(after: sources[index].cursor)
             sources[index].look(before: upper)
         }
         findFirst()
@@ -103,11 +103,11 @@ package struct NewerChanges {
         while let (key, index) = leastKey {
             let newer = sources[..<index].lazy.compactMap { $0.table.removed.range(of: key) }.first
             guard let newer else {
-                first = sources[index].table.changes[sources[index].place].map { KeyChange(key: key, value: $0.value) }
+                first = sources[index].table.changes[sources[index].cursor].map { KeyChange(key: key, value: $0.value) }
                 return
             }
             // There may be many more that were removed later.
-            sources[index].place = sources[index].table.changes.place(of: newer.upper)
+            sources[index].cursor = sources[index].table.changes.cursor(of: newer.upper)
             sources[index].look(before: upper)
         }
     }

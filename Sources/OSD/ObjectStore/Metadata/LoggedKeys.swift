@@ -1,13 +1,13 @@
 import KeyValueStore
 import Wire
 
-/// Changes of keys of a run of records, as they were logged. They are sorted for the metadata store, which then takes
-/// millions of them many times faster. If a key has changed several times, the last change counts.
+/// Changes of keys of consecutive records, as they were logged. They are sorted for the metadata store, which then
+/// takes millions of them many times faster. If a key has changed several times, the last change counts.
 package struct LoggedKeys: Sendable {
     private typealias Change = NewestChanges.Change
 
-    /// The position of a change in the order of keys.
-    private struct Place {
+    /// The sort key of a change.
+    private struct SortKey {
         /// The first bytes of the key as numbers, padded with zeros. They decide nearly every comparison without a look
         /// at the key.
         var order: (UInt64, UInt64, UInt64, UInt64)
@@ -54,19 +54,19 @@ package struct LoggedKeys: Sendable {
             }
         }
         var changes = newest.changes
-        var places = changes.enumerated().map { index, change in
-            Place(order: Self.order(change.key), count: UInt32(change.key.count), index: UInt32(index))
+        var sortKeys = changes.enumerated().map { index, change in
+            SortKey(order: Self.order(change.key), count: UInt32(change.key.count), index: UInt32(index))
         }
         // The keys are in the memory of the batches, which must stay until the end.
         return withExtendedLifetime(batches) {
-            changes.withUnsafeBufferPointer { all in places.sort { Self.isBefore($0, $1, in: all) } }
+            changes.withUnsafeBufferPointer { all in sortKeys.sort { Self.isBefore($0, $1, in: all) } }
             var writer = KeyBatchWriter(capacity: bytes + 1024)
             for removal in removals {
                 writer.removeRange(removal.range.lower, removal.range.upper)
-                Self.drop(from: &changes, whatIn: removal, places)
+                Self.drop(from: &changes, whatIn: removal, sortKeys)
             }
-            for place in places {
-                let change = changes[Int(place.index)]
+            for sortKey in sortKeys {
+                let change = changes[Int(sortKey.index)]
                 if change.sequence >= 0 { writer.put(change.key, change.value) }
             }
             return writer.finish()
@@ -86,7 +86,7 @@ package struct LoggedKeys: Sendable {
         )
     }
 
-    private static func isBefore(_ left: Place, _ right: Place, in changes: UnsafeBufferPointer<Change>) -> Bool {
+    private static func isBefore(_ left: SortKey, _ right: SortKey, in changes: UnsafeBufferPointer<Change>) -> Bool {
         if left.order.0 != right.order.0 { return left.order.0 < right.order.0 }
         if left.order.1 != right.order.1 { return left.order.1 < right.order.1 }
         if left.order.2 != right.order.2 { return left.order.2 < right.order.2 }
@@ -97,20 +97,20 @@ package struct LoggedKeys: Sendable {
     }
 
     /// Marks the changes in a removed range that are older than the removal.
-    private static func drop(from changes: inout [Change], whatIn removal: Removal, _ places: [Place]) {
+    private static func drop(from changes: inout [Change], whatIn removal: Removal, _ sortKeys: [SortKey]) {
         removal.range.lower.withUnsafeBytes { lower in
             removal.range.upper.withUnsafeBytes { upper in
-                var low = 0, high = places.count
+                var low = 0, high = sortKeys.count
                 while low < high {
                     let middle = (low + high) / 2
-                    if NewestChanges.compare(changes[Int(places[middle].index)].key, lower) < 0 {
+                    if NewestChanges.compare(changes[Int(sortKeys[middle].index)].key, lower) < 0 {
                         low = middle + 1
                     } else {
                         high = middle
                     }
                 }
-                while low < places.count, NewestChanges.compare(changes[Int(places[low].index)].key, upper) < 0 {
-                    let index = Int(places[low].index)
+                while low < sortKeys.count, NewestChanges.compare(changes[Int(sortKeys[low].index)].key, upper) < 0 {
+                    let index = Int(sortKeys[low].index)
                     if changes[index].sequence < removal.sequence { changes[index].sequence = -1 }
                     low += 1
                 }

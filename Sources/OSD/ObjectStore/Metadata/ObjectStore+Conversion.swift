@@ -19,7 +19,7 @@ extension ObjectStore {
     /// Stores the next pages of the map, when the last ones are committed.
     @inline(__always)
     func convert() {
-        guard conversion.isAllowed, conversion.isMarked, !conversion.isComplete,
+        guard conversion.isAllowed, conversion.hasNewVersion, !conversion.isComplete,
             conversion.lastLSN <= journal.committedLSN
         else { return }
         storePages(atMost: options.convertedPages)

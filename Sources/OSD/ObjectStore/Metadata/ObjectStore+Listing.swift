@@ -11,9 +11,9 @@ public struct ObjectListing: Sendable {
 
 /// Which objects exist, and where they hold data. Answered at once, like all reads except those of data.
 ///
-/// The objects of a placement group are one range in the order of their bit-reversed hashes. When a group is split, it
-/// keeps the first half of its range, and its child gets the other. A merge is the reverse. No object's key changes,
-/// and one transaction moves the groups' own keys, by setting and removing them.
+/// The objects of a PG are one range in the order of their bit-reversed hashes. When a PG is split, it keeps the first
+/// half of its range, and its child gets the other. A merge is the reverse. No object's key changes, and one
+/// transaction moves the PGs' own keys, by setting and removing them.
 extension ObjectStore {
     /// Up to `limit` objects of the range in their order, those after `after`.
     public func list(_ range: ObjectRange, after: ObjectID? = nil, limit: Int) throws(StoreError) -> [ObjectID] {

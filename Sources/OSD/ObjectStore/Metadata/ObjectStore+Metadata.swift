@@ -49,7 +49,7 @@ extension ObjectStore {
         return try value(StoreKeys.omap(record.number, key))
     }
 
-    /// Up to `limit` keys of the group in `from ..< to`, in order; without `to`, to the group's last.
+    /// Up to `limit` keys of the PG in `from ..< to`, in order; without `to`, to the PG's last.
     public func groupKeys(_ group: PGID, from: Bytes = .empty, to: Bytes? = nil, limit: Int) throws(StoreError)
         -> [KeyValue]
     {
@@ -57,12 +57,12 @@ extension ObjectStore {
         return try entries(from: StoreKeys.group(group, from), to: end, prefix: StoreKeys.groupPrefix, limit: limit)
     }
 
-    /// One value of the group's keys.
+    /// One value of the PG's keys.
     public func groupValue(_ group: PGID, _ key: Bytes) throws(StoreError) -> Bytes? {
         try value(StoreKeys.group(group, key))
     }
 
-    /// The groups that have keys, in order.
+    /// The PGs that have keys, in order.
     public func groups() throws(StoreError) -> [PGID] {
         let all = Bytes([StoreKeys.groupTag])
         let end = StoreKeys.end(ofPrefix: all)
@@ -91,11 +91,11 @@ extension ObjectStore {
     /// next record includes it, or after a second (`secondPassed`) a record of its own.
     public func remember(_ epoch: Epoch, checksum: UInt32) { unloggedEpoch = (epoch, checksum) }
 
-    /// The number of the newest journal record that is on disk with all before it. It only rises: a store with a lower one than it has named
-    /// is an older copy.
+    /// The LSN of the newest journal record that is on disk with all earlier ones. It never decreases, so a store with
+    /// a lower value than it once reported is an older copy.
     public var journalEnd: UInt64 { journal.committedLSN }
 
-    /// The newest epoch that a record has taken along; none in a store that was not told any.
+    /// The newest epoch that a record has stored; `.none` if the store was never given one.
     public func rememberedEpoch() throws(StoreError) -> Epoch { try rememberedContent().epoch }
 
     /// The same with its checksum, which releases before 0.2 neither write nor read.
@@ -137,28 +137,28 @@ extension ObjectStore {
         from lower: Bytes, to upper: Bytes, removedSingly: Bool = false, _ body: (Bytes, Bytes) -> Bool
     ) throws(StoreError) {
         var newer = NewerChanges(changes.tables(of: lower[0]), from: lower, to: upper)
-        var goesOn = true
+        var shouldContinue = true
         var from: Bytes? = lower
-        while goesOn, let start = from, start < upper {
+        while shouldContinue, let start = from, start < upper {
             from = nil
             do throws(KeyValueError) {
                 func merge(_ key: Bytes, _ value: Bytes) -> Bool {
-                    while goesOn, let next = newer.first, next.key < key {
+                    while shouldContinue, let next = newer.first, next.key < key {
                         newer.removeFirst()
-                        if let value = next.value { goesOn = body(next.key, value) }
+                        if let value = next.value { shouldContinue = body(next.key, value) }
                     }
-                    guard goesOn else { return false }
+                    guard shouldContinue else { return false }
                     if let next = newer.first, next.key == key {
                         newer.removeFirst()
-                        if let value = next.value { goesOn = body(key, value) }
+                        if let value = next.value { shouldContinue = body(key, value) }
                     } else if let range = newer.removal(of: key) {
                         // There may be many more removed keys: continue after them.
                         from = range.upper
                         return false
                     } else {
-                        goesOn = body(key, value)
+                        shouldContinue = body(key, value)
                     }
-                    return goesOn
+                    return shouldContinue
                 }
                 if removedSingly {
                     try keys.scanRemovedSingly(from: start, to: upper, merge)
@@ -169,9 +169,9 @@ extension ObjectStore {
                 throw StoreError(.failed, error.description)
             }
         }
-        while goesOn, let next = newer.first {
+        while shouldContinue, let next = newer.first {
             newer.removeFirst()
-            if let value = next.value { goesOn = body(next.key, value) }
+            if let value = next.value { shouldContinue = body(next.key, value) }
         }
     }
 

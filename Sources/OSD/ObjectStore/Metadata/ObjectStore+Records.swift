@@ -5,7 +5,7 @@ import Wire
 /// How the records of objects and units get into memory: from the changes that the metadata store does not have yet, or
 /// else from that store. The methods without a `Load` wait for it.
 extension ObjectStore {
-    /// Divides so many bytes among the caches of records. They take the memory only as they fill.
+    /// Divides `bytes` among the record caches. They allocate the memory only as they fill.
     public func setCacheSize(_ bytes: Int) {
         let bytes = max(bytes, StoreLimits.smallestCaches)
         guard bytes != cacheSize else { return }

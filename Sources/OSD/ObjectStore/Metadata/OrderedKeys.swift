@@ -9,8 +9,8 @@ struct OrderedKeys<Value: Sendable>: Sendable {
         var value: Value
     }
 
-    /// Where an entry is. The place after the last entry is in a piece that does not exist.
-    struct Place: Equatable, Sendable {
+    /// The position of an entry. The cursor after the last entry is in a piece that does not exist.
+    struct Cursor: Equatable, Sendable {
         fileprivate var piece: Int
         fileprivate var index: Int
     }
@@ -37,7 +37,7 @@ struct OrderedKeys<Value: Sendable>: Sendable {
 
     private static var longestPiece: Int { 128 }
 
-    /// None is empty.
+    /// No piece is empty.
     private var pieces: [[Entry]] = []
 
     var isEmpty: Bool { pieces.isEmpty }
@@ -45,42 +45,42 @@ struct OrderedKeys<Value: Sendable>: Sendable {
     // MARK: - Finding
 
     /// The first entry that is not before the key.
-    func place(of key: Bytes) -> Place {
-        let place = position(of: key, Beginning(key))
-        guard place.piece < pieces.count, place.index == pieces[place.piece].count else { return place }
-        return Place(piece: place.piece + 1, index: 0)
+    func cursor(of key: Bytes) -> Cursor {
+        let cursor = position(of: key, Beginning(key))
+        guard cursor.piece < pieces.count, cursor.index == pieces[cursor.piece].count else { return cursor }
+        return Cursor(piece: cursor.piece + 1, index: 0)
     }
 
-    /// The entry at a place; nil after the last.
-    subscript(place: Place) -> Entry? { place.piece < pieces.count ? pieces[place.piece][place.index] : nil }
+    /// The entry at a cursor; nil after the last.
+    subscript(cursor: Cursor) -> Entry? { cursor.piece < pieces.count ? pieces[cursor.piece][cursor.index] : nil }
 
-    /// The place after that of an entry.
-    func place(after place: Place) -> Place {
-        place.index + 1 < pieces[place.piece].count
-            ? Place(piece: place.piece, index: place.index + 1) : Place(piece: place.piece + 1, index: 0)
+    /// The cursor of the next entry.
+    func cursor(after cursor: Cursor) -> Cursor {
+        cursor.index + 1 < pieces[cursor.piece].count
+            ? Cursor(piece: cursor.piece, index: cursor.index + 1) : Cursor(piece: cursor.piece + 1, index: 0)
     }
 
     /// The value of a key.
     subscript(key: Bytes) -> Value? {
-        guard let entry = self[place(of: key)], entry.key == key else { return nil }
+        guard let entry = self[cursor(of: key)], entry.key == key else { return nil }
         return entry.value
     }
 
     /// The last entry before the key.
     func last(before key: Bytes) -> Entry? {
-        let place = position(of: key, Beginning(key))
-        if place.index > 0 { return pieces[place.piece][place.index - 1] }
-        return place.piece > 0 ? pieces[place.piece - 1].last : nil
+        let cursor = position(of: key, Beginning(key))
+        if cursor.index > 0 { return pieces[cursor.piece][cursor.index - 1] }
+        return cursor.piece > 0 ? pieces[cursor.piece - 1].last : nil
     }
 
     /// Where the key is or belongs: in the last piece that does not begin after it, perhaps at the end of that piece.
-    private func position(of key: Bytes, _ beginning: Beginning) -> Place {
+    private func position(of key: Bytes, _ beginning: Beginning) -> Cursor {
         var low = 0, high = pieces.count - 1
         while low < high {
             let middle = (low + high + 1) / 2
             if Self.isBehind(pieces[middle][0], key, beginning) { high = middle - 1 } else { low = middle }
         }
-        guard low < pieces.count else { return Place(piece: 0, index: 0) }
+        guard low < pieces.count else { return Cursor(piece: 0, index: 0) }
         let index = pieces[low].withUnsafeBufferPointer { piece in
             // New keys often come last.
             guard !Self.isBefore(piece[piece.count - 1], key, beginning) else { return piece.count }
@@ -91,7 +91,7 @@ struct OrderedKeys<Value: Sendable>: Sendable {
             }
             return low
         }
-        return Place(piece: low, index: index)
+        return Cursor(piece: low, index: index)
     }
 
     private static func isBefore(_ entry: Entry, _ key: Bytes, _ beginning: Beginning) -> Bool {
@@ -110,15 +110,15 @@ struct OrderedKeys<Value: Sendable>: Sendable {
 
     mutating func set(_ key: Bytes, _ value: Value) {
         let beginning = Beginning(key)
-        let place = position(of: key, beginning)
+        let cursor = position(of: key, beginning)
         let entry = Entry(beginning: beginning, key: key, value: value)
-        guard place.piece < pieces.count else { return pieces.append([entry]) }
-        if place.index < pieces[place.piece].count, pieces[place.piece][place.index].key == key {
-            pieces[place.piece][place.index].value = value
+        guard cursor.piece < pieces.count else { return pieces.append([entry]) }
+        if cursor.index < pieces[cursor.piece].count, pieces[cursor.piece][cursor.index].key == key {
+            pieces[cursor.piece][cursor.index].value = value
             return
         }
-        pieces[place.piece].insert(entry, at: place.index)
-        if pieces[place.piece].count > Self.longestPiece { split(place.piece, at: place.index) }
+        pieces[cursor.piece].insert(entry, at: cursor.index)
+        if pieces[cursor.piece].count > Self.longestPiece { split(cursor.piece, at: cursor.index) }
     }
 
     /// Splits a piece in halves. If it has grown at its end, splits it there, because it will probably grow there
@@ -133,7 +133,7 @@ struct OrderedKeys<Value: Sendable>: Sendable {
     /// Removes the entries from `lower` on and before `upper`.
     mutating func removeRange(_ lower: Bytes, _ upper: Bytes) {
         guard lower < upper else { return }
-        let start = place(of: lower), end = place(of: upper)
+        let start = cursor(of: lower), end = cursor(of: upper)
         guard start != end else { return }
         if start.piece == end.piece {
             pieces[start.piece].removeSubrange(start.index..<end.index)

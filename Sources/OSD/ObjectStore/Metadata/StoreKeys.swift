@@ -18,10 +18,10 @@ import Wire
 /// | `C` number of a block in the file (u64) | nothing: the file was cut off there |
 /// | `S` | `Binding`: the store that these keys belong to |
 /// | `E` | the newest epoch that the owner has known (u32), and its checksum (u32) |
-/// | `G` pool, seed, key | value of a group |
+/// | `G` pool, seed, key | value of a PG |
 ///
-/// Objects are in the order of `ObjectID`, so a placement group is one range. In names, the byte 0 is written as 0 255
-/// and the end as 0 0, so that a name sorts before longer names that begin with it.
+/// Objects are in the order of `ObjectID`, so a PG is one range. In names, the byte 0 is written as 0 255 and the end
+/// as 0 0, so that a name sorts before longer names that begin with it.
 package enum StoreKeys {
     package static let objectTag = UInt8(ascii: "O")
     package static let unitTag = UInt8(ascii: "U")
@@ -148,22 +148,22 @@ package enum StoreKeys {
         return try reader.readU64().byteSwapped
     }
 
-    static func references(_ place: UnitExtent) -> Bytes {
+    static func references(_ extent: UnitExtent) -> Bytes {
         tagged(referencesTag, 6) { writer in
-            writer.writeU32(place.unit.byteSwapped)
-            if place.isPart { writer.writeU8(place.part) }
+            writer.writeU32(extent.unit.byteSwapped)
+            if extent.isPart { writer.writeU8(extent.part) }
         }
     }
 
-    /// The place in a key that `references` made.
-    package static func referencedPlace(_ key: Bytes) throws(WireError) -> UnitExtent {
+    /// The extent in a key that `references` made.
+    package static func referencedExtent(_ key: Bytes) throws(WireError) -> UnitExtent {
         var reader = ByteReader(key)
         _ = try reader.readU8()
         let unit = try reader.readU32().byteSwapped
         guard reader.remaining > 0 else { return UnitExtent(unit: unit) }
-        let place = try UnitExtent(unit: unit, part: try reader.readU8())
+        let extent = try UnitExtent(unit: unit, part: try reader.readU8())
         try reader.expectEnd()
-        return place
+        return extent
     }
 
     static func page(_ number: UInt32) -> Bytes { .encoding(capacity: 5) { writePage(number, into: &$0) } }
@@ -173,7 +173,7 @@ package enum StoreKeys {
         writer.writeU32(number.byteSwapped)
     }
 
-    /// From the key of the removed version. `objectID` reads both.
+    /// Builds the key from the object key of the removed version. `objectID` decodes both kinds.
     static func coalescing(_ object: Bytes) -> Bytes {
         tagged(coalescingTag, object.count) { $0.writeRaw(object[1..<object.count]) }
     }
@@ -232,7 +232,7 @@ package enum StoreKeys {
         writer.writeRaw(key)
     }
 
-    /// Bytes before the owner's key in a key of a group.
+    /// Bytes before the owner's key in a key of a PG.
     static let groupPrefix = 13
 
     package static func groupID(_ key: Bytes) throws(WireError) -> PGID {

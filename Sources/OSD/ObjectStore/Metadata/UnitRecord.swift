@@ -2,8 +2,8 @@ import Wire
 
 /// 64 KiB of an object: where they are and the checksums of their blocks.
 ///
-/// Blocks are written to the unit's own place. After a snapshot, the others stay where they were, in layers: units that
-/// the object shares with its older versions. Each block is in exactly one of these places, at its own position.
+/// Blocks are written to the unit's own extent. After a snapshot, the others stay where they were, in layers: units
+/// that the object shares with its older versions. Each block is in exactly one of these extents, at its own offset.
 ///
 /// | bytes | what |
 /// |---|---|
@@ -20,7 +20,7 @@ package struct UnitRecord: Equatable {
     }
 
     /// Has space for all blocks that are present. If there are layers, it is a whole unit.
-    package private(set) var place: UnitExtent
+    package private(set) var extent: UnitExtent
     /// Bit n: block n holds data.
     package private(set) var present: UInt16 = 0
     /// Checksums of its blocks; those of absent blocks mean nothing. Many thousands of these records are kept in
@@ -28,10 +28,10 @@ package struct UnitRecord: Equatable {
     package var checksums = InlineArray<16, UInt32>(repeating: 0)
     package private(set) var layers: [Layer] = []
 
-    init(place: UnitExtent) { self.place = place }
+    init(extent: UnitExtent) { self.extent = extent }
 
     package static func == (left: UnitRecord, right: UnitRecord) -> Bool {
-        guard left.place == right.place, left.present == right.present, left.layers == right.layers else {
+        guard left.extent == right.extent, left.present == right.present, left.layers == right.layers else {
             return false
         }
         for block in 0..<StoreLimits.blocksPerUnit
@@ -45,7 +45,7 @@ package struct UnitRecord: Equatable {
 
     package func has(_ block: Int) -> Bool { present & (1 << UInt16(block)) != 0 }
 
-    /// The block is written to the unit's own place.
+    /// The block is written to the unit's own extent.
     mutating func set(_ block: Int, checksum: UInt32) {
         if !layers.isEmpty { clear(block) }
         present |= 1 << UInt16(block)
@@ -57,53 +57,53 @@ package struct UnitRecord: Equatable {
         for index in layers.indices { layers[index].blocks &= present }
     }
 
-    // MARK: Places
+    // MARK: Extents
 
-    /// The place that holds a block, or would get it.
+    /// The extent that holds a block, or would get it.
     @inline(__always)
-    package func place(of block: Int) -> UnitExtent {
+    package func extent(of block: Int) -> UnitExtent {
         for layer in layers where layer.blocks & (1 << UInt16(block)) != 0 { return UnitExtent(unit: layer.unit) }
-        return place
+        return extent
     }
 
     private var ownBlocks: UInt16 { layers.reduce(present) { $0 & ~$1.blocks } }
 
     /// The blocks that are in a whole unit.
     func blocks(in unit: UInt32) -> UInt16 {
-        unit == place.unit ? ownBlocks : layers.first { $0.unit == unit }?.blocks ?? 0
+        unit == extent.unit ? ownBlocks : layers.first { $0.unit == unit }?.blocks ?? 0
     }
 
-    /// Passes each place to `body`. The record holds one reference to each.
-    package func forEachPlace<Failure: Error>(_ body: (UnitExtent) throws(Failure) -> Void) throws(Failure) {
-        try body(place)
+    /// Passes each extent to `body`. The record holds one reference to each.
+    package func forEachExtent<Failure: Error>(_ body: (UnitExtent) throws(Failure) -> Void) throws(Failure) {
+        try body(extent)
         for layer in layers { try body(UnitExtent(unit: layer.unit)) }
     }
 
-    /// New blocks go to this unit from now on. The former place becomes a layer.
+    /// New blocks go to this unit from now on. The former extent becomes a layer.
     mutating func addLayer(writingTo unit: UInt32) {
-        precondition(!place.isPart, "part \(place) becomes a layer")
-        layers.append(Layer(unit: place.unit, blocks: ownBlocks))
-        place = UnitExtent(unit: unit)
+        precondition(!extent.isPart, "part \(extent) becomes a layer")
+        layers.append(Layer(unit: extent.unit, blocks: ownBlocks))
+        extent = UnitExtent(unit: unit)
     }
 
-    /// Removes a place without blocks, and returns it. Nil if there is none, or it is the only place.
-    mutating func removeEmptyPlace() -> UnitExtent? {
+    /// Removes an extent without blocks, and returns it. Nil if there is none, or it is the only extent.
+    mutating func removeEmptyExtent() -> UnitExtent? {
         guard let last = layers.last else { return nil }
         if let index = layers.firstIndex(where: { $0.blocks == 0 }) {
             return UnitExtent(unit: layers.remove(at: index).unit)
         }
         guard ownBlocks == 0 else { return nil }
-        defer { place = UnitExtent(unit: last.unit) }
+        defer { extent = UnitExtent(unit: last.unit) }
         layers.removeLast()
-        return place
+        return extent
     }
 
     /// The blocks in one whole unit are in another one from now on, which may hold some already.
     mutating func move(from source: UInt32, to target: UInt32) {
         let moved = blocks(in: source) | blocks(in: target)
         layers.removeAll { $0.unit == source || $0.unit == target }
-        if place.unit == source || place.unit == target {
-            place = UnitExtent(unit: target)
+        if extent.unit == source || extent.unit == target {
+            extent = UnitExtent(unit: target)
         } else {
             layers.append(Layer(unit: target, blocks: moved))
         }
@@ -112,7 +112,7 @@ package struct UnitRecord: Equatable {
     // MARK: Encoding
 
     func encode(into writer: inout ByteWriter) {
-        writer.writeU32(place.unit)
+        writer.writeU32(extent.unit)
         writer.writeU16(present)
         writer.writeRaw(atMost: StoreLimits.blocksPerUnit * 4) { target in
             var end = 0
@@ -122,7 +122,7 @@ package struct UnitRecord: Equatable {
             }
             return end
         }
-        if place.isPart { writer.writeU8(place.part) }
+        if extent.isPart { writer.writeU8(extent.part) }
         guard !layers.isEmpty else { return }
         writer.writeU8(0)
         for layer in layers {
@@ -133,7 +133,7 @@ package struct UnitRecord: Equatable {
 
     package init(_ bytes: Bytes) throws(WireError) {
         var reader = ByteReader(bytes)
-        place = UnitExtent(unit: try reader.readU32())
+        extent = UnitExtent(unit: try reader.readU32())
         present = try reader.readU16()
         for block in 0..<StoreLimits.blocksPerUnit where has(block) { checksums[block] = try reader.readU32() }
         guard reader.remaining > 0 else { return }
@@ -142,8 +142,8 @@ package struct UnitRecord: Equatable {
             try readLayers(from: &reader)
             return
         }
-        place = try UnitExtent(unit: place.unit, part: part)
-        guard present >> UInt16(place.count) == 0 else { throw WireError("blocks behind the end of part \(place)") }
+        extent = try UnitExtent(unit: extent.unit, part: part)
+        guard present >> UInt16(extent.count) == 0 else { throw WireError("blocks behind the end of part \(extent)") }
         try reader.expectEnd()
     }
 
@@ -152,12 +152,12 @@ package struct UnitRecord: Equatable {
             let layer = Layer(unit: try reader.readU32(), blocks: try reader.readU16())
             guard layer.blocks != 0, layer.blocks & ~ownBlocks == 0, layer.blocks != ownBlocks,
                 blocks(in: layer.unit) == 0
-            else { throw WireError("unit \(layer.unit) cannot be a layer of unit \(place)") }
+            else { throw WireError("unit \(layer.unit) cannot be a layer of unit \(extent)") }
             layers.append(layer)
         } while reader.remaining > 0
     }
 
-    /// The value that a block's checksum is xored with, so that a block written to or read from the wrong place does
+    /// The value that a block's checksum is xored with, so that a block written to or read from the wrong location does
     /// not verify.
     package static func seed(object: UInt64, block: UInt64) -> UInt32 {
         var mixed = (object &* 0x9e37_79b9_7f4a_7c15) ^ (block &* 0xc2b2_ae3d_27d4_eb4f)

@@ -1,9 +1,9 @@
-/// Recently read blocks of data, by their place in the file: as many as the cache has memory for.
+/// Recently read blocks of data, by their address in the file: as many as the cache has memory for.
 ///
-/// It contains only current content: code that changes a place must call `forget`. Otherwise lookups would often find
+/// It contains only current content: code that changes a block must call `forget`. Otherwise lookups would often find
 /// outdated blocks, and one day such a block would have the checksum of the new content.
 final class BlockCache {
-    /// The number of places where a block may be kept.
+    /// The number of slots in which a block may be cached.
     private static let ways = 4
 
     private let sets: Int
@@ -41,7 +41,7 @@ final class BlockCache {
         return nil
     }
 
-    /// The content of the place changes, or the place is freed.
+    /// Drops a block that is overwritten or freed.
     func forget(_ block: UInt64) {
         let set = set(of: block)
         changes[set] &+= 1
@@ -62,7 +62,7 @@ final class BlockCache {
             marks = Array(repeating: 0, count: sets)
         }
         let set = set(of: block)
-        let way = wayHolding(block, in: set) ?? wayHolding(0, in: set) ?? wayToGive(in: set)
+        let way = wayHolding(block, in: set) ?? wayHolding(0, in: set) ?? wayToEvict(in: set)
         blocks[set * Self.ways + way] = block
         memory?.block(set * Self.ways + way).copyMemory(from: bytes)
     }
@@ -71,8 +71,8 @@ final class BlockCache {
         (0..<Self.ways).first { blocks[set * Self.ways + $0] == block }
     }
 
-    /// The next one that was not found since it was last considered.
-    private func wayToGive(in set: Int) -> Int {
+    /// The next slot that has had no hit since it was last considered.
+    private func wayToEvict(in set: Int) -> Int {
         var way = Int(marks[set] >> 4)
         while marks[set] & (1 << UInt8(way)) != 0 {
             marks[set] &= ~(1 << UInt8(way))

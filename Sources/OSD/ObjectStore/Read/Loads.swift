@@ -4,7 +4,7 @@ import Wire
 /// Brings what a request needs into memory, and keeps it there until the request has been applied.
 final class Load {
     enum Purpose {
-        /// The owner is told with this token.
+        /// The owner is notified with this token.
         case owner(StoreNeed, token: UInt64)
         case read(ReadOperation)
         case coalescing
@@ -13,7 +13,7 @@ final class Load {
     let purpose: Purpose
     /// Lookups and reads that have not ended.
     var outstanding = 0
-    /// Each look at what is missing has a number of its own.
+    /// The number of the current pass, which is unique among all loads.
     var pass: UInt64 = 0
     fileprivate var objects: [CachedObject] = []
     fileprivate var reads: [BlockRead] = []
@@ -142,9 +142,9 @@ struct Loads {
     /// The block is overwritten or freed.
     mutating func forget(_ home: UInt64) { if !blocks.isEmpty { blocks.removeValue(for: home) } }
 
-    // MARK: Ends
+    // MARK: Completion
 
-    /// What the load has brought may be dropped.
+    /// Unpins what the load has brought into memory.
     mutating func release(_ load: Load) {
         for object in load.objects { object.pins -= 1 }
         for read in load.reads {

@@ -5,7 +5,7 @@ import Wire
 /// Loads what a request needs before it begins, so that the event loop never waits for the disk.
 ///
 /// A load works in passes. Each pass asks for everything that it finds missing. The next one may find more: the keys of
-/// units follow from the record, and the places of blocks from the units. A pass without a `Load` only checks.
+/// units follow from the record, and the addresses of blocks from the units. A pass without a `Load` only checks.
 ///
 /// Nothing depends on a load. What is missing when a transaction is applied is read then, and the loop waits.
 extension ObjectStore {
@@ -189,7 +189,7 @@ extension ObjectStore {
         var blocks = touched & ~whole & unit.present
         if change.isWrite || blocks != 0 {
             let needed = change.isWrite ? StoreLimits.blocksPerUnit - touched.leadingZeroBitCount : 0
-            if mustCopy(unit, roomFor: needed, isCloned: change.isCloned) { blocks = unit.present & ~whole }
+            if mustCopy(unit, capacity: needed, isCloned: change.isCloned) { blocks = unit.present & ~whole }
         }
         return blocks == 0 || gather(blocks: blocks, of: unit, load)
     }

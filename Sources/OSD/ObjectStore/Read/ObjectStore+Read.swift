@@ -16,10 +16,10 @@ final class ReadOperation {
     var buffer: AlignedMemory?
     var outstanding = 0
     var failure: Int64 = 0
-    /// The second of `deviceWatch` in which this attempt began.
+    /// The second of `deviceTracker` in which this attempt began.
     var begun = 0
-    /// How often the device has hung in this read and then refused it, and the places that the last such attempt
-    /// wanted.
+    /// How often the device has hung in this read and then failed it, and the addresses that the last such attempt
+    /// requested.
     var refusals = 0
     var refused: Set<UInt64> = []
     /// Set when a block in memory did not verify: the result of the read, once the device is done with its buffer.
@@ -28,12 +28,12 @@ final class ReadOperation {
     var checksums: [UInt32] = []
     /// Blocks that come from the device: index in the buffer, the checksum they must have once unseeded, and their
     /// state in the cache when the read began.
-    var expected: [(index: Int, place: UInt64, checksum: UInt32, state: UInt32)] = []
-    /// Blocks whose content is not next to their neighbours'. The device may have written something older into the
+    var expected: [(index: Int, address: UInt64, checksum: UInt32, state: UInt32)] = []
+    /// Blocks whose newest content is not at their final location. The device may have read older content into the
     /// buffer.
     var elsewhere: [(index: Int, content: BlockReference)] = []
-    /// The most of these blocks that one device read may span. None on a retry: the places that they left may be what
-    /// cannot be read.
+    /// The maximum number of such blocks that one device read may span. Zero on a retry, because their final locations
+    /// may be the unreadable sectors.
     var mostSkipped: Int { attempt == 1 ? StoreLimits.blocksSkipped : 0 }
 
     init(object: ObjectID, offset: UInt64, length: Int, token: UInt64) {
@@ -77,15 +77,16 @@ extension ObjectStore {
             }
             read.end = min(record.size, read.offset + UInt64(read.length))
             try checkRefused(read, object)
-            read.begun = deviceWatch.seconds
+            read.begun = deviceTracker.seconds
             try gather(read, object, record.number)
         } catch {
             completions.append(.read(read.token, .failure(error)))
         }
     }
 
-    /// Copies what is in memory, and issues reads for the rest, one for each run of adjacent blocks. A run may span a
-    /// few blocks whose newest content is elsewhere. That content is put in place when everything has been read.
+    /// Copies what is in memory, and issues reads for the rest, one for each range of adjacent blocks. A range may span
+    /// a few blocks whose newest content is elsewhere. That content is copied into the buffer when everything has been
+    /// read.
     private func gather(_ read: ReadOperation, _ object: CachedObject, _ number: UInt64) throws(StoreError) {
         let blockSize = UInt64(StoreLimits.blockSize)
         let first = read.offset / blockSize
@@ -94,13 +95,13 @@ extension ObjectStore {
         read.buffer = buffer
         read.checksums.removeAll(keepingCapacity: true)
         if !read.isCached { read.checksums.reserveCapacity(count) }
-        var run: (place: UInt64, index: Int, count: Int)?
+        var run: (address: UInt64, index: Int, count: Int)?
         nextRead += 1
         func issue() {
             guard let found = run else { return }
             let target = UnsafeMutableRawBufferPointer(
                 start: buffer.base + found.index * StoreLimits.blockSize, count: found.count * StoreLimits.blockSize)
-            begin(read, into: target, at: found.place)
+            begin(read, into: target, at: found.address)
             run = nil
         }
         for index in 0..<count {
@@ -112,10 +113,10 @@ extension ObjectStore {
                 if !read.isCached { read.checksums.append(checksumOfHole) }
                 continue
             }
-            let place = home(of: within, in: unit)
+            let address = home(of: within, in: unit)
             let plain = unit.checksums[within] ^ UnitRecord.seed(object: number, block: block)
             if !read.isCached { read.checksums.append(plain) }
-            if let content = newest(place) {
+            if let content = newest(address) {
                 buffer.block(index).copyMemory(from: UnsafeRawBufferPointer(content.bytes))
                 guard Checksum.crc32c(UnsafeRawBufferPointer(buffer.block(index))) == plain else {
                     counters.corruptBlocks += 1
@@ -130,7 +131,7 @@ extension ObjectStore {
                 read.elsewhere.append((index, content))
                 continue
             }
-            if read.isCached, let content = cache?.find(place) {
+            if read.isCached, let content = cache?.find(address) {
                 buffer.block(index).copyMemory(from: content)
                 // Verified like what comes from the device.
                 if Checksum.crc32c(UnsafeRawBufferPointer(buffer.block(index))) == plain {
@@ -139,16 +140,16 @@ extension ObjectStore {
                     continue
                 }
             }
-            read.expected.append((index, place, plain, cache?.state(of: place) ?? 0))
-            let location = location(of: place)
-            if location != place, count > 1 {
+            read.expected.append((index, address, plain, cache?.state(of: address) ?? 0))
+            let location = location(of: address)
+            if location != address, count > 1 {
                 let content = BlockReference(buffer: BlockBuffer(count: StoreLimits.blockSize, from: buffers), index: 0)
                 read.elsewhere.append((index, content))
                 begin(read, into: content.bytes, at: location)
-            } else if let found = run, location == found.place + UInt64(index - found.index),
+            } else if let found = run, location == found.address + UInt64(index - found.index),
                 index - found.index - found.count <= (refusals.hasHung ? 0 : read.mostSkipped)
             {
-                run = (found.place, found.index, index - found.index + 1)
+                run = (found.address, found.index, index - found.index + 1)
             } else {
                 issue()
                 run = (location, index, 1)
@@ -159,10 +160,10 @@ extension ObjectStore {
         if readsQueued >= StoreLimits.readsAtOnce { submitToDevice() }
     }
 
-    private func begin(_ read: ReadOperation, into target: UnsafeMutableRawBufferPointer, at place: UInt64) {
+    private func begin(_ read: ReadOperation, into target: UnsafeMutableRawBufferPointer, at address: UInt64) {
         read.outstanding += 1
         readsQueued += 1
-        device.read(into: target, at: place * UInt64(StoreLimits.blockSize), tag: IOTag(.read, nextRead))
+        device.read(into: target, at: address * UInt64(StoreLimits.blockSize), tag: IOTag(.read, nextRead))
     }
 
     func completeRead(_ number: UInt64, result: Int64) {
@@ -186,7 +187,7 @@ extension ObjectStore {
             if let cache, read.isCached {
                 for block in read.expected {
                     cache.keep(
-                        block.place, UnsafeRawBufferPointer(buffer.block(block.index)), readIn: block.state)
+                        block.address, UnsafeRawBufferPointer(buffer.block(block.index)), readIn: block.state)
                 }
             }
             finish(read)
@@ -194,7 +195,7 @@ extension ObjectStore {
         }
         if read.failure != 0 { noteRefusal(of: read) }
         // The blocks may have been written or moved since the read was issued, so it begins again with the current
-        // places.
+        // addresses.
         if read.attempt < StoreLimits.readAttempts {
             read.attempt += 1
             read.failure = 0

@@ -18,7 +18,7 @@ package struct DividedUnits {
         var index = 0
 
         /// The most adjacent blocks that are free.
-        var room: Int {
+        var largestGap: Int {
             var free = ~used, count = 0
             while free != 0 {
                 free &= free << 1
@@ -28,9 +28,9 @@ package struct DividedUnits {
         }
 
         /// Whether exactly this part is in use.
-        func has(_ place: UnitExtent) -> Bool {
-            starts & (1 << UInt16(place.first)) != 0
-                && DividedUnits.part(of: place.unit, at: Int(place.first), used: used, starts: starts) == place
+        func has(_ extent: UnitExtent) -> Bool {
+            starts & (1 << UInt16(extent.first)) != 0
+                && DividedUnits.part(of: extent.unit, at: Int(extent.first), used: used, starts: starts) == extent
         }
 
         /// The first of `count` adjacent free blocks.
@@ -43,7 +43,7 @@ package struct DividedUnits {
 
     private var divisions = NumberTable<Division>()
     /// Numbers of the units by their free space. Their order does not matter, but it is the same in each run.
-    private var byRoom = [[UInt32]](repeating: [], count: StoreLimits.blocksPerUnit + 1)
+    private var byLargestGap = [[UInt32]](repeating: [], count: StoreLimits.blocksPerUnit + 1)
     /// For shared parts, the number of references beyond the first.
     private var more = NumberTable<UInt32>()
 
@@ -62,16 +62,18 @@ package struct DividedUnits {
     }
 
     /// Whether exactly this part is in use.
-    package func isUsed(_ place: UnitExtent) -> Bool { divisions[UInt64(place.unit)]?.has(place) ?? false }
+    package func isUsed(_ extent: UnitExtent) -> Bool { divisions[UInt64(extent.unit)]?.has(extent) ?? false }
 
     // MARK: - Taking and giving back
 
     /// Takes `count` adjacent blocks; nil when no unit has them, and another has to be divided.
     package mutating func allocate(_ count: Int) -> UnitExtent? {
-        for room in count...StoreLimits.blocksPerUnit {
-            guard let unit = byRoom[room].last, let first = divisions[UInt64(unit)]?.firstFree(count) else { continue }
-            let place = UnitExtent(unit: unit, first: first, count: count)
-            return claim(place) ? place : nil
+        for largestGap in count...StoreLimits.blocksPerUnit {
+            guard let unit = byLargestGap[largestGap].last, let first = divisions[UInt64(unit)]?.firstFree(count) else {
+                continue
+            }
+            let extent = UnitExtent(unit: unit, first: first, count: count)
+            return claim(extent) ? extent : nil
         }
         return nil
     }
@@ -83,72 +85,72 @@ package struct DividedUnits {
     }
 
     /// Claims a given part. False when one of its blocks is in use.
-    package mutating func claim(_ place: UnitExtent) -> Bool {
-        guard var division = divisions[UInt64(place.unit)], division.used & place.blocks == 0 else { return false }
-        remove(division, of: place.unit)
-        division.used |= place.blocks
-        division.starts |= 1 << UInt16(place.first)
-        put(division, for: place.unit)
+    package mutating func claim(_ extent: UnitExtent) -> Bool {
+        guard var division = divisions[UInt64(extent.unit)], division.used & extent.blocks == 0 else { return false }
+        remove(division, of: extent.unit)
+        division.used |= extent.blocks
+        division.starts |= 1 << UInt16(extent.first)
+        put(division, for: extent.unit)
         return true
     }
 
     /// Frees a part. True when no other part of the unit is in use; the unit is then no longer divided.
-    package mutating func release(_ place: UnitExtent) -> Bool {
-        guard var division = divisions[UInt64(place.unit)], isUsed(place) else {
-            preconditionFailure("part \(place) is not in use")
+    package mutating func release(_ extent: UnitExtent) -> Bool {
+        guard var division = divisions[UInt64(extent.unit)], isUsed(extent) else {
+            preconditionFailure("part \(extent) is not in use")
         }
-        remove(division, of: place.unit)
-        division.used &= ~place.blocks
-        division.starts &= ~place.blocks
-        division.dropped &= ~place.blocks
+        remove(division, of: extent.unit)
+        division.used &= ~extent.blocks
+        division.starts &= ~extent.blocks
+        division.dropped &= ~extent.blocks
         guard division.used != 0 else { return true }
-        put(division, for: place.unit)
+        put(division, for: extent.unit)
         return false
     }
 
     private mutating func put(_ division: Division, for unit: UInt32) {
         var division = division
-        let room = division.room
-        division.index = byRoom[room].count
-        byRoom[room].append(unit)
+        let largestGap = division.largestGap
+        division.index = byLargestGap[largestGap].count
+        byLargestGap[largestGap].append(unit)
         divisions[UInt64(unit)] = division
     }
 
     private mutating func remove(_ division: Division, of unit: UInt32) {
         divisions.removeValue(for: UInt64(unit))
-        let room = division.room
-        guard let last = byRoom[room].popLast(), last != unit else { return }
-        // The last one takes its place.
-        byRoom[room][division.index] = last
+        let largestGap = division.largestGap
+        guard let last = byLargestGap[largestGap].popLast(), last != unit else { return }
+        // The last unit in the list fills the gap.
+        byLargestGap[largestGap][division.index] = last
         divisions[UInt64(last)]?.index = division.index
     }
 
     // MARK: - References
 
-    private static func key(_ place: UnitExtent) -> UInt64 { UInt64(place.unit) << 8 | UInt64(place.part) }
+    private static func key(_ extent: UnitExtent) -> UInt64 { UInt64(extent.unit) << 8 | UInt64(extent.part) }
 
     /// The number of references to a part; 0 if it is not in use.
-    package func references(_ place: UnitExtent) -> UInt32 {
-        guard let division = divisions[UInt64(place.unit)], division.has(place), division.dropped & place.blocks == 0
+    package func references(_ extent: UnitExtent) -> UInt32 {
+        guard let division = divisions[UInt64(extent.unit)], division.has(extent), division.dropped & extent.blocks == 0
         else { return 0 }
-        return division.shared & place.blocks == 0 ? 1 : (more[Self.key(place)] ?? 0) + 1
+        return division.shared & extent.blocks == 0 ? 1 : (more[Self.key(extent)] ?? 0) + 1
     }
 
     /// Adds references to a part that has one.
-    package mutating func share(_ place: UnitExtent, times: UInt32 = 1) {
-        precondition(references(place) > 0, "part \(place) is shared and has no reference")
-        more[Self.key(place), default: 0] += times
-        divisions[UInt64(place.unit)]?.shared |= 1 << UInt16(place.first)
+    package mutating func share(_ extent: UnitExtent, times: UInt32 = 1) {
+        precondition(references(extent) > 0, "part \(extent) is shared and has no reference")
+        more[Self.key(extent), default: 0] += times
+        divisions[UInt64(extent.unit)]?.shared |= 1 << UInt16(extent.first)
     }
 
     /// Drops a reference that the part has.
-    package mutating func dropReference(to place: UnitExtent) {
-        guard let others = more[Self.key(place)] else {
-            divisions[UInt64(place.unit)]?.dropped |= place.blocks
+    package mutating func dropReference(to extent: UnitExtent) {
+        guard let others = more[Self.key(extent)] else {
+            divisions[UInt64(extent.unit)]?.dropped |= extent.blocks
             return
         }
-        more[Self.key(place)] = others > 1 ? others - 1 : nil
-        if others == 1 { divisions[UInt64(place.unit)]?.shared &= ~place.blocks }
+        more[Self.key(extent)] = others > 1 ? others - 1 : nil
+        if others == 1 { divisions[UInt64(extent.unit)]?.shared &= ~extent.blocks }
     }
 
     // MARK: - Encoding
@@ -167,9 +169,9 @@ package struct DividedUnits {
         writer.writeU16(division.shared)
         var shared = division.shared
         while shared != 0 {
-            let place = Self.part(
+            let extent = Self.part(
                 of: unit, at: shared.trailingZeroBitCount, used: division.used, starts: division.starts)
-            writer.writeU32(references(place))
+            writer.writeU32(references(extent))
             shared &= shared - 1
         }
     }

@@ -21,7 +21,7 @@ struct HoleFilling {
         return chosen.map { IOTag(.fill, UInt64(round) << 32 | UInt64($0)) }
     }
 
-    /// The holes of the present round stay holes, whatever becomes of its operations.
+    /// Abandons the current round. Its holes stay holes, whatever the results of its operations.
     mutating func abandon() { (outstanding, round) = (0, round &+ 1) }
 
     mutating func complete(_ tag: IOTag, hasFailed: Bool) -> Step {

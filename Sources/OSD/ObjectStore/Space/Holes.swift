@@ -22,8 +22,8 @@ struct Holes {
     mutating func committed(_ hole: UInt32, _ lsn: UInt64) { pending.append((lsn, hole)) }
 
     /// The next stretch that the commit point allows. The caller must punch it.
-    mutating func next(markedUpTo mark: UInt64) -> UInt32? {
-        guard let (lsn, hole) = pending.first, lsn <= mark else { return nil }
+    mutating func next(coveredBy commitPoint: UInt64) -> UInt32? {
+        guard let (lsn, hole) = pending.first, lsn <= commitPoint else { return nil }
         pending.popFirst()
         punching += 1
         return hole

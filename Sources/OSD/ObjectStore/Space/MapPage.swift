@@ -1,6 +1,6 @@
 import Wire
 
-/// A page of the stored map of units, since format 6: the references to the places in 32 adjacent units.
+/// A page of the stored map of units, since format 6: the references to the extents in 32 adjacent units.
 ///
 /// A transaction logs the pages that it changes like its other keys. So the map always agrees with the units' records,
 /// and a start need not read these. A page without references has no key. The value has one entry for each unit, but
@@ -15,11 +15,11 @@ import Wire
 package enum MapPage {
     static let units = 32
 
-    /// The page that has the place.
-    package static func number(of place: UnitExtent) -> UInt32 { place.unit / UInt32(units) }
+    /// The page that has the extent.
+    package static func number(of extent: UnitExtent) -> UInt32 { extent.unit / UInt32(units) }
 
-    /// Passes each place of a stored page to `body`, with its number of references.
-    package static func forEachPlace(key: Bytes, value: Bytes, _ body: (UnitExtent, UInt32) throws(WireError) -> Void)
+    /// Passes each extent of a stored page to `body`, with its number of references.
+    package static func forEachExtent(key: Bytes, value: Bytes, _ body: (UnitExtent, UInt32) throws(WireError) -> Void)
         throws(WireError)
     {
         let page = try StoreKeys.shortNumber(key)
@@ -45,9 +45,9 @@ package enum MapPage {
             throw WireError("parts of unit \(unit) without blocks")
         }
         for first in 0..<StoreLimits.blocksPerUnit where starts & (1 << UInt16(first)) != 0 {
-            let place = DividedUnits.part(of: unit, at: first, used: used, starts: starts)
-            guard place.isPart else { throw WireError("unit \(unit) is a part of itself") }
-            try body(place, shared & (1 << UInt16(first)) == 0 ? 1 : try readCount(&reader))
+            let extent = DividedUnits.part(of: unit, at: first, used: used, starts: starts)
+            guard extent.isPart else { throw WireError("unit \(unit) is a part of itself") }
+            try body(extent, shared & (1 << UInt16(first)) == 0 ? 1 : try readCount(&reader))
         }
     }
 

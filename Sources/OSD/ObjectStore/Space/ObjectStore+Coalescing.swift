@@ -4,16 +4,16 @@ import Wire
 
 /// Returns the space of removed snapshots.
 ///
-/// Each version of an object that has changed a unit has a place of its own for it. When a version is removed, the next
-/// one is the first to use several places, and no block is in two of them. So their blocks are moved into one of them,
-/// in all versions that use them, and the others are freed. This needs no new space. Afterwards a unit takes no more
-/// places than if each write after a snapshot had copied it.
+/// Each version of an object that has changed a unit has an extent of its own for it. When a version is removed, the
+/// next one is the first to use several extents, and no block is in two of them. So their blocks are moved into one of
+/// them, in all versions that use them, and the others are freed. This needs no new space. Afterwards a unit takes no
+/// more extents than if each write after a snapshot had copied it.
 ///
 /// Each step is one transaction of the store's own. It is planned anew after each load, so it never applies to a state
-/// that has changed. Checksums do not depend on places, and stay as they are.
+/// that has changed. Checksums do not depend on extents, and stay as they are.
 extension ObjectStore {
     /// True while the space of removed snapshots is being returned.
-    public var isCoalescing: Bool { conversion.isMarked && !coalescing.isIdle }
+    public var isCoalescing: Bool { conversion.hasNewVersion && !coalescing.isIdle }
 
     /// A version other than the head is being removed.
     func coalesceAfter(_ removed: CachedObject, _ writer: inout KeyBatchWriter) {
@@ -80,7 +80,7 @@ extension ObjectStore {
 
     // MARK: - Planning
 
-    /// The blocks of one place go to another one.
+    /// The blocks of one extent go to another one.
     private struct Move {
         let index: Int
         let source: UInt32
@@ -107,19 +107,19 @@ extension ObjectStore {
                 step.next = index
                 break
             }
-            var places = [unit.place.unit] + unit.layers.map(\.unit)
+            var candidates = [unit.extent.unit] + unit.layers.map(\.unit)
             if first > 0 {
                 guard let older = try gather(versions[first - 1], units: CachedObject.allUnits, load) else { break }
-                places.removeAll { (older.unit(index)?.blocks(in: $0) ?? 0) != 0 }
+                candidates.removeAll { (older.unit(index)?.blocks(in: $0) ?? 0) != 0 }
             }
-            guard places.count > 1 else { continue }
+            guard candidates.count > 1 else { continue }
             var later: [CachedObject] = []
             for id in versions[first...] {
                 if let object = try gather(id, units: index..<index + 1, load) { later.append(object) }
             }
             records += versions.count - first
             guard later.count == versions.count - first else { continue }
-            for move in moves(among: places, index, of: later) {
+            for move in moves(among: candidates, index, of: later) {
                 for user in move.users {
                     guard let unit = user.unit(index) else { continue }
                     _ = gather(blocks: unit.blocks(in: move.source), of: unit, load)
@@ -131,25 +131,25 @@ extension ObjectStore {
         return step
     }
 
-    /// Moves everything into the place that has the most blocks. Places that other objects use too are left out.
-    private func moves(among places: [UInt32], _ index: Int, of versions: [CachedObject]) -> [Move] {
-        let uses = places.compactMap { place -> (place: UInt32, users: [CachedObject], blocks: UInt16)? in
-            let users = versions.filter { ($0.unit(index)?.blocks(in: place) ?? 0) != 0 }
-            guard users.count == space.units.references(UnitExtent(unit: place)) else { return nil }
-            return (place, users, blocks(in: place, index, of: users))
+    /// Moves everything into the extent that has the most blocks. Extents that other objects use too are left out.
+    private func moves(among candidates: [UInt32], _ index: Int, of versions: [CachedObject]) -> [Move] {
+        let uses = candidates.compactMap { extent -> (extent: UInt32, users: [CachedObject], blocks: UInt16)? in
+            let users = versions.filter { ($0.unit(index)?.blocks(in: extent) ?? 0) != 0 }
+            guard users.count == space.units.references(UnitExtent(unit: extent)) else { return nil }
+            return (extent, users, blocks(in: extent, index, of: users))
         }
         guard let target = uses.max(by: { $0.blocks.nonzeroBitCount < $1.blocks.nonzeroBitCount }) else { return [] }
         var taken = target.blocks
         return uses.compactMap { use in
             guard use.blocks & taken == 0 else { return nil }
             taken |= use.blocks
-            return Move(index: index, source: use.place, target: target.place, users: use.users)
+            return Move(index: index, source: use.extent, target: target.extent, users: use.users)
         }
     }
 
-    /// The blocks of a place that any of the versions uses.
-    private func blocks(in place: UInt32, _ index: Int, of versions: [CachedObject]) -> UInt16 {
-        versions.reduce(0) { $0 | ($1.unit(index)?.blocks(in: place) ?? 0) }
+    /// The blocks of an extent that any of the versions uses.
+    private func blocks(in extent: UInt32, _ index: Int, of versions: [CachedObject]) -> UInt16 {
+        versions.reduce(0) { $0 | ($1.unit(index)?.blocks(in: extent) ?? 0) }
     }
 
     // MARK: - Moving

@@ -11,7 +11,7 @@ import Wire
 /// Holes are made after a checkpoint, and only from free space that will probably not be used again soon. More space is
 /// returned when the file system has none left for the metadata store.
 extension ObjectStore {
-    private func place(of hole: UInt32) -> UInt64 { offset(of: hole * UInt32(StoreLimits.unitsPerHole)) }
+    private func holeOffset(of hole: UInt32) -> UInt64 { offset(of: hole * UInt32(StoreLimits.unitsPerHole)) }
 
     /// Changes keys in a transaction of the store's own.
     func log<Failure: Error>(_ body: (Batch, inout KeyBatchWriter) throws(Failure) -> Void) throws(Failure) {
@@ -37,8 +37,8 @@ extension ObjectStore {
     /// Punches some of the holes that the commit point allows by now. The file system makes later writes wait for that.
     func punchHoles() {
         guard space.nextHoleLSN != nil, !journal.isWriting else { return }
-        while let hole = space.punchNext(markedUpTo: journal.durableMark) {
-            device.punch(at: place(of: hole), count: StoreLimits.holeSize, tag: IOTag(.punch, UInt64(hole)))
+        while let hole = space.punchNext(coveredBy: journal.durableCommitPoint) {
+            device.punch(at: holeOffset(of: hole), count: StoreLimits.holeSize, tag: IOTag(.punch, UInt64(hole)))
         }
     }
 
@@ -53,7 +53,7 @@ extension ObjectStore {
     func beginFillingHoles() -> Bool {
         let holes = space.holesToFill
         for (hole, tag) in zip(holes, filling.begin(holes)) {
-            device.fill(at: place(of: hole), count: StoreLimits.holeSize, tag: tag)
+            device.fill(at: holeOffset(of: hole), count: StoreLimits.holeSize, tag: tag)
         }
         return !holes.isEmpty
     }
@@ -73,7 +73,7 @@ extension ObjectStore {
         var filled: [UInt32] = []
         for hole in space.holesToFill {
             do throws(DeviceError) {
-                try device.fillNow(at: place(of: hole), count: StoreLimits.holeSize)
+                try device.fillNow(at: holeOffset(of: hole), count: StoreLimits.holeSize)
             } catch {
                 space.allocationFailed()
                 break
@@ -114,7 +114,7 @@ extension ObjectStore {
         // one twice changes nothing.
         refreshGrowable()
         guard space.isMetadataShort else { return }
-        for hole in found { try? device.punchNow(at: place(of: hole), count: StoreLimits.holeSize) }
+        for hole in found { try? device.punchNow(at: holeOffset(of: hole), count: StoreLimits.holeSize) }
         refreshGrowable()
     }
 

@@ -1,14 +1,14 @@
-/// Which place a unit of an object gets.
+/// Which extent a unit of an object gets.
 ///
 /// A small object takes only a part of a unit, in whole blocks, and shares the unit with others. The first write shows
 /// whether an object is small. If it outgrows its part, it moves to one that is at least twice as large. So an object
 /// that is written bit by bit is copied at most four times, and never again once it has a whole unit.
 extension ObjectStore {
-    /// The number in the file of a place's first block.
-    func firstBlock(of place: UnitExtent) -> UInt64 { firstBlock(of: place.unit) + UInt64(place.first) }
+    /// The number in the file of an extent's first block.
+    func firstBlock(of extent: UnitExtent) -> UInt64 { firstBlock(of: extent.unit) + UInt64(extent.first) }
 
-    /// A free place for blocks `0 ..< needed` of a unit of the object. It replaces `before`, which is not suitable.
-    func allocatePlace(for object: CachedObject, _ index: Int, blocks needed: Int, insteadOf before: UnitExtent? = nil)
+    /// A free extent for blocks `0 ..< needed` of a unit of the object. It replaces `before`, which is not suitable.
+    func allocateExtent(for object: CachedObject, _ index: Int, blocks needed: Int, insteadOf before: UnitExtent? = nil)
         throws(StoreError) -> UnitExtent
     {
         let blockSize = UInt64(StoreLimits.blockSize)
@@ -19,7 +19,7 @@ extension ObjectStore {
         var count = max(needed, Int((size + blockSize - 1) / blockSize), 1)
         if let before, needed > before.count { count = max(count, 2 * Int(before.count)) }
         guard count < StoreLimits.blocksPerUnit else { return UnitExtent(unit: try allocate(1).first) }
-        counters.smallPlaces += 1
+        counters.smallExtents += 1
         if let found = space.allocatePart(count) {
             noteAllocated(found)
             return found
@@ -28,31 +28,31 @@ extension ObjectStore {
         return space.divide(unit, for: count)
     }
 
-    /// Whether a write to blocks `0 ..< needed` of the unit has to copy the others to a new place. With `isCloned`, the
-    /// unit will be shared by then.
-    func mustCopy(_ unit: UnitRecord, roomFor needed: Int, isCloned: Bool = false) -> Bool {
-        guard unit.place.isPart || !conversion.isMarked else { return false }
-        return needed > unit.place.count || isCloned || space.units.isShared(unit.place)
+    /// Whether a write to blocks `0 ..< needed` of the unit has to copy the others to a new extent. With `isCloned`,
+    /// the unit will be shared by then.
+    func mustCopy(_ unit: UnitRecord, capacity needed: Int, isCloned: Bool = false) -> Bool {
+        guard unit.extent.isPart || !conversion.hasNewVersion else { return false }
+        return needed > unit.extent.count || isCloned || space.units.isShared(unit.extent)
     }
 
-    /// Gives a unit a place that is not shared and has space for blocks `0 ..< needed`. The blocks outside `keeping`
+    /// Gives a unit an extent that is not shared and has space for blocks `0 ..< needed`. The blocks outside `keeping`
     /// are about to be replaced.
     func makeWritable(
-        _ unit: inout UnitRecord, of object: CachedObject, _ index: Int, keeping: UInt16, roomFor needed: Int,
+        _ unit: inout UnitRecord, of object: CachedObject, _ index: Int, keeping: UInt16, capacity needed: Int,
         _ batch: Batch
     ) throws(StoreError) {
-        if mustCopy(unit, roomFor: needed) {
-            unit = try ownUnit(object, index, insteadOf: unit, keeping: keeping, roomFor: needed, batch)
-        } else if space.units.isShared(unit.place) {
+        if mustCopy(unit, capacity: needed) {
+            unit = try ownUnit(object, index, insteadOf: unit, keeping: keeping, capacity: needed, batch)
+        } else if space.units.isShared(unit.extent) {
             unit.addLayer(writingTo: try allocate(1).first)
             counters.layers += 1
         }
     }
 
-    /// Makes this the object's unit, and gives up the places in which it has no blocks any more.
+    /// Makes this the object's unit, and gives up the extents in which it has no blocks any more.
     func store(_ unit: inout UnitRecord, in object: CachedObject, _ index: Int, _ batch: Batch) throws(StoreError) {
-        while let empty = unit.removeEmptyPlace() { try release(empty, batch) }
-        if unit.present == 0 { try release(unit.place, batch) }
+        while let empty = unit.removeEmptyExtent() { try release(empty, batch) }
+        if unit.present == 0 { try release(unit.extent, batch) }
         object.setUnit(index, unit.present == 0 ? nil : unit)
     }
 

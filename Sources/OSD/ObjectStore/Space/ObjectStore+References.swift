@@ -1,35 +1,35 @@
 import KeyValueStore
 import Wire
 
-/// References of units' records to places: how they change, how they are stored, and how a start finds them.
+/// References of units' records to extents: how they change, how they are stored, and how a start finds them.
 ///
-/// Format 6 stores all references in the map of units (`MapPage`). Format 5 has a key only for each shared place, so a
+/// Format 6 stores all references in the map of units (`MapPage`). Format 5 has a key only for each shared extent, so a
 /// start must read all units' records. These keys let it distinguish sharing from two objects that were wrongly given
-/// the same place.
+/// the same extent.
 extension ObjectStore {
-    /// A place was allocated.
-    func noteAllocated(_ place: UnitExtent) { if conversion.isMapped(place) { notePage(of: place) } }
+    /// An extent was allocated.
+    func noteAllocated(_ extent: UnitExtent) { if conversion.isMapped(extent) { notePage(of: extent) } }
 
-    /// Adds a reference to a place.
-    func share(_ place: UnitExtent) throws(StoreError) {
-        try space.addReference(to: place)
-        if conversion.isMapped(place) { notePage(of: place) } else { changedShares.append(place) }
+    /// Adds a reference to an extent.
+    func share(_ extent: UnitExtent) throws(StoreError) {
+        try space.addReference(to: extent)
+        if conversion.isMapped(extent) { notePage(of: extent) } else { changedShares.append(extent) }
     }
 
-    /// Gives up a reference to a place. The last one frees it.
-    func release(_ place: UnitExtent, _ batch: Batch) throws(StoreError) {
-        let left = try space.dropReference(to: place)
-        if left == 0 { batch.freed.append(place) }
-        if conversion.isMapped(place) { notePage(of: place) } else if left > 0 { changedShares.append(place) }
+    /// Gives up a reference to an extent. The last one frees it.
+    func release(_ extent: UnitExtent, _ batch: Batch) throws(StoreError) {
+        let left = try space.dropReference(to: extent)
+        if left == 0 { batch.freed.append(extent) }
+        if conversion.isMapped(extent) { notePage(of: extent) } else if left > 0 { changedShares.append(extent) }
     }
 
     /// Gives up the references of a unit's record.
     func release(_ unit: UnitRecord, _ batch: Batch) throws(StoreError) {
-        try unit.forEachPlace { place throws(StoreError) in try release(place, batch) }
+        try unit.forEachExtent { extent throws(StoreError) in try release(extent, batch) }
     }
 
-    private func notePage(of place: UnitExtent) {
-        let page = MapPage.number(of: place)
+    private func notePage(of extent: UnitExtent) {
+        let page = MapPage.number(of: extent)
         if changedPages.last != page { changedPages.append(page) }
     }
 
@@ -41,12 +41,12 @@ extension ObjectStore {
         }
         changedPages.removeAll(keepingCapacity: true)
         guard !changedShares.isEmpty else { return }
-        for place in Set(changedShares).sorted(by: { ($0.unit, $0.first) < ($1.unit, $1.first) }) {
-            let count = space.units.references(place)
+        for extent in Set(changedShares).sorted(by: { ($0.unit, $0.first) < ($1.unit, $1.first) }) {
+            let count = space.units.references(extent)
             if count > 1 {
-                writer.put(key: { $0.writeRaw(StoreKeys.references(place)) }, value: { $0.writeU32(count) })
+                writer.put(key: { $0.writeRaw(StoreKeys.references(extent)) }, value: { $0.writeU32(count) })
             } else {
-                writer.remove(StoreKeys.references(place))
+                writer.remove(StoreKeys.references(extent))
             }
         }
         changedShares.removeAll(keepingCapacity: true)
@@ -54,33 +54,33 @@ extension ObjectStore {
 
     // MARK: - At open
 
-    /// Finds the places that are in use.
-    func findPlaces() throws(StoreError) {
+    /// Finds the extents that are in use.
+    func findUsedExtents() throws(StoreError) {
         // The file may have been truncated.
-        var beyondEnd: [(place: UnitExtent, references: UInt32)] = []
-        // Shared places that must have a key.
+        var beyondEnd: [(extent: UnitExtent, references: UInt32)] = []
+        // Shared extents that must have a key.
         var shared = 0
-        func claim(_ place: UnitExtent, _ references: UInt32) throws(WireError) {
-            guard Int(place.unit) < space.units.count else { return beyondEnd.append((place, references)) }
-            try space.claim(place, references: references)
-            if !conversion.isMapped(place), space.units.references(place) == 2 { shared += 1 }
+        func claim(_ extent: UnitExtent, _ references: UInt32) throws(WireError) {
+            guard Int(extent.unit) < space.units.count else { return beyondEnd.append((extent, references)) }
+            try space.claim(extent, references: references)
+            if !conversion.isMapped(extent), space.units.references(extent) == 2 { shared += 1 }
         }
         if conversion.isComplete {
             try forEach(StoreKeys.pageTag, removedSingly: true) { key, value throws(WireError) in
-                try MapPage.forEachPlace(key: key, value: value, claim)
+                try MapPage.forEachExtent(key: key, value: value, claim)
             }
         } else {
             try forEach(StoreKeys.unitTag) { _, value throws(WireError) in
-                try UnitRecord(value).forEachPlace { place throws(WireError) in try claim(place, 1) }
+                try UnitRecord(value).forEachExtent { extent throws(WireError) in try claim(extent, 1) }
             }
         }
-        try restoreLength(units: beyondEnd.reduce(0) { max($0, Int($1.place.unit) + 1) })
-        for (place, references) in beyondEnd {
+        try restoreLength(units: beyondEnd.reduce(0) { max($0, Int($1.extent.unit) + 1) })
+        for (extent, references) in beyondEnd {
             do throws(WireError) {
-                guard Int(place.unit) < space.units.count else {
-                    throw WireError("unit \(place) lies behind the end of the device")
+                guard Int(extent.unit) < space.units.count else {
+                    throw WireError("unit \(extent) lies behind the end of the device")
                 }
-                try claim(place, references)
+                try claim(extent, references)
             } catch {
                 throw StoreError(.failed, "metadata store: \(error)")
             }
@@ -88,17 +88,17 @@ extension ObjectStore {
         if !conversion.isComplete { try checkShares(count: shared) }
     }
 
-    /// Checks that the places with several references are those that have a key for this.
+    /// Checks that the extents with several references are those that have a key for this.
     private func checkShares(count shared: Int) throws(StoreError) {
         let advice = "recreate this OSD from its peers"
         var counted = 0
         try forEach(StoreKeys.referencesTag) { key, value throws(WireError) in
             var reader = ByteReader(value)
-            let place = try StoreKeys.referencedPlace(key), count = try reader.readU32()
-            guard !conversion.isMapped(place) else { return }
-            let found = space.units.references(place)
+            let extent = try StoreKeys.referencedExtent(key), count = try reader.readU32()
+            guard !conversion.isMapped(extent) else { return }
+            let found = space.units.references(extent)
             guard count > 1, found == count else {
-                throw WireError("unit \(place) has \(found) references, counted are \(count); \(advice)")
+                throw WireError("unit \(extent) has \(found) references, counted are \(count); \(advice)")
             }
             counted += 1
         }

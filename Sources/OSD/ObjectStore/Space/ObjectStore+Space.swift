@@ -1,6 +1,6 @@
 import Storage
 
-/// Units: where they are, who gets them, and how full the store may get.
+/// Units: their offsets, their allocation, and the limits on how full the store may get.
 extension ObjectStore {
     /// Where a unit begins in the file.
     func offset(of unit: UInt32) -> UInt64 { superblock.dataStart + UInt64(unit) * UInt64(StoreLimits.unitSize) }
@@ -42,21 +42,21 @@ extension ObjectStore {
 
     /// To be called about once a second. Checks whether others have freed or taken space on the file system: a full
     /// store gets no requests that would make it check. In a second with few writes it also does waiting work: the
-    /// commit point covers the last records, keys and blocks are written to their final places, and more of the journal
-    /// is prepared.
+    /// commit point covers the last records, keys and blocks are written to their final locations, and more of the
+    /// journal is prepared.
     public func secondPassed() {
-        let isQuiet = journal.secondPassed(besideBytes: counters.besideBytes, superblock)
+        let isQuiet = journal.secondPassed(directBytes: counters.directBytes, superblock)
         secondsSinceRead += 1
         logEpoch()
         if isQuiet {
             requestMark()
-            settleQuietly()
+            checkpointIfWorthwhile()
         }
-        allowReturns(isQuiet: isQuiet)
+        allowWriteback(isQuiet: isQuiet)
         refreshGrowable()
         guard space.isMetadataShort, checkpoint == .idle, stopReason == nil else { return }
-        // Holes wait for the commit point, which no record may bring.
-        if space.nextHoleLSN.map({ $0 > journal.durableMark }) ?? chooseHoles() { requestMark() }
+        // Holes wait for the commit point, and there may be no later record to advance it.
+        if space.nextHoleLSN.map({ $0 > journal.durableCommitPoint }) ?? chooseHoles() { requestMark() }
     }
 
     /// Asks the device how much space is left. This is a system call, so it happens at growth, at checkpoints and once
@@ -84,12 +84,12 @@ extension ObjectStore {
 
     /// Gives freed units back to the allocator when nothing can need their content any more.
     func releaseFreed() {
-        while let place = space.nextFreed(markedUpTo: journal.durableMark) {
-            guard !isComingHome(place) else { return }
+        while let extent = space.nextFreed(coveredBy: journal.durableCommitPoint) {
+            guard !isBeingWrittenBack(extent) else { return }
             space.releaseNextFreed()
         }
-        // While there is work, the next record brings the commit point. Without work, nothing would bring it. If space
-        // is short, clients that were refused wait for these units, so a checkpoint brings it.
+        // While there is work, the next record advances the commit point. An idle store has no such record. If space is
+        // short, rejected clients are waiting for these units, so a checkpoint advances it.
         if journal.isIdle, checkpoint == .idle, space.needsFreed(upTo: journal.committedLSN) { requestCheckpoint() }
     }
 
@@ -164,7 +164,7 @@ extension ObjectStore {
         for index in start / unitSize...(end - 1) / unitSize {
             let isWhole = start <= index * unitSize && end >= (index + 1) * unitSize
             let blocks = (min(end - index * unitSize, unitSize) + StoreLimits.blockSize - 1) / StoreLimits.blockSize
-            let isOwn = object.map { hasOwnPlace($0, index, for: blocks) } ?? false
+            let isOwn = object.map { hasOwnExtent($0, index, for: blocks) } ?? false
             if !isOwn || (isWhole && !isOverwritingUnits) { count += 1 }
         }
         return count
@@ -176,7 +176,7 @@ extension ObjectStore {
             else {
                 return false
             }
-            return object.unit(edge / StoreLimits.unitSize).map { space.units.isShared($0.place) } ?? false
+            return object.unit(edge / StoreLimits.unitSize).map { space.units.isShared($0.extent) } ?? false
         }
     }
 

@@ -5,8 +5,8 @@ import Wire
 /// What each write reads here is inlined, because a call would copy all of this.
 struct Space {
     private(set) var units = Units()
-    /// Places freed by committed batches. They can be used again when the commit point allows it.
-    private var pendingFree = Queue<(lsn: UInt64, place: UnitExtent)>()
+    /// Extents freed by committed batches. They can be used again when the commit point allows it.
+    private var pendingFree = Queue<(lsn: UInt64, extent: UnitExtent)>()
     private var holes = Holes()
 
     /// Where the data region begins in the file.
@@ -21,7 +21,7 @@ struct Space {
     private var growable: UInt64 = 0
     /// Bytes that the metadata store needs to continue, but that the file system does not have left.
     private var missingForMetadata: UInt64 = 0
-    /// Whether clients may take no more space, as of the last look at the file system.
+    /// Whether clients may take no more space, as of the last check of the file system.
     private(set) var isFull = false
 
     /// A region without units. `extend` gives it those of the device.
@@ -114,10 +114,10 @@ struct Space {
         isFull = fullness == .full
     }
 
-    /// The file system has refused to allocate space. Data asks for none until the next look at the file system.
+    /// The file system has refused to allocate space. Data asks for none until the next check of the file system.
     mutating func allocationFailed() { growable = 0 }
 
-    // MARK: Places
+    // MARK: Extents
 
     /// Takes up to `wanted` adjacent units; nil when none is free.
     mutating func allocate(_ wanted: Int) -> (first: UInt32, count: Int)? { units.allocate(wanted) }
@@ -128,58 +128,58 @@ struct Space {
     /// Lets small objects share a unit that was just allocated, and takes a part of it.
     mutating func divide(_ unit: UInt32, for count: Int) -> UnitExtent { units.divide(unit, for: count) }
 
-    /// Adds references to a place, at open. Throws when they cannot be right.
-    mutating func claim(_ place: UnitExtent, references: UInt32) throws(WireError) {
-        guard units.claim(place, references: references) else {
-            throw WireError("another object has a part of unit \(place); recreate this OSD from its peers")
+    /// Adds references to an extent, at open. Throws when they cannot be right.
+    mutating func claim(_ extent: UnitExtent, references: UInt32) throws(WireError) {
+        guard units.claim(extent, references: references) else {
+            throw WireError("another object has a part of unit \(extent); recreate this OSD from its peers")
         }
     }
 
-    /// Adds a reference to a place that a unit's record names.
-    mutating func addReference(to place: UnitExtent) throws(StoreError) {
-        _ = try references(place)
-        units.addReference(to: place)
+    /// Adds a reference to an extent that a unit's record names.
+    mutating func addReference(to extent: UnitExtent) throws(StoreError) {
+        _ = try references(extent)
+        units.addReference(to: extent)
     }
 
-    /// Drops the reference of a unit's record to a place. Returns how many are left; with none, the caller has to free
-    /// the place.
-    mutating func dropReference(to place: UnitExtent) throws(StoreError) -> UInt32 {
-        let count = try references(place)
-        units.dropReference(to: place)
+    /// Drops the reference of a unit's record to an extent. Returns how many are left; with none, the caller has to
+    /// free the extent.
+    mutating func dropReference(to extent: UnitExtent) throws(StoreError) -> UInt32 {
+        let count = try references(extent)
+        units.dropReference(to: extent)
         return count - 1
     }
 
-    /// If a disk has lost what it reported as flushed, a record may name a place that is free.
-    private func references(_ place: UnitExtent) throws(StoreError) -> UInt32 {
-        let count = units.references(place)
+    /// If a disk has lost what it reported as flushed, a record may name an extent that is free.
+    private func references(_ extent: UnitExtent) throws(StoreError) -> UInt32 {
+        let count = units.references(extent)
         guard count > 0 else {
-            throw StoreError(.failed, "metadata store: unit \(place) is freed twice; recreate this OSD from its peers")
+            throw StoreError(.failed, "metadata store: unit \(extent) is freed twice; recreate this OSD from its peers")
         }
         return count
     }
 
-    // MARK: Freed places
+    // MARK: Freed extents
 
-    /// The batch is committed. The places that it frees, and its holes, now wait for the commit point.
+    /// The batch is committed. The extents that it frees, and its holes, now wait for the commit point.
     @inline(__always)
     mutating func committed(_ batch: Batch) {
-        for place in batch.freed { pendingFree.append((batch.lsn, place)) }
+        for extent in batch.freed { pendingFree.append((batch.lsn, extent)) }
         for hole in batch.holes { holes.committed(hole, batch.lsn) }
     }
 
-    /// The oldest freed place, if the commit point allows it to be used again.
+    /// The oldest freed extent, if the commit point allows it to be used again.
     @inline(__always)
-    func nextFreed(markedUpTo mark: UInt64) -> UnitExtent? {
-        guard let (lsn, place) = pendingFree.first, lsn <= mark else { return nil }
-        return place
+    func nextFreed(coveredBy commitPoint: UInt64) -> UnitExtent? {
+        guard let (lsn, extent) = pendingFree.first, lsn <= commitPoint else { return nil }
+        return extent
     }
 
-    /// Lets the oldest freed place be used again.
+    /// Lets the oldest freed extent be used again.
     mutating func releaseNextFreed() {
-        if let (_, place) = pendingFree.popFirst() { units.release(place) }
+        if let (_, extent) = pendingFree.popFirst() { units.release(extent) }
     }
 
-    /// Whether space is short while a place waits that was freed by a record up to `lsn`.
+    /// Whether space is short while an extent waits that was freed by a record up to `lsn`.
     @inline(__always)
     func needsFreed(upTo lsn: UInt64) -> Bool {
         guard let first = pendingFree.first, first.lsn <= lsn else { return false }
@@ -228,8 +228,7 @@ struct Space {
         return max(share, min(growth, regionBytes / 4))
     }
 
-    /// Chooses stretches of free units that the file system is to get back. A record has to say so before they are
-    /// punched.
+    /// Chooses stretches of free units to return to the file system. A record must log them before they are punched.
     mutating func chooseHoles() -> [UInt32] {
         let keep = Int(2 * growth + allocatedBytes / 8) / StoreLimits.unitSize
         var most = (units.free - keep) / StoreLimits.unitsPerHole
@@ -255,8 +254,8 @@ struct Space {
     var unpunchedHoles: Int { holes.count - holes.punched.count }
 
     /// The next stretch to punch, if the commit point allows one and the device has few of them.
-    mutating func punchNext(markedUpTo mark: UInt64) -> UInt32? {
-        holes.punching < StoreLimits.holesPunchedAtOnce ? holes.next(markedUpTo: mark) : nil
+    mutating func punchNext(coveredBy commitPoint: UInt64) -> UInt32? {
+        holes.punching < StoreLimits.holesPunchedAtOnce ? holes.next(coveredBy: commitPoint) : nil
     }
 
     /// The device is done with the stretch. If the file system could not punch it, it keeps the space, and the units can

@@ -1,10 +1,10 @@
 import Wire
 
-/// Where a unit of an object is: in a unit of the data region, or in a part of one that small objects share.
+/// The location of an object's unit: a whole unit of the data region, or a part of one that small objects share.
 package struct UnitExtent: Hashable, CustomStringConvertible {
     /// The number in the data region.
     package var unit: UInt32
-    /// The first of its blocks, and how many belong to this place.
+    /// The first of its blocks, and how many belong to this extent.
     package var first: UInt8 = 0
     package var count = UInt8(StoreLimits.blocksPerUnit)
 
@@ -21,7 +21,7 @@ package struct UnitExtent: Hashable, CustomStringConvertible {
     /// Whether other objects may have the rest of the unit.
     package var isPart: Bool { count < UInt8(StoreLimits.blocksPerUnit) }
 
-    /// The blocks of the unit that belong to this place.
+    /// The blocks of the unit that belong to this extent.
     var blocks: UInt16 { UInt16(truncatingIfNeeded: ((UInt32(1) << UInt32(count)) - 1) << UInt32(first)) }
 
     package var description: String { isPart ? "\(unit).\(first)" : "\(unit)" }
@@ -29,7 +29,7 @@ package struct UnitExtent: Hashable, CustomStringConvertible {
     /// A part as one byte: its first block in the upper half, and how many there are.
     package var part: UInt8 { first << 4 | count }
 
-    /// The place that `part` encodes.
+    /// The extent that `part` encodes.
     package init(unit: UInt32, part: UInt8) throws(WireError) {
         self.init(unit: unit, first: Int(part >> 4), count: Int(part & 15))
         guard count > 0, Int(first) + Int(count) <= StoreLimits.blocksPerUnit else {

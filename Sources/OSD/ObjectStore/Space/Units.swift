@@ -1,13 +1,13 @@
 import Wire
 
-/// The units of the data region: which are free, which of them small objects share, and how many references each place
+/// The units of the data region: which are free, which of them small objects share, and how many references each extent
 /// has.
 ///
-/// A place whose last reference is dropped is still in use, until it is released.
+/// An extent whose last reference is dropped is still in use, until it is released.
 struct Units {
     private var map = UnitMap()
     private var divided = DividedUnits()
-    /// For each unit, its number of references, or one of the marks below.
+    /// For each unit, its number of references, or one of the marker values below.
     private var counts: [UInt8] = []
     /// The number of references is in `largeCounts`.
     static let manyMark: UInt8 = 254
@@ -28,7 +28,7 @@ struct Units {
         counts += repeatElement(0, count: total - counts.count)
     }
 
-    // MARK: Places
+    // MARK: Extents
 
     /// Takes up to `wanted` adjacent units, with one reference each; nil when none is free.
     mutating func allocate(_ wanted: Int) -> (first: UInt32, count: Int)? {
@@ -48,30 +48,30 @@ struct Units {
         return found
     }
 
-    /// Adds references to a place, at open, and takes the place if it is free. False when another object has a part of
-    /// it, which is corruption.
-    mutating func claim(_ place: UnitExtent, references: UInt32) -> Bool {
-        let wasFree = map.claim(place.unit)
-        guard place.isPart else {
-            guard counts[Int(place.unit)] != Self.dividedMark else { return false }
-            setCount(of: place.unit, to: self.references(place) &+ references)
+    /// Adds references to an extent, at open, and takes the extent if it is free. False when another object has a part
+    /// of it, which is corruption.
+    mutating func claim(_ extent: UnitExtent, references: UInt32) -> Bool {
+        let wasFree = map.claim(extent.unit)
+        guard extent.isPart else {
+            guard counts[Int(extent.unit)] != Self.dividedMark else { return false }
+            setCount(of: extent.unit, to: self.references(extent) &+ references)
             return true
         }
         if wasFree {
-            divided.divide(place.unit)
-            counts[Int(place.unit)] = Self.dividedMark
+            divided.divide(extent.unit)
+            counts[Int(extent.unit)] = Self.dividedMark
         }
-        let isNew = divided.claim(place)
-        guard isNew || divided.isUsed(place) else { return false }
-        if references > (isNew ? 1 : 0) { divided.share(place, times: references - (isNew ? 1 : 0)) }
+        let isNew = divided.claim(extent)
+        guard isNew || divided.isUsed(extent) else { return false }
+        if references > (isNew ? 1 : 0) { divided.share(extent, times: references - (isNew ? 1 : 0)) }
         return true
     }
 
-    /// Frees a place that is in use and has no references.
-    mutating func release(_ place: UnitExtent) {
-        guard !place.isPart || divided.release(place) else { return }
-        map.release(place.unit)
-        counts[Int(place.unit)] = 0
+    /// Frees an extent that is in use and has no references.
+    mutating func release(_ extent: UnitExtent) {
+        guard !extent.isPart || divided.release(extent) else { return }
+        map.release(extent.unit)
+        counts[Int(extent.unit)] = 0
     }
 
     /// Whether a block of a unit is in use.
@@ -83,30 +83,30 @@ struct Units {
 
     /// Inlined, because a call would copy all of this for each write.
     @inline(__always)
-    func isShared(_ place: UnitExtent) -> Bool { sharedUnits + divided.shared > 0 && references(place) > 1 }
+    func isShared(_ extent: UnitExtent) -> Bool { sharedUnits + divided.shared > 0 && references(extent) > 1 }
 
-    /// 0 for a place that no object has, or that does not exist.
-    func references(_ place: UnitExtent) -> UInt32 {
-        guard Int(place.unit) < counts.count else { return 0 }
-        return switch counts[Int(place.unit)] {
-        case Self.dividedMark: place.isPart ? divided.references(place) : 0
-        case _ where place.isPart: 0
-        case Self.manyMark: largeCounts[UInt64(place.unit)] ?? 0
+    /// 0 for an extent that no object has, or that does not exist.
+    func references(_ extent: UnitExtent) -> UInt32 {
+        guard Int(extent.unit) < counts.count else { return 0 }
+        return switch counts[Int(extent.unit)] {
+        case Self.dividedMark: extent.isPart ? divided.references(extent) : 0
+        case _ where extent.isPart: 0
+        case Self.manyMark: largeCounts[UInt64(extent.unit)] ?? 0
         case let count: UInt32(count)
         }
     }
 
-    /// Adds a reference to a place that has one.
-    mutating func addReference(to place: UnitExtent) {
-        if place.isPart { divided.share(place) } else { setCount(of: place.unit, to: references(place) + 1) }
+    /// Adds a reference to an extent that has one.
+    mutating func addReference(to extent: UnitExtent) {
+        if extent.isPart { divided.share(extent) } else { setCount(of: extent.unit, to: references(extent) + 1) }
     }
 
-    /// Drops a reference that the place has.
-    mutating func dropReference(to place: UnitExtent) {
-        if place.isPart {
-            divided.dropReference(to: place)
+    /// Drops a reference that the extent has.
+    mutating func dropReference(to extent: UnitExtent) {
+        if extent.isPart {
+            divided.dropReference(to: extent)
         } else {
-            setCount(of: place.unit, to: references(place) - 1)
+            setCount(of: extent.unit, to: references(extent) - 1)
         }
     }
 

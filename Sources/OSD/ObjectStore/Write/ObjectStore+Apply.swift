@@ -84,7 +84,7 @@ extension ObjectStore {
     /// Removes the keys of the range. A few are removed one by one, which costs the metadata store least. Many are
     /// removed as a range, so that the size of the log does not depend on their number.
     ///
-    /// With `isLogged`, the keys are not counted: a write that trims its group's log must not wait for that.
+    /// With `isLogged`, the keys are not counted: a write that trims its PG's log must not wait for that.
     private func removeKeys(
         from lower: Bytes, to upper: Bytes, isLogged: Bool = false, _ batch: Batch, _ writer: inout KeyBatchWriter
     ) throws(StoreError) {
@@ -112,7 +112,7 @@ extension ObjectStore {
     }
 
     /// Whether the metadata store has many keys in the range, whatever has changed since. Then the changes in memory
-    /// need not be sorted, for example when groups trim their logs.
+    /// need not be sorted, for example when PGs trim their logs.
     private func hasManyStored(from lower: Bytes, to upper: Bytes) throws(StoreError) -> Bool {
         var count = 0
         if lower[0] == StoreKeys.groupTag { counters.blockingReads += 1 }
@@ -197,7 +197,7 @@ extension ObjectStore {
             indices.append(index)
         }
         // A version that shares nothing counts too: recovery may have put it between two that do.
-        if conversion.isMarked, id.snap != .head { coalesceAfter(object, &writer) }
+        if conversion.hasNewVersion, id.snap != .head { coalesceAfter(object, &writer) }
         coalescing.noteVersion(id)
         if indices.count > StoreLimits.keysRemovedSingly {
             // One transaction may remove thousands of large objects, and one record must hold it.
@@ -244,7 +244,7 @@ extension ObjectStore {
         var unit = before
         let whole = Self.blocks(wholeIn: start, end), touched = Self.blocks(touching: start, end)
         if touched & ~whole & unit.present != 0 {
-            try makeWritable(&unit, of: object, index, keeping: ~whole, roomFor: 1, batch)
+            try makeWritable(&unit, of: object, index, keeping: ~whole, capacity: 1, batch)
         }
         var at = start
         while at < end {
@@ -275,7 +275,7 @@ extension ObjectStore {
             let within = at % unitSize
             var whole = within == 0 ? (data.count - done) / unitSize : 0
             if isOverwritingUnits, whole > 0 {
-                whole = hasOwnPlace(object, at / unitSize, for: StoreLimits.blocksPerUnit) ? 0 : 1
+                whole = hasOwnExtent(object, at / unitSize, for: StoreLimits.blocksPerUnit) ? 0 : 1
             }
             if whole > 0 {
                 try writeUnits(object, at / unitSize, data[done..<done + whole * unitSize], batch)
@@ -291,26 +291,26 @@ extension ObjectStore {
         if end > object.record?.size ?? 0 { object.record?.size = end }
     }
 
-    /// Whether the object has a place for this unit that is not shared and has space for blocks `0 ..< count`.
-    func hasOwnPlace(_ object: CachedObject, _ index: Int, for count: Int) -> Bool {
-        object.unit(index).map { count <= $0.place.count && !space.units.isShared($0.place) } ?? false
+    /// Whether the object has an extent for this unit that is not shared and has space for blocks `0 ..< count`.
+    func hasOwnExtent(_ object: CachedObject, _ index: Int, for count: Int) -> Bool {
+        object.unit(index).map { count <= $0.extent.count && !space.units.isShared($0.extent) } ?? false
     }
 
-    /// Writes whole units to new space, next to the record. The units that held the range before are freed.
+    /// Writes whole units directly to new space. The units that held the range before are freed.
     private func writeUnits(_ object: CachedObject, _ first: Int, _ data: Bytes, _ batch: Batch) throws(StoreError) {
         let unitSize = StoreLimits.unitSize
         let owner = number(of: object)
         var done = 0
         while done < data.count {
-            let wanted = min((data.count - done) / unitSize, StoreLimits.besideWrite / unitSize)
-            let (place, count) = try allocate(wanted)
+            let wanted = min((data.count - done) / unitSize, StoreLimits.largestDirectWrite / unitSize)
+            let (firstUnit, count) = try allocate(wanted)
             let buffer = BlockBuffer(count: count * unitSize, from: buffers)
             try data[done..<done + count * unitSize].withUnsafeBytes { source throws(StoreError) in
                 for n in 0..<count {
                     let index = first + done / unitSize + n
-                    let number = place + UInt32(n)
-                    var unit = UnitRecord(place: UnitExtent(unit: number))
-                    let home = firstBlock(of: unit.place)
+                    let number = firstUnit + UInt32(n)
+                    var unit = UnitRecord(extent: UnitExtent(unit: number))
+                    let home = firstBlock(of: unit.extent)
                     for block in 0..<StoreLimits.blocksPerUnit {
                         // Copies and checksums block by block, while the block is in the innermost CPU cache.
                         let from = n * unitSize + block * StoreLimits.blockSize
@@ -318,12 +318,12 @@ extension ObjectStore {
                         target.copyMemory(
                             from: UnsafeRawBufferPointer(rebasing: source[from..<from + StoreLimits.blockSize]))
                         let plain = Checksum.crc32c(UnsafeRawBufferPointer(target))
-                        batch.beside.append(BlockEntry(block: home + UInt64(block), checksum: plain))
+                        batch.direct.append(BlockEntry(block: home + UInt64(block), checksum: plain))
                         unit.set(
                             block, checksum: plain ^ UnitRecord.seed(object: owner, block: blockNumber(index, block)))
                     }
                     // A smaller write may have to be merged with it before it is on the disk.
-                    batch.besideUnits.append(number)
+                    batch.directUnits.append(number)
                     uncommittedUnits[number] = UncommittedUnit(
                         buffer: buffer, index: n * StoreLimits.blocksPerUnit, blocks: .max)
                     if let before = object.unit(index) { try release(before, batch) }
@@ -331,13 +331,13 @@ extension ObjectStore {
                 }
             }
             batch.outstanding += 1
-            batch.besideBuffers.append(buffer)
-            batch.besideBytes += buffer.count
-            counters.besideBytes += UInt64(buffer.count)
+            batch.directBuffers.append(buffer)
+            batch.directBytes += buffer.count
+            counters.directBytes += UInt64(buffer.count)
             device.write(
-                [UnsafeRawBufferPointer(buffer.bytes)], at: offset(of: place), durable: true,
+                [UnsafeRawBufferPointer(buffer.bytes)], at: offset(of: firstUnit), durable: true,
                 tag: IOTag(.beside, batch.lsn))
-            if buffer.count >= StoreLimits.besideAtOnce { submitToDevice() }
+            if buffer.count >= StoreLimits.eagerDirectWrite { submitToDevice() }
             done += count * unitSize
         }
     }
@@ -350,12 +350,12 @@ extension ObjectStore {
         let needed = (start + data.count + StoreLimits.blockSize - 1) / StoreLimits.blockSize
         if let found = object.unit(index) {
             unit = found
-            if needed > unit.place.count || space.units.isShared(unit.place) {
+            if needed > unit.extent.count || space.units.isShared(unit.extent) {
                 let whole = Self.blocks(wholeIn: start, start + data.count)
-                try makeWritable(&unit, of: object, index, keeping: ~whole, roomFor: needed, batch)
+                try makeWritable(&unit, of: object, index, keeping: ~whole, capacity: needed, batch)
             }
         } else {
-            unit = UnitRecord(place: try allocatePlace(for: object, index, blocks: needed))
+            unit = UnitRecord(extent: try allocateExtent(for: object, index, blocks: needed))
         }
         var done = 0
         while done < data.count {
@@ -389,9 +389,9 @@ extension ObjectStore {
         let reference = nextJournalBlock()
         let target = reference.bytes
         let seed = UnitRecord.seed(object: number(of: object), block: blockNumber(index, block))
-        var isVouchedFor = true
+        var isIntact = true
         if content.count < StoreLimits.blockSize {
-            isVouchedFor = try fill(target, with: block, of: unit, seed: seed)
+            isIntact = try fill(target, with: block, of: unit, seed: seed)
         }
         switch content {
         case .bytes(let bytes):
@@ -401,7 +401,7 @@ extension ObjectStore {
         }
         let plain = Checksum.crc32c(UnsafeRawBufferPointer(target))
         // A block whose old content did not verify stays unreadable: the part not written now is unknown.
-        unit.set(block, checksum: isVouchedFor ? plain ^ seed : ~(plain ^ seed))
-        journalBlock(reference, checksum: plain, at: firstBlock(of: unit.place) + UInt64(block), batch)
+        unit.set(block, checksum: isIntact ? plain ^ seed : ~(plain ^ seed))
+        journalBlock(reference, checksum: plain, at: firstBlock(of: unit.extent) + UInt64(block), batch)
     }
 }

@@ -1,11 +1,11 @@
 import Storage
 import Wire
 
-/// The old content of blocks that a change keeps, and the way of new content into the journal.
+/// Reading the old content of blocks that a change keeps, and journalling new content.
 extension ObjectStore {
     /// The final location of a block of a unit: its number in the file.
     @inline(__always)
-    func home(of block: Int, in unit: UnitRecord) -> UInt64 { firstBlock(of: unit.place(of: block)) + UInt64(block) }
+    func home(of block: Int, in unit: UnitRecord) -> UInt64 { firstBlock(of: unit.extent(of: block)) + UInt64(block) }
 
     func blockNumber(_ index: Int, _ block: Int) -> UInt64 {
         UInt64(index) * UInt64(StoreLimits.blocksPerUnit) + UInt64(block)
@@ -14,10 +14,10 @@ extension ObjectStore {
     // MARK: - Old content
 
     /// The newest content of a block, if it was written lately.
-    func newest(_ place: UInt64) -> BlockReference? {
-        if let found = journalled[place] { return found.content }
-        if !uncommittedUnits.isEmpty, place >= firstBlock(of: 0) {
-            let number = place - firstBlock(of: 0)
+    func newest(_ address: UInt64) -> BlockReference? {
+        if let found = journalled[address] { return found.content }
+        if !uncommittedUnits.isEmpty, address >= firstBlock(of: 0) {
+            let number = address - firstBlock(of: 0)
             let within = Int(number) % StoreLimits.blocksPerUnit
             if let unit = uncommittedUnits[UInt32(Int(number) / StoreLimits.blocksPerUnit)],
                 unit.blocks & (1 << UInt16(within)) != 0
@@ -41,8 +41,8 @@ extension ObjectStore {
     /// Fills `target` with the content of a block of the unit, whose checksum has this seed. False when it does not
     /// verify. Waits for the device unless the block was loaded.
     ///
-    /// A bad sector becomes zeros, which do not verify. Throws while the device reads nothing at all: otherwise the
-    /// bytes around a written part would be lost.
+    /// A bad sector becomes zeros, which do not verify. Throws if the device cannot read anything: otherwise the bytes
+    /// around a written part would be lost.
     func fill(_ target: UnsafeMutableRawBufferPointer, with block: Int, of unit: UnitRecord, seed: UInt32)
         throws(StoreError) -> Bool
     {
@@ -56,7 +56,7 @@ extension ObjectStore {
         counters.mergeReads += 1
         counters.blockingReads += 1
         do throws(DeviceError) {
-            try device.readWhatIsThere(into: target, at: location(of: home) * UInt64(StoreLimits.blockSize))
+            try device.readZeroingBadBlocks(into: target, at: location(of: home) * UInt64(StoreLimits.blockSize))
         } catch {
             throw StoreError(.failed, "what a write leaves as it is cannot be read: \(error)")
         }

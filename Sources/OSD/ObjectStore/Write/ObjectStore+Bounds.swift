@@ -2,10 +2,10 @@ import Storage
 
 /// Limits on what one transaction may log.
 extension ObjectStore {
-    /// Refuses a transaction that would not fit into a record, before any of it is applied or logged. Gives a large
-    /// transaction a record of its own. Counts at least what contents log. What operations without content add is
-    /// within the slack of a record; the other half of the slack makes up for anything that is counted too high.
-    func makeRoomInRecord(for transaction: Transaction) throws(StoreError) {
+    /// Rejects a transaction that would not fit into a record, before any of it is applied or logged. Gives a large
+    /// transaction a record of its own. The estimate is an upper bound for what contents log. Operations without
+    /// content fit into half of a record's slack; the other half makes up for overestimates.
+    func reserveRecordSpace(for transaction: Transaction) throws(StoreError) {
         let limit = StoreLimits.largestTransaction(journal: superblock.journalLength)
         let most = limit + StoreLimits.batchTarget(journal: superblock.journalLength) / 2
         var bytes = 0
@@ -29,7 +29,7 @@ extension ObjectStore {
                 largestClone = max(largestClone, try loggedBytes(ofCloneOf: id, limit: most)) + keys
                 bytes += largestClone
             case .cloneRange(_, _, _, let length, _):
-                bytes += (Int(length) / StoreLimits.unitSize + 2) * StoreLimits.besideUnitRecord
+                bytes += (Int(length) / StoreLimits.unitSize + 2) * StoreLimits.directUnitRecord
             case .touch, .zero, .truncate, .remove, .removeAttribute, .removeOmapRange, .clearOmap, .removeGroupKeys,
                 .removeGroup:
                 break
@@ -55,14 +55,14 @@ extension ObjectStore {
         return bytes <= StoreLimits.largestTransaction(journal: superblock.journalLength) / 2
     }
 
-    /// Whole units go next to the record, the blocks of partial units at both ends into it.
+    /// Whole units are written directly. The blocks of partial units at both ends go into the record.
     private func loggedBytes(ofWrite count: Int, at offset: Int) -> Int {
         let unitSize = StoreLimits.unitSize, blockSize = StoreLimits.blockSize
         let end = offset + count
         let first = (offset + unitSize - 1) / unitSize, last = end / unitSize
         let whole = isOverwritingUnits ? 0 : max(0, last - first)
         let blocks = (end + blockSize - 1) / blockSize - offset / blockSize - whole * StoreLimits.blocksPerUnit
-        return blocks * (blockSize + 12) + (whole + 2) * StoreLimits.besideUnitRecord
+        return blocks * (blockSize + 12) + (whole + 2) * StoreLimits.directUnitRecord
     }
 
     private func loggedBytes(ofCloneOf id: ObjectID, limit: Int) throws(StoreError) -> Int {
@@ -70,7 +70,7 @@ extension ObjectStore {
         guard let record = object.record else { return 0 }
         try loadUnits(of: object)
         var bytes = record.attributes.reduce(0) { $0 + $1.name.utf8.count + $1.value.count }
-        // The unit's record, and the references to each of its places.
+        // The unit's record, and the references to each of its extents.
         for index in 0..<object.unitCount {
             bytes += StoreLimits.unitRecord * (1 + (object.unit(index)?.layers.count ?? 0))
         }

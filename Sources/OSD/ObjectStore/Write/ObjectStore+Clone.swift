@@ -4,9 +4,9 @@ import Wire
 
 /// Clones: several objects share a unit until one of them changes it.
 ///
-/// The blocks that objects use in a shared place are never written to. To change a part of such a unit, an object gets a
-/// new place, and keeps the old one as a layer. In format 5, and for a part of a unit, it gets a copy of what it keeps
-/// instead. The copy is written next to the record, like any large write. Content in the journal is found by its final
+/// The blocks that objects use in a shared extent are never written to. To change a part of such a unit, an object gets
+/// a new extent, and keeps the old one as a layer. In format 5, and for a part of a unit, it gets a copy of what it
+/// keeps instead. The copy is written directly, like any large write. Content in the journal is found by its final
 /// location, and so by all objects that share it.
 ///
 /// The checksums of a unit are seeded with its object and position. A clone's checksums are those of the original, with
@@ -56,10 +56,10 @@ extension ObjectStore {
         var held: [UnitExtent] = []
         if source === copy {
             for index in Int(offset / unitSize)...Int((end - 1) / unitSize) {
-                from.unit(index)?.forEachPlace { held.append($0) }
+                from.unit(index)?.forEachExtent { held.append($0) }
             }
         }
-        for place in held { try share(place) }
+        for extent in held { try share(extent) }
         let last = at + (end - offset)
         precondition(last <= StorageLimits.objectSize, "\(id) \(offset)..<\(end) to \(target) at \(at)")
         var next = at
@@ -69,7 +69,7 @@ extension ObjectStore {
             try cloneUnit(from, at: offset + (next - at), count: Int(stop - next), to: copy, index, at: next, batch)
             next = stop
         }
-        for place in held { try release(place, batch) }
+        for extent in held { try release(extent, batch) }
         if last > copy.record?.size ?? 0 { copy.record?.size = last }
     }
 
@@ -106,7 +106,7 @@ extension ObjectStore {
         if let before = copy.unit(index) {
             // What lies outside the range stays.
             content.present = before.present & ~Self.blocks(wholeIn: start, stop)
-            content.unsound = try self.copy(content.present, of: before, owner: owner, index, into: buffer)
+            content.damaged = try self.copy(content.present, of: before, owner: owner, index, into: buffer)
             (buffer.base + start).initializeMemory(as: UInt8.self, repeating: 0, count: count)
         }
         try copyRange(source, from: from, count: count, to: start, of: buffer, &content)
@@ -134,15 +134,15 @@ extension ObjectStore {
             let target = start + Int(at - from)
             if let unit = source.unit(index) {
                 let wanted = unit.present & Self.blocks(touching: within, within + Int(stop - at))
-                let unsound = try copy(wanted, of: unit, owner: source.number, index, into: piece)
+                let damaged = try copy(wanted, of: unit, owner: source.number, index, into: piece)
                 for block in 0..<StoreLimits.blocksPerUnit where wanted & (1 << UInt16(block)) != 0 {
                     let first = max(within, block * blockSize)
                     let end = min(within + Int(stop - at), (block + 1) * blockSize)
-                    let place = target + (first - within)
-                    (buffer.base + place).copyMemory(from: piece.base + first, byteCount: end - first)
-                    let touched = Self.blocks(touching: place, place + end - first)
+                    let targetOffset = target + (first - within)
+                    (buffer.base + targetOffset).copyMemory(from: piece.base + first, byteCount: end - first)
+                    let touched = Self.blocks(touching: targetOffset, targetOffset + end - first)
                     content.present |= touched
-                    if unsound & (1 << UInt16(block)) != 0 { content.unsound |= touched }
+                    if damaged & (1 << UInt16(block)) != 0 { content.damaged |= touched }
                 }
             }
             at = stop
@@ -154,7 +154,7 @@ extension ObjectStore {
     /// Which blocks of a unit hold data, and which of these do not verify.
     struct UnitContent {
         var present: UInt16 = 0
-        var unsound: UInt16 = 0
+        var damaged: UInt16 = 0
     }
 
     /// The blocks of a unit that `start ..< end` covers completely.
@@ -174,16 +174,16 @@ extension ObjectStore {
     }
 
     /// The record of a unit for another object that will share it.
-    private func share(_ unit: UnitRecord, of owner: UInt64, _ index: Int, with other: UInt64, _ place: Int)
+    private func share(_ unit: UnitRecord, of owner: UInt64, _ index: Int, with other: UInt64, _ otherIndex: Int)
         throws(StoreError) -> UnitRecord
     {
-        try unit.forEachPlace { place throws(StoreError) in try share(place) }
+        try unit.forEachExtent { extent throws(StoreError) in try share(extent) }
         counters.sharedUnits += 1
         var shared = unit
         for block in 0..<StoreLimits.blocksPerUnit where unit.has(block) {
             shared.checksums[block] ^=
                 UnitRecord.seed(object: owner, block: blockNumber(index, block))
-                ^ UnitRecord.seed(object: other, block: blockNumber(place, block))
+                ^ UnitRecord.seed(object: other, block: blockNumber(otherIndex, block))
         }
         return shared
     }
@@ -191,52 +191,52 @@ extension ObjectStore {
     /// Gives the object a unit that is not shared and has space for blocks `0 ..< needed`. It gets the blocks `keeping`
     /// of the unit that it replaces, which is shared, or is a part that is too small.
     func ownUnit(
-        _ object: CachedObject, _ index: Int, insteadOf before: UnitRecord, keeping: UInt16, roomFor needed: Int,
+        _ object: CachedObject, _ index: Int, insteadOf before: UnitRecord, keeping: UInt16, capacity needed: Int,
         _ batch: Batch
     ) throws(StoreError) -> UnitRecord {
         let kept = before.present & keeping
         if kept == 0 {
-            let place = try allocatePlace(for: object, index, blocks: needed, insteadOf: before.place)
+            let extent = try allocateExtent(for: object, index, blocks: needed, insteadOf: before.extent)
             try release(before, batch)
-            object.setUnit(index, UnitRecord(place: place))
+            object.setUnit(index, UnitRecord(extent: extent))
         } else {
             let buffer = BlockBuffer(count: StoreLimits.unitSize, from: buffers)
-            let unsound = try copy(kept, of: before, owner: number(of: object), index, into: buffer)
-            try putUnit(object, index, buffer, UnitContent(present: kept, unsound: unsound), roomFor: needed, batch)
+            let damaged = try copy(kept, of: before, owner: number(of: object), index, into: buffer)
+            try putUnit(object, index, buffer, UnitContent(present: kept, damaged: damaged), capacity: needed, batch)
         }
         guard let unit = object.unit(index) else { preconditionFailure("unit \(index) of \(object.id) is not there") }
         return unit
     }
 
-    /// Writes a new unit of the object next to the record, from its first block with data to its last. The previous
-    /// unit loses a reference.
+    /// Writes a new unit of the object directly, from its first block with data to its last. The previous unit loses a
+    /// reference.
     private func putUnit(
-        _ object: CachedObject, _ index: Int, _ buffer: BlockBuffer, _ content: UnitContent, roomFor needed: Int = 1,
+        _ object: CachedObject, _ index: Int, _ buffer: BlockBuffer, _ content: UnitContent, capacity needed: Int = 1,
         _ batch: Batch
     ) throws(StoreError) {
         let owner = number(of: object)
         let end = StoreLimits.blocksPerUnit - content.present.leadingZeroBitCount
-        let place = try allocatePlace(
-            for: object, index, blocks: max(needed, end), insteadOf: object.unit(index)?.place)
-        var unit = UnitRecord(place: place)
-        let home = firstBlock(of: unit.place)
+        let extent = try allocateExtent(
+            for: object, index, blocks: max(needed, end), insteadOf: object.unit(index)?.extent)
+        var unit = UnitRecord(extent: extent)
+        let home = firstBlock(of: unit.extent)
         for block in 0..<StoreLimits.blocksPerUnit where content.present & (1 << UInt16(block)) != 0 {
             let plain = Checksum.crc32c(UnsafeRawBufferPointer(buffer.block(block)))
             let seed = UnitRecord.seed(object: owner, block: blockNumber(index, block))
-            let isVouchedFor = content.unsound & (1 << UInt16(block)) == 0
-            batch.beside.append(BlockEntry(block: home + UInt64(block), checksum: plain))
-            unit.set(block, checksum: isVouchedFor ? plain ^ seed : ~(plain ^ seed))
+            let isIntact = content.damaged & (1 << UInt16(block)) == 0
+            batch.direct.append(BlockEntry(block: home + UInt64(block), checksum: plain))
+            unit.set(block, checksum: isIntact ? plain ^ seed : ~(plain ^ seed))
         }
-        if place.isPart {
+        if extent.isPart {
             // Other objects use this unit too, so its content is found block by block.
             for block in 0..<end where content.present & (1 << UInt16(block)) != 0 {
                 let reference = BlockReference(buffer: buffer, index: block)
                 journalled[home + UInt64(block)] = JournalledBlock(lsn: batch.lsn, content: reference)
             }
-            batch.besideParts.append(place)
+            batch.directParts.append(extent)
         } else {
-            batch.besideUnits.append(place.unit)
-            uncommittedUnits[place.unit] = UncommittedUnit(buffer: buffer, index: 0, blocks: content.present)
+            batch.directUnits.append(extent.unit)
+            uncommittedUnits[extent.unit] = UncommittedUnit(buffer: buffer, index: 0, blocks: content.present)
         }
         if let before = object.unit(index) { try release(before, batch) }
         object.setUnit(index, unit)
@@ -248,24 +248,24 @@ extension ObjectStore {
         let bytes = UnsafeRawBufferPointer(
             rebasing: UnsafeRawBufferPointer(buffer.bytes)[first * StoreLimits.blockSize..<end * StoreLimits.blockSize])
         batch.outstanding += 1
-        batch.besideBuffers.append(buffer)
-        batch.besideBytes += bytes.count
-        counters.besideBytes += UInt64(bytes.count)
+        batch.directBuffers.append(buffer)
+        batch.directBytes += bytes.count
+        counters.directBytes += UInt64(bytes.count)
         counters.copiedUnits += 1
         device.write(
             [bytes], at: (home + UInt64(first)) * UInt64(StoreLimits.blockSize), durable: true,
             tag: IOTag(.beside, batch.lsn))
     }
 
-    /// Fills the places of `blocks` in `buffer` with the content of a unit's blocks, and returns those that do not verify.
+    /// Copies the unit's `blocks` to their offsets in `buffer`, and returns those that do not verify.
     private func copy(
         _ blocks: UInt16, of unit: UnitRecord, owner: UInt64, _ index: Int, into buffer: BlockBuffer
     ) throws(StoreError) -> UInt16 {
-        var unsound: UInt16 = 0
+        var damaged: UInt16 = 0
         for block in 0..<StoreLimits.blocksPerUnit where blocks & (1 << UInt16(block)) != 0 {
             let seed = UnitRecord.seed(object: owner, block: blockNumber(index, block))
-            if try !fill(buffer.block(block), with: block, of: unit, seed: seed) { unsound |= 1 << UInt16(block) }
+            if try !fill(buffer.block(block), with: block, of: unit, seed: seed) { damaged |= 1 << UInt16(block) }
         }
-        return unsound
+        return damaged
     }
 }
