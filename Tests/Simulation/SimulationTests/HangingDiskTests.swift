@@ -2,11 +2,12 @@ import Conditions
 import Simulation
 import Testing
 
-/// A disk that neither finishes nor fails what it is given, while its OSD answers heartbeats.
+/// A disk whose operations neither complete nor fail, while its OSD still answers heartbeats.
 @Suite(.whenOptimised) struct HangingDiskTests {
-    /// Two of three OSDs have whole copies. A minute: half of it until the disk counts as hanging, and some seconds for the groups.
-    @Test func clientsGoOnWithoutIt() throws {
+    /// Two of three OSDs have complete copies. The limit is one minute: half of it to detect the hang, and some seconds
+    /// for the PGs to recover.
+    @Test func clientsContinueDespiteHangingDisk() throws {
         let cluster = try SimulatedCluster(seed: 5)
-        #expect(try cluster.outlivesAHangingDisk())
+        #expect(try cluster.survivesHangingDisk())
     }
 }

@@ -2,11 +2,11 @@ import Conditions
 import Simulation
 import Testing
 
-/// Until there is authentication, any process of the host can say that it is an OSD.
+/// Without authentication, any process on the host can claim to be an OSD.
 @Suite(.whenOptimised) struct ImpostorTests {
-    /// Its groups would answer themselves.
-    @Test func anOSDOutlivesOneThatHasItsName() throws {
+    /// The OSD's PGs would send their replies to themselves.
+    @Test func osdSurvivesImpostorWithItsID() throws {
         let cluster = try SimulatedCluster(seed: 1)
-        #expect(cluster.meetImpostors() == 4)
+        #expect(cluster.connectImpostors() == 4)
     }
 }

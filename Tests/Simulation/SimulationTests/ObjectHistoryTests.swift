@@ -1,7 +1,7 @@
 import Simulation
 import Testing
 
-/// Histories with known verdicts: what must be accepted, and every way in which a store of objects goes wrong.
+/// Histories with known verdicts: valid ones, and one for each way in which an object store can fail.
 @Suite struct ObjectHistoryTests {
     typealias Step = ObjectModel.Step
     typealias Outcome = ObjectModel.Outcome
@@ -17,7 +17,7 @@ import Testing
         history.end(number, Outcome(errno: errno, values: values))
     }
 
-    @Test func oneAfterTheOtherIsAccepted() {
+    @Test func sequentialHistoryIsAccepted() {
         var history = ObjectHistory()
         run(&history, 0, read, [], errno: 2)
         run(&history, 0, write(1), [])
@@ -34,7 +34,7 @@ import Testing
         #expect(history.violation() == nil)
     }
 
-    @Test func aStaleReadAfterAnAcknowledgedWriteIsRejected() {
+    @Test func staleReadAfterAcknowledgedWriteIsRejected() {
         var history = ObjectHistory()
         run(&history, 0, write(1), [])
         run(&history, 0, write(2), [])
@@ -42,22 +42,22 @@ import Testing
         #expect(history.violation() != nil)
     }
 
-    @Test func aLostWriteIsRejected() {
+    @Test func lostWriteIsRejected() {
         var history = ObjectHistory()
         run(&history, 0, write(1), [])
         run(&history, 1, read, [], errno: 2)
         #expect(history.violation() != nil)
     }
 
-    @Test func aValueThatWasNeverWrittenIsRejected() {
+    @Test func unwrittenValueIsRejected() {
         var history = ObjectHistory()
         run(&history, 0, write(1), [])
         run(&history, 1, read, [9])
         #expect(history.violation() != nil)
     }
 
-    /// Two reads beside one write may give new and old in one order only.
-    @Test(arguments: [true, false]) func anOldValueDoesNotComeBack(isResurrected: Bool) {
+    /// Two reads that are concurrent with a write may return old and then new, but not new and then old.
+    @Test(arguments: [true, false]) func oldValueAfterNewValueIsRejected(isResurrected: Bool) {
         var history = ObjectHistory()
         run(&history, 0, write(1), [])
         let second = history.begin(client: 0, write(2))
@@ -67,7 +67,7 @@ import Testing
         #expect((history.violation() != nil) == isResurrected)
     }
 
-    @Test func aRequestThatWasHalfDoneIsRejected() {
+    @Test func partlyAppliedRequestIsRejected() {
         var history = ObjectHistory()
         run(&history, 0, [.write(0..<2, 1), .setEntry(1)], [])
         let second = history.begin(client: 0, [.write(0..<2, 2), .setEntry(2)])
@@ -82,7 +82,7 @@ import Testing
         #expect(torn.violation() != nil)
     }
 
-    @Test func aGuardThatHeldForTwoIsRejected() {
+    @Test func twoWinnersOfCompareAndSetAreRejected() {
         for isLate in [false, true] {
             var history = ObjectHistory()
             let first = history.begin(client: 0, [.compareEntry(0), .setEntry(1)])
@@ -93,7 +93,7 @@ import Testing
         }
     }
 
-    @Test func aRequestThatFailedAndWasDoneAllTheSameIsRejected() {
+    @Test func failedRequestThatTookEffectIsRejected() {
         var history = ObjectHistory()
         run(&history, 0, write(1), [])
         run(&history, 0, [.create, .write(0..<1, 2)], [], errno: 17)
@@ -105,8 +105,8 @@ import Testing
         #expect(refused.violation() != nil)
     }
 
-    /// Done twice: the copy lands after what was written in between.
-    @Test func aRepeatedWriteIsRejected() {
+    /// The write is executed twice, the second time after another write.
+    @Test func repeatedWriteIsRejected() {
         var history = ObjectHistory()
         run(&history, 0, write(1), [])
         run(&history, 1, write(2), [])
@@ -115,8 +115,8 @@ import Testing
         #expect(history.violation() != nil)
     }
 
-    /// What was never answered may have been done, late or not at all; but not undone.
-    @Test func whatWasNeverAnsweredMayHaveBeenDone() {
+    /// An unanswered request may take effect late or never, but it cannot be undone.
+    @Test func unansweredRequestMayTakeEffect() {
         for values: [UInt64] in [[1, 1], [1, 2], [2, 2], [2, 1]] {
             var history = ObjectHistory()
             run(&history, 0, write(1), [])
@@ -127,8 +127,8 @@ import Testing
         }
     }
 
-    /// The requests of one client on one object take effect in their order, also those under way together.
-    @Test func theOrderOfAClientIsKept() {
+    /// One client's requests on one object take effect in order, even if they are in flight together.
+    @Test func requestsOfOneClientKeepTheirOrder() {
         for (values, isRight): ([UInt64], Bool) in [([2], true), ([1], false)] {
             var history = ObjectHistory()
             let first = history.begin(client: 0, write(1))
@@ -138,7 +138,7 @@ import Testing
             run(&history, 1, read, values)
             #expect((history.violation() == nil) == isRight)
         }
-        // Of two that were never answered the second may have been done without the first, and not before it.
+        // Of two unanswered requests, the second may take effect without the first, but not before it.
         var history = ObjectHistory()
         _ = history.begin(client: 0, write(1))
         _ = history.begin(client: 0, write(2))
@@ -148,8 +148,8 @@ import Testing
         #expect(history.violation() != nil)
     }
 
-    /// Many at once on one object, in an order that only the answers tell.
-    @Test func theSearchFindsTheOrderOfManyAtOnce() {
+    /// Many concurrent requests on one object, whose order only the answers reveal.
+    @Test func searchOrdersManyConcurrentRequests() {
         var history = ObjectHistory()
         let numbers = (1...8).map { history.begin(client: $0, write(UInt64($0))) }
         for value: UInt64 in [5, 3, 8, 1] { run(&history, 20, read, [value]) }

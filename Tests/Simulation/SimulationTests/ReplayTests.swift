@@ -13,7 +13,7 @@ import Testing
         return (cluster.digest, cluster.lines, problems)
     }
 
-    @Test func aSeedReplaysExactly() throws {
+    @Test func seedReplaysExactly() throws {
         let (first, again, other) = (try run(1), try run(1), try run(2))
         #expect(first.problems.isEmpty && other.problems.isEmpty)
         #expect(first.digest == again.digest)

@@ -1,14 +1,14 @@
 import Simulation
 import Testing
 
-/// Histories with snapshots whose verdicts are known: what must be accepted, and every way in which snapshots go wrong.
+/// Snapshot histories with known verdicts: valid ones, and one for each way in which snapshots can fail.
 @Suite struct SnapshotHistoryTests {
     typealias Step = ObjectModel.Step
     typealias Outcome = ObjectModel.Outcome
     typealias Scope = VersionedObject.Scope
 
-    /// One request after the other.
-    private struct Course {
+    /// Builds a history of sequential requests.
+    private struct Scenario {
         var history = ObjectHistory()
 
         mutating func write(_ value: UInt64, _ snaps: [UInt64] = [], sequence: UInt64? = nil) {
@@ -34,119 +34,119 @@ import Testing
         var isRight: Bool { history.violation() == nil }
     }
 
-    private func isRight(_ body: (inout Course) -> Void) -> Bool {
-        var course = Course()
-        body(&course)
-        return course.isRight
+    private func isRight(_ body: (inout Scenario) -> Void) -> Bool {
+        var scenario = Scenario()
+        body(&scenario)
+        return scenario.isRight
     }
 
-    /// After a first write, a snapshot, and a second write that knows of it.
-    private func afterSnapshot(_ body: (inout Course) -> Void) -> Bool {
-        isRight { course in
-            course.write(1)
-            course.read(1, at: 1)
-            course.write(2, [1])
-            body(&course)
+    /// Runs `body` after a write, a snapshot, and a second write whose context has the snapshot.
+    private func afterSnapshot(_ body: (inout Scenario) -> Void) -> Bool {
+        isRight { scenario in
+            scenario.write(1)
+            scenario.read(1, at: 1)
+            scenario.write(2, [1])
+            body(&scenario)
         }
     }
 
-    @Test func aSnapshotIsWhatWasBeforeTheFirstWriteThatKnowsOfIt() {
+    @Test func snapshotHoldsStateBeforeFirstWriteInItsContext() {
         #expect(afterSnapshot { $0.read(1, at: 1) })
         #expect(!afterSnapshot { $0.read(2, at: 1) }, "nothing was kept")
         #expect(!afterSnapshot { $0.read(nil, at: 1) }, "what was kept is lost")
         #expect(!afterSnapshot { $0.read(1) }, "the write went to what was kept")
         for (value, expected): (UInt64, Bool) in [(1, true), (2, false), (3, false)] {
-            let verdict = afterSnapshot { course in
-                course.write(3, [1])
-                course.read(value, at: 1)
+            let verdict = afterSnapshot { scenario in
+                scenario.write(3, [1])
+                scenario.read(value, at: 1)
             }
             #expect(verdict == expected, "kept \(value)")
         }
     }
 
-    @Test func aWriterThatKnowsOfNoSnapshotKeepsNothing() {
+    @Test func writeWithoutSnapshotContextPreservesNothing() {
         for value: UInt64 in [1, 2] {
-            let verdict = isRight { course in
-                course.write(1)
-                course.write(2)
-                course.write(3, [1])
-                course.read(value, at: 1)
+            let verdict = isRight { scenario in
+                scenario.write(1)
+                scenario.write(2)
+                scenario.write(3, [1])
+                scenario.read(value, at: 1)
             }
             #expect(verdict == (value == 2))
         }
     }
 
-    @Test func aRemovedObjectStaysAtItsSnapshots() {
+    @Test func removedObjectRemainsInItsSnapshots() {
         for (old, now): (UInt64?, UInt64?) in [(2, nil), (nil, nil), (2, 2)] {
-            let verdict = afterSnapshot { course in
-                course.remove([2, 1])
-                course.read(old, at: 2)
-                course.read(now)
-                course.read(1, at: 1)
+            let verdict = afterSnapshot { scenario in
+                scenario.remove([2, 1])
+                scenario.read(old, at: 2)
+                scenario.read(now)
+                scenario.read(1, at: 1)
             }
             #expect(verdict == (old == 2 && now == nil))
         }
-        // Made again, it did not exist in between.
+        // A recreated object does not exist at a snapshot taken while it was removed.
         for value: UInt64? in [nil, 4] {
-            let verdict = afterSnapshot { course in
-                course.remove([1])
-                course.write(4, [2, 1])
-                course.read(value, at: 2)
+            let verdict = afterSnapshot { scenario in
+                scenario.remove([1])
+                scenario.write(4, [2, 1])
+                scenario.read(value, at: 2)
             }
             #expect(verdict == (value == nil))
         }
     }
 
-    @Test func aRollbackBringsBackWhatWasAndKeepsWhatIs() {
+    @Test func rollbackRestoresSnapshotAndPreservesHead() {
         for (now, kept): (UInt64, UInt64) in [(1, 2), (2, 2), (1, 1)] {
-            let verdict = afterSnapshot { course in
-                course.rollBack(to: 1, [2, 1])
-                course.read(now)
-                course.read(kept, at: 2)
+            let verdict = afterSnapshot { scenario in
+                scenario.rollBack(to: 1, [2, 1])
+                scenario.read(now)
+                scenario.read(kept, at: 2)
             }
             #expect(verdict == (now == 1 && kept == 2))
         }
     }
 
-    @Test func onlyARemovedSnapshotIsStale() {
+    @Test func onlyRemovedSnapshotIsStale() {
         #expect(!afterSnapshot { $0.readIsStale(at: 1) })
         #expect(!afterSnapshot { $0.rollBack(to: 1, [1], errno: VersionedObject.stale) })
-        let verdict = afterSnapshot { course in
-            course.history.remove(snap: 1)
-            // Whoever has not heard of it yet still has it.
-            course.read(1, at: 1)
-            course.readIsStale(at: 1)
-            course.rollBack(to: 1, [], errno: VersionedObject.stale)
-            course.read(2)
+        let verdict = afterSnapshot { scenario in
+            scenario.history.remove(snap: 1)
+            // An OSD that has not learned of the removal still serves the snapshot.
+            scenario.read(1, at: 1)
+            scenario.readIsStale(at: 1)
+            scenario.rollBack(to: 1, [], errno: VersionedObject.stale)
+            scenario.read(2)
         }
         #expect(verdict)
     }
 
-    /// Such a refusal does not wait for what its client asked for before.
-    @Test func aRefusalOvertakes() {
-        var course = Course()
-        course.write(1)
-        course.history.remove(snap: 1)
-        let second = course.history.begin(client: 0, [.write(0..<1, 2)])
-        course.readIsStale(at: 1)
-        let other = course.history.begin(client: 1, [.read(0..<1)])
-        course.history.end(other, Outcome(values: [1]))
-        course.history.end(second, Outcome())
-        course.read(2)
-        #expect(course.isRight)
+    /// A rejection for a removed snapshot does not wait for the client's earlier requests.
+    @Test func staleErrorMayOvertakeEarlierRequests() {
+        var scenario = Scenario()
+        scenario.write(1)
+        scenario.history.remove(snap: 1)
+        let second = scenario.history.begin(client: 0, [.write(0..<1, 2)])
+        scenario.readIsStale(at: 1)
+        let other = scenario.history.begin(client: 1, [.read(0..<1)])
+        scenario.history.end(other, Outcome(values: [1]))
+        scenario.history.end(second, Outcome())
+        scenario.read(2)
+        #expect(scenario.isRight)
     }
 
-    /// When the last version goes with its snapshot, what the removed object knew of snapshots goes too, at some time.
-    @Test func onlyWhatNoSnapshotNeedsIsForgotten() {
+    /// When a removed object's last clone is trimmed, its snapshot sequence is eventually forgotten too.
+    @Test func sequenceIsForgottenOnlyIfNoSnapshotNeedsIt() {
         for (isRemoved, value): (Bool, UInt64?) in [(true, 5), (true, nil), (false, 5), (false, nil)] {
-            let verdict = afterSnapshot { course in
-                course.remove([1])
-                course.write(3, [2, 1])
-                course.remove([2, 1])
-                if isRemoved { course.history.remove(snap: 1) }
-                // A writer that has not heard of 2, at which there was no object.
-                course.write(5)
-                course.read(value, at: 2)
+            let verdict = afterSnapshot { scenario in
+                scenario.remove([1])
+                scenario.write(3, [2, 1])
+                scenario.remove([2, 1])
+                if isRemoved { scenario.history.remove(snap: 1) }
+                // The writer does not know snapshot 2, at which the object did not exist.
+                scenario.write(5)
+                scenario.read(value, at: 2)
             }
             #expect(verdict == (isRemoved || value == nil), "removed \(isRemoved), read \(value ?? 0)")
         }

@@ -5,7 +5,7 @@ import Protocol
 import Simulation
 import Synchronization
 
-/// Runs whole clusters under seeds and says which failed; see `usage`.
+/// Simulates a cluster for each seed, and reports the seeds that fail; see `usage`.
 @main
 struct Simulate {
     static let usage = """
@@ -71,7 +71,7 @@ struct Simulate {
     }
 }
 
-/// What one run of a seed came to.
+/// The result of running one seed.
 struct SeedResult: Sendable {
     var problems: [String] = []
     var hasWrongAnswer = false
@@ -85,7 +85,7 @@ struct SeedResult: Sendable {
     init(seed: UInt64, options: SimulationOptions) {
         do {
             let cluster = try SimulatedCluster(seed: seed, options: options)
-            // Also of a run that ends early, for a store that cannot be opened any more.
+            // Also collected if the run ends early because a store cannot be opened.
             defer {
                 (operations, refusals, digest) = (cluster.operations, cluster.refusals, cluster.digest)
                 (faults, branches, lines) = (cluster.faults, cluster.branches, cluster.lines)
@@ -104,14 +104,14 @@ struct SimulationCommand: Sendable {
     var jobs = Int(max(1, sysconf(Int32(_SC_NPROCESSORS_ONLN))))
     var runsTwice = false
 
-    /// Ways that only the groups' own simulation takes, or that need disks that fail.
+    /// Branches that only the PG simulation takes, or that need failing disks.
     static let takenElsewhere: Set<RareBranch> = [
         .awaitedHolder, .unfound, .backfillResumed, .nothingToRepairFrom,
     ]
-    /// Seeds from which on each way must have been taken.
+    /// With at least this many seeds, every rare branch must be taken.
     static let manySeeds = 40
 
-    /// The exit status.
+    /// Runs the seeds, and returns the exit status.
     func run() -> Int32 {
         let began = Self.seconds
         var failed = 0
@@ -153,7 +153,7 @@ struct SimulationCommand: Sendable {
             print("\(wrongReads) seeds found wrong reads without the rule \(rule.rawValue)")
             return wrongReads > 0 ? 0 : 1
         }
-        // A way that no seed of many took is a way that was not tested.
+        // A branch that none of many seeds took is untested.
         let untaken = RareBranch.allCases.filter { branches[$0, default: 0] == 0 && !Self.takenElsewhere.contains($0) }
         if seeds.count >= Self.manySeeds, !untaken.isEmpty, !options.ignoresFlushes {
             print("no seed came to: \(untaken.map(\.rawValue).joined(separator: ", "))")
@@ -163,7 +163,7 @@ struct SimulationCommand: Sendable {
         return failed == 0 ? 0 : 1
     }
 
-    /// Runs under conditions that Nacre does not promise to bear, to see that they are noticed.
+    /// True under conditions that Nacre does not promise to tolerate. Such runs check that the failures are detected.
     private var isExpectedToFail: Bool {
         options.ignoresFlushes || options.isBeyondLeases || options.omittedRule != nil
     }

@@ -29,7 +29,7 @@ struct Child {
     }
 
     /// Waits until it has written something, or has ended.
-    func awaitFirstWord() {
+    func awaitFirstOutput() {
         var descriptor = pollfd(fd: output, events: Int16(POLLIN), revents: 0)
         while Glibc.poll(&descriptor, 1, 30_000) < 0 && errno == EINTR {}
     }

@@ -63,30 +63,30 @@ struct Torment {
     /// A store of minimal size: its journal wraps and is checkpointed many times a second.
     func prepare() throws -> StoreDirectory {
         guard mkdir(directory, 0o700) == 0 || errno == EEXIST else { throw Failure("cannot make \(directory)") }
-        let place = try StoreDirectory(directory)
-        if try !place.isFormatted() {
+        let storeDirectory = try StoreDirectory(directory)
+        if try !storeDirectory.isFormatted() {
             var options = options
             options.journalSize = 1 << 20
             options.growth = 4 << 20
             options.capacity = ByteCount(64 << 20)
             let identity = StoreIdentity(
                 cluster: UniqueID(high: 1, low: 2), osd: OSDID(3), store: UniqueID(high: 5, low: seed))
-            try place.format(identity, options: options)
+            try storeDirectory.format(identity, options: options)
         }
-        return place
+        return storeDirectory
     }
 
     /// Opens the store and finds the last transaction in it.
-    func open(_ place: StoreDirectory) throws -> (Owner, UInt64) {
-        let owner = Owner(try place.openStore(options: options))
+    func open(_ storeDirectory: StoreDirectory) throws -> (Owner, UInt64) {
+        let owner = Owner(try storeDirectory.openStore(options: options))
         return (owner, try owner.lastTransaction())
     }
 
     // MARK: - Modes
 
     private func write() throws {
-        let place = try prepare()
-        let (owner, last) = try open(place)
+        let storeDirectory = try prepare()
+        let (owner, last) = try open(storeDirectory)
         var workload = Workload(seed: seed)
         try owner.write(from: last + 1) {
             // A step of the conversion takes one commit, so it needs pauses in order to be interrupted.
@@ -94,19 +94,19 @@ struct Torment {
             return workload.transaction($0)
         } acknowledged: { number in
             let line = Array("\(number)\n".utf8)
-            // The parent has gone, and nobody reads the output.
+            // The parent has exited, so the output has no reader.
             guard Glibc.write(STDOUT_FILENO, line, line.count) == line.count else { exit(0) }
         }
-        withExtendedLifetime(place) {}
+        withExtendedLifetime(storeDirectory) {}
     }
 
     private func check() throws {
-        let place = try prepare()
-        let (owner, last) = try open(place)
+        let storeDirectory = try prepare()
+        let (owner, last) = try open(storeDirectory)
         var model = Model()
         try check(owner, last, &model, acknowledged: acknowledged)
         print("\(last) transactions are there, \(acknowledged) were acknowledged")
-        withExtendedLifetime(place) {}
+        withExtendedLifetime(storeDirectory) {}
     }
 
     /// The store must hold exactly the result of the first `last` transactions, and these must include all acknowledged
@@ -128,19 +128,19 @@ struct Torment {
         for round in 1...rounds {
             let child = try Child(directory, seed: seed, withoutRing: round % 2 == 0)
             // Some children are killed before they have opened the store.
-            if round % 8 != 0 { child.awaitFirstWord() }
+            if round % 8 != 0 { child.awaitFirstOutput() }
             let acknowledged = child.kill(afterMilliseconds: random.number(below: 50))
             if acknowledged == nil { killedEarly += 1 }
             var torment = self
             torment.options.withoutRing = round % 3 == 0
-            let place = try torment.prepare()
-            let (owner, last) = try torment.open(place)
+            let storeDirectory = try torment.prepare()
+            let (owner, last) = try torment.open(storeDirectory)
             do {
                 try check(owner, last, &model, acknowledged: acknowledged ?? model.applied)
             } catch {
                 throw Failure("round \(round): \(error)")
             }
-            withExtendedLifetime(place) {}
+            withExtendedLifetime(storeDirectory) {}
         }
         guard killedEarly < rounds else { throw Failure("no child came to write") }
         print(

@@ -20,7 +20,7 @@ struct Mixer: RandomNumberGenerator {
 }
 
 /// Numbered transactions: on few objects, so that they interact, and with every kind of operation. Each stores its
-/// number in the group.
+/// number in the PG.
 struct Workload {
     static let group = PGID(pool: PoolID(1), seed: 0)
     static let numberKey = Bytes("number")

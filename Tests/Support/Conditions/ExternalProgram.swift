@@ -6,7 +6,7 @@ public struct ExternalProgram: Sendable {
     public let path: String
     /// The Debian package that installs it.
     private let package: String
-    /// The file that shows that it is installed.
+    /// The file whose presence shows that the program is installed.
     private let evidence: String
 
     private init(_ path: String, package: String, evidence: String? = nil) {

@@ -1,6 +1,5 @@
 /// The requests of clients on one object, and the answers, in the order of events.
 public struct ObjectHistory: Sendable {
-    /// A request.
     public struct Operation: Sendable {
         /// The client. Changes of one client to one object take effect in the order in which they were begun, and its
         /// reads come after its earlier changes, unless they `mayPass` them.
@@ -107,26 +106,26 @@ private struct Search {
     /// Snapshots whose removal has begun.
     var removed: Set<UInt64> = []
     /// The pending requests, by slot.
-    private var places: [Int?] = []
-    private var place: [Int: Int] = [:]
+    private var slots: [Int?] = []
+    private var slotOfRequest: [Int: Int] = [:]
 
     init(_ operations: [ObjectHistory.Operation]) { self.operations = operations }
 
-    var pendingNumbers: [Int] { place.keys.sorted() }
+    var pendingNumbers: [Int] { slotOfRequest.keys.sorted() }
 
     mutating func begin(_ number: Int) {
         let operation = operations[number]
         // A read without an answer proves nothing.
         if operation.outcome == nil, !operation.steps.contains(where: \.isWrite) { return }
-        let free = places.firstIndex(of: nil) ?? places.count
+        let free = slots.firstIndex(of: nil) ?? slots.count
         precondition(free < 64, "more than 64 requests under way on an object")
-        if free == places.count { places.append(number) } else { places[free] = number }
-        place[number] = free
+        if free == slots.count { slots.append(number) } else { slots[free] = number }
+        slotOfRequest[number] = free
     }
 
     /// Keeps the possibilities that include the request. False when there is none.
     mutating func end(_ number: Int) -> Bool {
-        guard let target = place[number] else { preconditionFailure("\(number) was not begun") }
+        guard let target = slotOfRequest[number] else { preconditionFailure("\(number) was not begun") }
         let bit: UInt64 = 1 << UInt64(target)
         var found: Set<Possibility> = []
         var seen = possible
@@ -137,16 +136,16 @@ private struct Search {
                 found.insert(next)
                 continue
             }
-            for index in places.indices where next.settled & (1 << UInt64(index)) == 0 {
-                guard let other = places[index] else { continue }
+            for index in slots.indices where next.settled & (1 << UInt64(index)) == 0 {
+                guard let other = slots[index] else { continue }
                 if let after = step(next, other, at: index), seen.insert(after).inserted { open.append(after) }
                 guard next.state.isForgettable(removed) else { continue }
                 let bare = Possibility(state: VersionedObject(), settled: next.settled)
                 if let after = step(bare, other, at: index), seen.insert(after).inserted { open.append(after) }
             }
         }
-        place[number] = nil
-        places[target] = nil
+        slotOfRequest[number] = nil
+        slots[target] = nil
         possible = found
         return !found.isEmpty
     }
@@ -163,7 +162,7 @@ private struct Search {
         let operation = operations[number]
         // It was refused immediately, so the client's earlier requests may still be pending.
         if operation.outcome?.errno == VersionedObject.stale { return isAboutRemoved(operation) ? next : nil }
-        for (other, at) in place where other < number && operations[other].client == operation.client {
+        for (other, at) in slotOfRequest where other < number && operations[other].client == operation.client {
             // A read whose answer was lost is repeated, after a later change that was kept.
             guard operations[other].steps.contains(where: \.isWrite) else { continue }
             guard next.settled & (1 << UInt64(at)) == 0, !operation.mayPass(operations[other]) else { continue }
@@ -173,7 +172,7 @@ private struct Search {
         }
         if operation.outcome?.errno == ObjectModel.noSpace { return next }
         let outcome = next.state.apply(operation.steps, operation.scope)
-        if let told = operation.outcome, told != outcome { return nil }
+        if let answer = operation.outcome, answer != outcome { return nil }
         return next
     }
 }

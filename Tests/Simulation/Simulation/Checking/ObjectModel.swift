@@ -62,7 +62,6 @@ public struct ObjectModel: Hashable, Sendable {
         /// The results of its steps, in sequence; empty when the request failed or changed the object.
         public var values: [UInt64]
 
-        /// An outcome with these values.
         public init(errno: Int32 = 0, values: [UInt64] = []) {
             self.errno = errno
             self.values = values

@@ -10,7 +10,7 @@ public struct VersionedObject: Hashable, Sendable {
         /// The snapshots that exist according to the writer, newest first.
         public var snaps: [UInt64]
 
-        /// A scope; by default, the present state without snapshots.
+        /// The default is the present state without snapshots.
         public init(snap: UInt64? = nil, sequence: UInt64 = 0, snaps: [UInt64] = []) {
             self.snap = snap
             self.sequence = sequence

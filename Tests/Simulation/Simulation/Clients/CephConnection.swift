@@ -3,59 +3,63 @@ import Messenger
 import Protocol
 import Wire
 
-/// A connection between one of Ceph's clients and an OSD. It delivers in order. When it breaks, whatever is on its way
-/// is lost, and the two ends notice it at different times.
+/// A connection between one of Ceph's clients and an OSD. It delivers in order. When it breaks, all messages in flight
+/// are lost, and the two ends notice it at different times.
 final class CephConnection {
     /// Deliveries in one direction.
-    private struct Way {
+    private struct Direction {
         var from: Entity
         var to: Entity
         var deliveries: [() -> Void] = []
         var lastArrival: UInt64 = 0
     }
 
-    /// By which the OSD knows it.
+    /// The OSD's id for the connection.
     let session: SessionID
     let client: CephClient
     let osd: OSDID
     private unowned let cluster: SimulatedCluster
     private var isOpen = true
-    private var toOSD: Way
-    private var toClient: Way
+    private var toOSD: Direction
+    private var toClient: Direction
 
     init(
         _ session: SessionID, of client: CephClient, called entity: Entity, to osd: OSDID, in cluster: SimulatedCluster
     ) {
         (self.session, self.client, self.osd, self.cluster) = (session, client, osd, cluster)
-        toOSD = Way(from: entity, to: .osd(osd))
-        toClient = Way(from: .osd(osd), to: entity)
+        toOSD = Direction(from: entity, to: .osd(osd))
+        toClient = Direction(from: .osd(osd), to: entity)
     }
 
-    /// Has something happen at the OSD, after all that went there before.
+    /// Runs `delivery` at the OSD, after all earlier deliveries to it.
     func sendToOSD(_ delivery: @escaping () -> Void) { add(delivery, to: \.toOSD) }
 
-    /// The same at the client.
+    /// Runs `delivery` at the client, after all earlier deliveries to it.
     func sendToClient(_ delivery: @escaping () -> Void) { add(delivery, to: \.toClient) }
 
-    private func add(_ delivery: @escaping () -> Void, to way: ReferenceWritableKeyPath<CephConnection, Way>) {
+    private func add(
+        _ delivery: @escaping () -> Void, to direction: ReferenceWritableKeyPath<CephConnection, Direction>
+    ) {
         guard isOpen else { return }
-        self[keyPath: way].deliveries.append(delivery)
-        schedule(way)
+        self[keyPath: direction].deliveries.append(delivery)
+        schedule(direction)
     }
 
-    private func schedule(_ way: ReferenceWritableKeyPath<CephConnection, Way>, noEarlier delay: UInt64 = 0) {
+    private func schedule(
+        _ direction: ReferenceWritableKeyPath<CephConnection, Direction>, noEarlier delay: UInt64 = 0
+    ) {
         let now = cluster.events.now
-        let time = max(now + max(cluster.network.latency(), delay), self[keyPath: way].lastArrival + 1)
-        self[keyPath: way].lastArrival = time
-        cluster.events.after(time - now) { [self] in arrive(way) }
+        let time = max(now + max(cluster.network.latency(), delay), self[keyPath: direction].lastArrival + 1)
+        self[keyPath: direction].lastArrival = time
+        cluster.events.after(time - now) { [self] in arrive(direction) }
     }
 
-    private func arrive(_ way: ReferenceWritableKeyPath<CephConnection, Way>) {
+    private func arrive(_ direction: ReferenceWritableKeyPath<CephConnection, Direction>) {
         guard isOpen else { return }
-        guard !cluster.network.isBlocked(from: self[keyPath: way].from, to: self[keyPath: way].to) else {
-            return schedule(way, noEarlier: 20_000)
+        guard !cluster.network.isBlocked(from: self[keyPath: direction].from, to: self[keyPath: direction].to) else {
+            return schedule(direction, noEarlier: 20_000)
         }
-        self[keyPath: way].deliveries.removeFirst()()
+        self[keyPath: direction].deliveries.removeFirst()()
     }
 
     /// Nothing is delivered any more.

@@ -10,16 +10,16 @@ import Wire
 /// Ceph's own clients cannot run in the simulation.
 ///
 /// A request keeps its number. It is sent again if
-/// - another OSD leads its group, or the group was split,
+/// - another OSD leads its PG, or the PG was split,
 /// - the map says that all requests to the pool are to be sent again, or epochs between two maps are missing,
 /// - the connection to the OSD broke, or the OSD has started again.
 ///
-/// Nothing else has it sent again. So if an OSD drops a request without one of these, its client waits for ever.
+/// Nothing else causes a resend. So if an OSD drops a request without one of these, its client waits for ever.
 final class CephObjecter {
     private struct Request {
         var content: CephObjectRequest
         let token: RequestToken
-        /// Who has it; nil while nobody leads its group.
+        /// The OSD that it was sent to; nil while its PG has no primary.
         var osd: OSDID?
     }
 
@@ -27,8 +27,8 @@ final class CephObjecter {
     private unowned let cluster: SimulatedCluster
     private let client: CephClient
     private var map: OSDMap?
-    /// What a monitor tells of the maps that it sends.
-    private var news = CephMaps()
+    /// Produces the map messages that a monitor would send.
+    private var mapMessages = CephMaps()
     private var requests: [UInt64: Request] = [:]
     private var connections: [OSDID: (connection: CephConnection, incarnation: UInt64)] = [:]
     private var lastNumber: UInt64 = 0
@@ -70,8 +70,8 @@ final class CephObjecter {
         (request.content.group, request.content.epoch, request.osd) = (group, map.epoch, osd)
         if let osd, let connection = connection(to: osd) {
             let message = request.content.message
-            let door = cluster.osds[Int(osd.rawValue)]?.ceph
-            connection.sendToOSD { [weak door] in door?.receive(message, from: connection.session) }
+            let listener = cluster.osds[Int(osd.rawValue)]?.ceph
+            connection.sendToOSD { [weak listener] in listener?.receive(message, from: connection.session) }
             request.content.attempt += 1
         }
         requests[number] = request
@@ -89,16 +89,18 @@ final class CephObjecter {
         let connection = CephConnection(
             cluster.newCephSession(), of: client, called: owner.identity.entity, to: osd, in: cluster)
         connections[osd] = (connection, record.incarnation)
-        if let there = cluster.osds[Int(osd.rawValue)], there.identity.incarnation == record.incarnation {
-            let door = there.ceph
-            connection.sendToOSD { [weak self, weak door] in if let self { door?.accept(connection, of: self) } }
+        if let process = cluster.osds[Int(osd.rawValue)], process.identity.incarnation == record.incarnation {
+            let listener = process.ceph
+            connection.sendToOSD { [weak self, weak listener] in
+                if let self { listener?.accept(connection, of: self) }
+            }
         } else {
             refused(connection)
         }
         return connection
     }
 
-    /// Nobody listens there: it is tried again after a while.
+    /// The connection is refused. The client retries after a delay.
     private func refused(_ connection: CephConnection) {
         connection.close()
         cluster.events.after(200_000) { [weak self] in self?.lost(connection) }
@@ -117,9 +119,9 @@ final class CephObjecter {
             let connection = connections[osd]?.connection
         else { return }
         connection.close()
-        let door = cluster.osds[Int(osd.rawValue)]?.ceph
-        cluster.events.after(UInt64.random(in: 0...3_000_000, using: &cluster.random)) { [weak door] in
-            door?.lost(connection.session)
+        let listener = cluster.osds[Int(osd.rawValue)]?.ceph
+        cluster.events.after(UInt64.random(in: 0...3_000_000, using: &cluster.random)) { [weak listener] in
+            listener?.lost(connection.session)
         }
         cluster.events.after(UInt64.random(in: 0...3_000_000, using: &cluster.random)) { [weak self] in
             self?.lost(connection)
@@ -136,16 +138,16 @@ final class CephObjecter {
     private func hangUp(_ osd: OSDID) {
         guard let connection = connections.removeValue(forKey: osd)?.connection else { return }
         connection.close()
-        let door = cluster.osds[Int(osd.rawValue)]?.ceph
-        cluster.events.after(cluster.network.latency()) { [weak door] in door?.lost(connection.session) }
+        let listener = cluster.osds[Int(osd.rawValue)]?.ceph
+        cluster.events.after(cluster.network.latency()) { [weak listener] in listener?.lost(connection.session) }
     }
 
     // MARK: Maps
 
     /// The monitor has sent a map.
     func mapChanged(to newest: OSDMap, _ increments: [OSDMap.Increment]) {
-        news.follow(newest, increments.count == 1 ? increments[0] : nil)
-        if let message = news.newest() { learn(newest, from: message) }
+        mapMessages.follow(newest, increments.count == 1 ? increments[0] : nil)
+        if let message = mapMessages.newest() { learn(newest, from: message) }
     }
 
     private func learn(_ next: OSDMap, from message: CephMessage) {
@@ -164,7 +166,7 @@ final class CephObjecter {
         }
     }
 
-    /// Whether a map asks for all requests to the pool again. Linux reads another field than librados.
+    /// Whether a map requires resending all requests to the pool. Linux and librados read different fields.
     private static func resendsAll(_ message: CephMessage, asKernel: Bool) -> Bool {
         do throws(WireError) {
             var reader = ByteReader(message.front)
@@ -200,7 +202,7 @@ final class CephObjecter {
 
     // MARK: Answers
 
-    /// An OSD that has this map says something.
+    /// Handles a message from an OSD whose current map is `map`.
     func received(_ message: CephMessage, of map: OSDMap?, from connection: CephConnection) {
         guard isAlive, connections[connection.osd]?.connection === connection else { return }
         switch message.kind {
@@ -225,8 +227,8 @@ final class CephObjecter {
         }
     }
 
-    /// What our own clients are told in this case. Ceph's also get ENOENT for a removed snapshot, and for a comparison
-    /// with the omap of a missing object.
+    /// The errno that native clients get in this case. Ceph's clients also get ENOENT for a removed snapshot, and for a
+    /// comparison with the omap of a missing object.
     private static func ownErrno(_ errno: Int32, for request: CephObjectRequest, under map: OSDMap?) -> Int32 {
         guard errno == Errno.noEntry else { return errno }
         if request.operations.first?.code == CephOperation.Code.compareOmap.rawValue { return Errno.canceled }
@@ -236,7 +238,7 @@ final class CephObjecter {
 }
 
 extension CephOperation {
-    /// An operation in the words of Ceph's clients; nil if they have none for it.
+    /// The equivalent operation of Ceph's clients; nil if there is none.
     init?(for operation: ObjectOperation) {
         switch operation {
         case .read(let offset, let length): self.init(.read, (offset, UInt64(length), 0, 0))

@@ -6,8 +6,8 @@ import Protocol
 import RADOS
 import Wire
 
-/// One run of a client: reads and writes the objects of the workload, several requests at a time, even on one object,
-/// until it is killed. Requests without an answer by then may or may not have been executed.
+/// One client instance. It reads and writes the objects of the workload, several requests at a time, even on one
+/// object, until it is killed. Requests without an answer by then may or may not have been executed.
 final class SimulatedClient: ObjecterEnvironment, MonitorClientEnvironment, NetworkProcess {
     typealias Map = OSDMap
 
@@ -19,7 +19,7 @@ final class SimulatedClient: ObjecterEnvironment, MonitorClientEnvironment, Netw
     private unowned let cluster: SimulatedCluster
     private var messenger: SimulatedMessenger!
     private var objecter: Objecter<SimulatedClient>!
-    /// Sends the requests in the stead of `objecter` if this is one of Ceph's clients.
+    /// Sends the requests instead of `objecter` if this is one of Ceph's clients.
     private var ceph: CephObjecter?
     private var monitor: MonitorClient<SimulatedClient>!
     private var slot: PoolSlot?
@@ -32,15 +32,15 @@ final class SimulatedClient: ObjecterEnvironment, MonitorClientEnvironment, Netw
     /// By token.
     private var pending: [UInt64: Pending] = [:]
     private var nextToken: UInt64 = 0
-    /// The number of this run in histories.
-    private let run: Int
+    /// The number of this instance in histories.
+    private let instance: Int
     /// True for a client that changes nothing. If a client writes, soon all its requests to a primary that is cut off
     /// are writes. So only readers could get outdated data from such a primary. They must not be delayed by requests
     /// that wait for a newer map, so they may have some in progress on every object.
     let isReader: Bool
     /// Requests in progress on all objects.
     private let mostRequests: Int
-    /// The groups to which writes were sent, by request number.
+    /// The PGs to which writes were sent, by request number.
     private var writes: [UInt64: PGID] = [:]
     private struct ReplicaRead: Hashable {
         var number: UInt64
@@ -59,7 +59,7 @@ final class SimulatedClient: ObjecterEnvironment, MonitorClientEnvironment, Netw
 
     init(name: String, incarnation: UInt64, isOfCeph: Bool, cluster: SimulatedCluster) {
         self.cluster = cluster
-        run = Int(incarnation)
+        instance = Int(incarnation)
         let isReader = Int.random(in: 0..<5, using: &cluster.random) < 2
         self.isReader = isReader
         mostRequests = isReader ? .max : 4
@@ -82,7 +82,8 @@ final class SimulatedClient: ObjecterEnvironment, MonitorClientEnvironment, Netw
     /// For as long as a partition lasts, the client is on the host of this OSD.
     func move(to osd: OSDID) { (objecter.localOSDs, staysUntil) = ([osd], cluster.events.now + 15_000_000) }
 
-    /// Breaks a connection to an OSD, if this is one of Ceph's clients. The network breaks those of ours.
+    /// Breaks a connection to an OSD, if this is one of Ceph's clients. `SimulatedNetwork` breaks the connections of
+    /// native clients.
     func cutSomething() { ceph?.cutSomething() }
 
     /// Requests without an answer, for the report of a failing run.
@@ -144,17 +145,17 @@ final class SimulatedClient: ObjecterEnvironment, MonitorClientEnvironment, Netw
         return true
     }
 
-    /// Has every group repaired; the state of the groups shows the result.
+    /// Requests a repair of every PG. The PG states show the result.
     func repairAll() {
         guard let slot, let count = objecter.pool(slot)?.groupCount else { return }
         for seed in 0..<count {
             objecter.submit(
-                .administer(.repair), onGroup: seed, in: slot, token: RequestToken(owner: 0, value: Self.orders))
+                .administer(.repair), onGroup: seed, in: slot, token: RequestToken(owner: 0, value: Self.ignoredToken))
         }
     }
 
     /// The token of commands whose answers are ignored.
-    private static let orders = UInt64.max
+    private static let ignoredToken = UInt64.max
 
     private func start(_ request: Workload.Request, on object: Int, in slot: PoolSlot) {
         var request = request
@@ -163,7 +164,7 @@ final class SimulatedClient: ObjecterEnvironment, MonitorClientEnvironment, Netw
         let operations = cluster.workload.operations(steps, on: object)
         let cephOperations = operations.compactMap { CephOperation(for: $0) }
         guard ceph == nil || cephOperations.count == operations.count else { return }
-        let number = cluster.workload.begin(object, client: run, request)
+        let number = cluster.workload.begin(object, client: instance, request)
         let name = cluster.workload.objects[object].name
         cluster.trace("\(identity.entity) #\(number) on \(name): \(steps) \(scope)")
         nextToken += 1
@@ -223,7 +224,7 @@ final class SimulatedClient: ObjecterEnvironment, MonitorClientEnvironment, Netw
     }
 
     func completed(_ token: RequestToken, _ reply: OperationReply) {
-        if token.value == Self.orders { return }
+        if token.value == Self.ignoredToken { return }
         guard let request = pending.removeValue(forKey: token.value) else {
             preconditionFailure("\(identity.entity) is told twice of \(token)")
         }
@@ -248,9 +249,9 @@ final class SimulatedClient: ObjecterEnvironment, MonitorClientEnvironment, Netw
         default: preconditionFailure("a client was sent \(message)")
         }
     }
-    /// An OSD that serves must have been proven alive in that interval, or later intervals assume that it had no
-    /// writes. And it must have what it acknowledges on its own disk, whatever others have. Clients would only notice a
-    /// violation if more went wrong at the same time.
+    /// Checks two rules. An OSD may serve only if its `upThru` covers the interval, or later intervals assume that it
+    /// took no writes. And it must have every write that it acknowledges on its own disk. Clients would notice a
+    /// violation only together with further faults.
     func check(_ reply: OperationReply, of group: PGID?, by osd: OSDID, _ incarnation: UInt64?) {
         guard case .done(let errno) = reply.outcome, let record = cluster.newestMap.osds[osd],
             record.incarnation == incarnation

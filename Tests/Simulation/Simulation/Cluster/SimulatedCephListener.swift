@@ -4,16 +4,16 @@ import OSD
 import Protocol
 import Wire
 
-/// Where Ceph's clients connect to an OSD of the simulation.
+/// The listener for Ceph's clients on a simulated OSD.
 final class SimulatedCephListener: CephConnections {
     private unowned let osd: SimulatedOSD
     private unowned let cluster: SimulatedCluster
-    private(set) var guests: CephClientHandler<SimulatedOSD>!
+    private(set) var clientHandler: CephClientHandler<SimulatedOSD>!
     private var connections: [SessionID: (connection: CephConnection, client: CephObjecter)] = [:]
 
     init(of osd: SimulatedOSD, in cluster: SimulatedCluster) {
         (self.osd, self.cluster) = (osd, cluster)
-        guests = CephClientHandler(osd.core, self)
+        clientHandler = CephClientHandler(osd.core, self)
     }
 
     /// The process ends. Its clients notice that after a while.
@@ -30,19 +30,19 @@ final class SimulatedCephListener: CephConnections {
     func accept(_ connection: CephConnection, of client: CephObjecter) {
         guard osd.isAlive else { return notice(of: connection, at: client) }
         connections[connection.session] = (connection, client)
-        if !guests.opened(connection.session, by: connection.client) { close(connection.session) }
+        if !clientHandler.opened(connection.session, by: connection.client) { close(connection.session) }
     }
 
     func receive(_ message: CephMessage, from session: SessionID) {
         guard osd.isAlive, connections[session] != nil else { return }
         osd.requestTurn()
-        guests.received(message, from: session)
+        clientHandler.received(message, from: session)
     }
 
     /// A connection has broken.
     func lost(_ session: SessionID) {
         guard osd.isAlive, connections.removeValue(forKey: session) != nil else { return }
-        guests.closed(session)
+        clientHandler.closed(session)
         osd.requestTurn()
     }
 
@@ -72,7 +72,7 @@ final class SimulatedCephListener: CephConnections {
         cluster.events.after(cluster.network.latency()) { [weak self] in
             guard let self, connections[ticket.session] != nil else { return }
             osd.requestTurn()
-            guests.lookedUp(ticket, .proceed)
+            clientHandler.lookedUp(ticket, .proceed)
         }
     }
 

@@ -9,7 +9,7 @@ import Storage
 import StoreCheck
 import Wire
 
-/// The course of a run, and the conditions that must hold at its end.
+/// The phases of a run, and the conditions that must hold at its end.
 extension SimulatedCluster {
     /// Injects faults, heals the cluster, and returns the problems. There are none when every answer can be explained,
     /// all copies of every object exist and are equal, and nothing is left of them after their pool is deleted.
@@ -32,20 +32,19 @@ extension SimulatedCluster {
         return problems.map { "seed \(seed): \($0)" }
     }
 
-    /// Connects an impostor to every OSD, which claims to be that same OSD, after the cluster has come to rest. Returns
-    /// the number of groups that it queries.
-    public func meetImpostors() -> Int {
+    /// Waits until the cluster is clean, and then connects an impostor to every OSD that claims to be that OSD. Returns
+    /// the number of PGs queried.
+    public func connectImpostors() -> Int {
         defer { events.clear() }
         isWorking = false
         guard run(seconds: 60, until: { isClean }) else { return 0 }
         run(milliseconds: 3000)
-        return osds.reduce(0) { $0 + ($1?.meetImpostor() ?? 0) }
+        return osds.reduce(0) { $0 + ($1?.connectImpostor() ?? 0) }
     }
 
-    /// Makes the disk of an OSD hang, and restarts another OSD, after which groups would wait for the first one to
-    /// store something. True when clients wait for a minute at most, and the cluster is clean when the disk works
-    /// again.
-    public func outlivesAHangingDisk() throws -> Bool {
+    /// Makes the disk of an OSD hang, and restarts another OSD, after which PGs would wait for the first one to store
+    /// something. True when clients wait for a minute at most, and the cluster is clean when the disk works again.
+    public func survivesHangingDisk() throws -> Bool {
         defer { events.clear() }
         guard run(seconds: 60, until: { isClean }) else { return false }
         run(milliseconds: 3000)
@@ -63,40 +62,40 @@ extension SimulatedCluster {
     /// Blocks the connections between some pairs of OSDs for two minutes, while the monitor and clients reach all of
     /// them. True when clients wait for some 45 seconds at most, no OSD comes up after that just to go down again, and
     /// the cluster is clean when the connections are restored.
-    public func outlivesSilence(between pairs: [(Int, Int)]) -> Bool {
+    public func survivesPartition(between pairs: [(Int, Int)]) -> Bool {
         defer { events.clear() }
         guard run(seconds: 60, until: { isClean }) else { return false }
         for (one, other) in pairs.flatMap({ [$0, ($0.1, $0.0)] }) {
             network.block(from: .osd(OSDID(Int32(one))), to: .osd(OSDID(Int32(other))))
         }
         run(milliseconds: 45_000)
-        let comings = administrator.map?.osds.values.map(\.upFrom)
+        let upEpochs = administrator.map?.osds.values.map(\.upFrom)
         isWorking = false
         guard clients[0]?.readAll() == true else { return false }
         guard run(seconds: 15, until: { clients.allSatisfy { $0?.isIdle != false } }) else { return false }
         run(milliseconds: 60_000)
-        guard administrator.map?.osds.values.map(\.upFrom) == comings else { return false }
+        guard administrator.map?.osds.values.map(\.upFrom) == upEpochs else { return false }
         network.unblockAll()
         return run(seconds: 60) { isClean }
     }
 
-    /// Ends the faults, and reads everything once more when the cluster has come to rest.
+    /// Ends the faults, and reads everything once more when the cluster has settled.
     private func settle() throws -> [String] {
         try startEverything(likely: false)
         network.unblockAll()
         areDisksFast = true
         for disk in disks { disk?.device.isTaken = false }
         isWorking = false
-        guard comesToRest() else {
+        guard becomesIdle() else {
             let pending = clients.compactMap { $0?.pendingOperations }
             return ["the cluster did not come to rest, clients wait for \(pending): \(states)"]
         }
         guard clients[0]?.readAll() == true else { return ["a client never had a map"] }
-        guard comesToRest() else { return ["the last reads did not end: \(states)"] }
+        guard becomesIdle() else { return ["the last reads did not end: \(states)"] }
         return rottingDisk == nil || repairs() ? [] : ["what the disk lost was not repaired: \(states)"]
     }
 
-    /// Has every group compared with its data, and all damage repaired. True when no damage is left.
+    /// Runs a deep scrub with repair on every PG. True when no damage is left.
     private func repairs() -> Bool {
         for _ in 0..<4 {
             let before = ledGroups.map(\.lastDeepScrub).max() ?? 0
@@ -110,7 +109,7 @@ extension SimulatedCluster {
         return false
     }
 
-    private func comesToRest() -> Bool {
+    private func becomesIdle() -> Bool {
         for round in 0..<12 {
             // A client that was to remove a snapshot may have been killed before the monitor got its command.
             if round == 0 {
@@ -146,8 +145,8 @@ extension SimulatedCluster {
 
     // MARK: Copies
 
-    /// After a last power failure, opens the stores without their OSDs, and compares the copies of every group. An OSD
-    /// that should not have a copy must have nothing of the group.
+    /// After a last power failure, opens the stores without their OSDs, and compares the copies of every PG. An OSD
+    /// that should not have a copy must have nothing of the PG.
     private func compareCopies() throws -> [String] {
         run(milliseconds: 3000)
         guard isClean else { return ["the cluster did not stay clean: \(states)"] }
@@ -177,8 +176,8 @@ extension SimulatedCluster {
                 let copy = try reader.copy(of: group, in: range)
                 guard acting.contains(osd) else {
                     if !copy.isEmpty {
-                        let said = summaries.filter { $0.hasPrefix("\(group) ") }.joined(separator: "; ")
-                        problems.append("\(osd) still has \(copy) of \(group): \(said)")
+                        let summary = summaries.filter { $0.hasPrefix("\(group) ") }.joined(separator: "; ")
+                        problems.append("\(osd) still has \(copy) of \(group): \(summary)")
                     }
                     continue
                 }
@@ -235,7 +234,7 @@ extension SimulatedCluster {
     }
 }
 
-/// The data of a group in a store.
+/// The data of a PG in a store.
 private struct PGCopy: CustomStringConvertible {
     struct Object: Equatable {
         var data: Bytes

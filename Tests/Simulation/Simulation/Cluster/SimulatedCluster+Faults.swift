@@ -23,7 +23,9 @@ extension SimulatedCluster {
 
     func breakSomething() throws {
         let mayTakeCopies = mayTakeCopies
-        if options.seeksStaleReads, mayTakeCopies, Int.random(in: 0..<100, using: &random) < 60 { return deceive() }
+        if options.seeksStaleReads, mayTakeCopies, Int.random(in: 0..<100, using: &random) < 60 {
+            return provokeStaleReads()
+        }
         switch Int.random(in: 0..<100, using: &random) {
         case 0..<20 where mayTakeCopies: killRunning(anyOSD())
         case 20..<25 where mayTakeCopies:
@@ -50,7 +52,7 @@ extension SimulatedCluster {
         case 79..<81: try removeOSD()
         case 81..<86: try changeGroupCount()
         case 86..<88: try rotSomething()
-        case 88..<90 where mayTakeCopies && !options.seeksStaleReads: stopInOrder(anyOSD())
+        case 88..<90 where mayTakeCopies && !options.seeksStaleReads: stopCleanly(anyOSD())
         case 90..<92 where mayTakeCopies && !options.seeksStaleReads: try restartAround()
         case 92..<94 where mayTakeCopies: try renameHost()
         case 94..<97 where mayTakeCopies && !options.seeksStaleReads: try setBackDisk()
@@ -83,9 +85,9 @@ extension SimulatedCluster {
         killOSD(index)
     }
 
-    /// Stops an OSD in order: it announces this, and its process continues until it is finished. Until then, the OSD
-    /// and some of its readers may not receive the map without it.
-    private func stopInOrder(_ index: Int) {
+    /// Stops an OSD cleanly: it announces the shutdown, and its process continues until it is finished. Until then, the
+    /// OSD and some of its readers may not receive the map without it.
+    private func stopCleanly(_ index: Int) {
         guard let running = osds[index] else { return }
         let osd = Entity.osd(OSDID(Int32(index)))
         count("osd stopped", "\(osd)")
@@ -149,7 +151,7 @@ extension SimulatedCluster {
     }
 
     /// The partition that leads to most reads from a replaced OSD: an OSD alone, with all readers on its side.
-    private func deceive() {
+    private func provokeStaleReads() {
         isolate(anyOSD())
         run(milliseconds: UInt64.random(in: 6000...12_000, using: &random))
     }
@@ -199,8 +201,8 @@ extension SimulatedCluster {
         run(milliseconds: UInt64.random(in: 0...2000, using: &random))
     }
 
-    /// Raises `pg_num`: some or all groups are split, and the monitor raises `pgp_num` when all are clean. Or lowers
-    /// it: groups are placed together, paused, and merged as soon as all are clean.
+    /// Raises `pg_num`: some or all PGs are split, and the monitor raises `pgp_num` when all are clean. Or lowers it:
+    /// PGs are placed together, paused, and merged as soon as all are clean.
     private func changeGroupCount() throws {
         guard let now = administrator.map?.pools[Self.pool]?.groupCount else { return }
         var next = UInt32.random(in: 1...max(1, now - 1), using: &random)
@@ -259,8 +261,8 @@ extension SimulatedCluster {
         return nil
     }
 
-    /// Stops the faults until every group is clean: only then may a copy be removed permanently. False when the groups
-    /// do not become clean.
+    /// Stops the faults until every PG is clean: only then may a copy be removed permanently. False when the PGs do not
+    /// become clean.
     private func waitUntilClean() throws -> Bool {
         areDisksFast = true
         defer { areDisksFast = false }
@@ -324,7 +326,7 @@ extension SimulatedCluster {
         try startOSD(index)
     }
 
-    /// The disk of an OSD is set back to an earlier state. The first time, that state is only kept.
+    /// Restores the disk of an OSD to an earlier state. The first call only saves that state.
     private func setBackDisk() throws {
         guard let backup, let disk = disks[Int(backup.identity.osd.rawValue)], disk.identity == backup.identity else {
             self.backup = disks[anyOSD()].map { SimulatedDisk(copying: $0) }
@@ -332,8 +334,8 @@ extension SimulatedCluster {
         }
         let osd = disk.identity.osd, index = Int(osd.rawValue)
         guard rottingDisk == nil, try waitUntilClean() else { return }
-        // The monitors must have heard of the newest writes. They cannot recognise a state that is newer than the last
-        // report.
+        // The monitors must have a report of the newest writes. They cannot recognise a state that is newer than the
+        // last report.
         isWorking = false
         defer { isWorking = true }
         run(milliseconds: 4000)

@@ -34,7 +34,7 @@ public struct SimulationOptions: Sendable {
 /// faults end, all copies must be complete and equal.
 public final class SimulatedCluster {
     static let pool = PoolID(1)
-    /// Groups are not split beyond this number.
+    /// PGs are not split beyond this number.
     static let mostGroups: UInt32 = 40
     static func endpoint(of osd: OSDID) -> Endpoint {
         Endpoint(host: "127.0.0.1", port: 6800 + UInt16(osd.rawValue))
@@ -86,7 +86,7 @@ public final class SimulatedCluster {
     var lastRefusal = ""
     /// The disk that has lost bits, if any: the others have the data that it loses.
     var rottingDisk: Int?
-    /// An earlier state of a disk, to which it may be set back.
+    /// An earlier state of a disk, which may be restored later.
     var backup: SimulatedDisk?
     /// The hosts of renamed machines in the CRUSH hierarchy, by OSD number. They keep their numbers, so that no data
     /// moves.
@@ -137,7 +137,7 @@ public final class SimulatedCluster {
         return disk
     }
 
-    /// The map of a cluster whose OSDs are registered, with a pool of a few groups.
+    /// The map of a cluster whose OSDs are registered, with a pool of a few PGs.
     private func firstMap() throws -> OSDMap {
         var map = NewCluster(cluster: id, failureDomain: .osd).firstMap
         for disk in disks.compactMap({ $0 }) {
@@ -180,7 +180,7 @@ public final class SimulatedCluster {
 
     // MARK: Processes
 
-    /// For a connection of one of Ceph's clients.
+    /// A session id for a connection of one of Ceph's clients.
     func newCephSession() -> SessionID {
         nextCephSession += 1
         return SessionID(1 << 62 | nextCephSession)
@@ -231,7 +231,7 @@ public final class SimulatedCluster {
     }
 
     func startClient(_ index: Int) {
-        // The first one does what only our own clients can.
+        // The first client is always native, because it uses operations that Ceph's clients lack.
         let isOfCeph = admitsCeph && index > 0 && Bool.random(using: &random)
         clients[index] = SimulatedClient(
             name: "client\(index)", incarnation: incarnation(), isOfCeph: isOfCeph, cluster: self)
@@ -262,7 +262,7 @@ public final class SimulatedCluster {
         return true
     }
 
-    /// True when every group is active and clean, on running OSDs.
+    /// True when every PG is active and clean, on running OSDs.
     var isClean: Bool {
         guard let pool = administrator.map?.pools[Self.pool], pool.placementGroupCount == pool.groupCount,
             pool.lowering == nil
@@ -274,12 +274,12 @@ public final class SimulatedCluster {
             && groups.allSatisfy { $0.state.subtracting(.inconsistent).isActiveClean }
     }
 
-    /// The reports of running OSDs on the groups that they lead.
+    /// The reports of running OSDs on the PGs that they lead.
     var ledGroups: [PGStatistics] {
         osds.compactMap { $0?.core }.flatMap { $0.isServing ? $0.statistics.groups : [] }
     }
 
-    /// The states of the groups, for a run that does not come to rest.
+    /// The states of the PGs, for a run that does not settle.
     var states: String { osds.compactMap { $0?.core }.flatMap { $0.groupSummaries }.joined(separator: "; ") }
 }
 

@@ -4,7 +4,7 @@ import Monitor
 import Protocol
 import Wire
 
-/// One run of a monitor: the production core over a log in simulated keys.
+/// One incarnation of a monitor: the production core over a log in simulated keys.
 final class SimulatedMonitor: MonitorProcess, NetworkProcess {
     let identity: Identity
     private let index: Int

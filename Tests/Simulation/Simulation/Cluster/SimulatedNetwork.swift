@@ -29,7 +29,7 @@ final class SimulatedNetwork {
         }
     }
 
-    private struct Way: Hashable {
+    private struct Direction: Hashable {
         var from: Entity
         var to: Entity
     }
@@ -40,7 +40,7 @@ final class SimulatedNetwork {
     /// Both directions of every stream, in the order of their creation, so that a seed always picks the same.
     private var streams: [(Pipe, Pipe)] = []
     /// Nothing is delivered from the first to the second.
-    private var blocked: Set<Way> = []
+    private var blocked: Set<Direction> = []
     /// A digest of everything that was delivered.
     private(set) var digest: UInt64 = 0
 
@@ -52,9 +52,9 @@ final class SimulatedNetwork {
     func listen(_ messenger: SimulatedMessenger, at endpoint: Endpoint) { listeners[endpoint] = messenger }
 
     /// Holds back everything from one to the other for a while; it is delivered afterwards.
-    func block(from: Entity, to: Entity) { blocked.insert(Way(from: from, to: to)) }
+    func block(from: Entity, to: Entity) { blocked.insert(Direction(from: from, to: to)) }
 
-    func unblock(from: Entity, to: Entity) { blocked.remove(Way(from: from, to: to)) }
+    func unblock(from: Entity, to: Entity) { blocked.remove(Direction(from: from, to: to)) }
 
     func unblockAll() { blocked.removeAll() }
 
@@ -63,7 +63,7 @@ final class SimulatedNetwork {
     }
 
     func isBlocked(from: Entity, to: Entity) -> Bool {
-        !blocked.isEmpty && blocked.contains(Way(from: from, to: to))
+        !blocked.isEmpty && blocked.contains(Direction(from: from, to: to))
     }
 
     func latency() -> UInt64 { UInt64.random(in: 20...400, using: &random) }

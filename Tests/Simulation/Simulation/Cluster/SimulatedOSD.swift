@@ -11,7 +11,7 @@ import Protocol
 import Storage
 import Wire
 
-/// One run of an OSD: the production core and store over a simulated device, until it is killed.
+/// One incarnation of an OSD: the production core and store over a simulated device, until it is killed.
 final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProcess {
     let identity: Identity
     let store: ObjectStore<SimulatedDevice, SimulatedKeys>
@@ -57,7 +57,7 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
         disk.keys.crash(using: &cluster.random)
     }
 
-    /// It announces that it is leaving. Its process continues for a while.
+    /// Announces a clean shutdown. The process continues for a while.
     func leave() {
         core.leave()
         messenger.core.requestTurnEnd()
@@ -66,7 +66,7 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
     private func tick() {
         guard isAlive else { return }
         core.tick()
-        ceph.guests.tick()
+        ceph.clientHandler.tick()
         messenger.core.requestTurnEnd()
         cluster.events.after(200_000) { [weak self] in self?.tick() }
     }
@@ -99,9 +99,9 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
         messenger.core.requestTurnEnd()
     }
 
-    /// Connects an impostor that claims to be this OSD, and sends a primary's query to each group that it leads;
-    /// returns the number of groups.
-    func meetImpostor() -> Int {
+    /// Connects an impostor that claims to be this OSD, and sends a primary's query to each PG that it leads; returns
+    /// the number of PGs.
+    func connectImpostor() -> Int {
         let session = SessionID(.max)
         core.opened(session, by: .osd(core.id, incarnation: 1))
         let led = core.statistics.groups
@@ -124,7 +124,7 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
     }
     func send(_ message: Message, to session: SessionID) {
         if CephListener.owns(session) {
-            ceph.guests.send(message, to: session)
+            ceph.clientHandler.send(message, to: session)
         } else {
             messenger.send(message, to: session)
         }
@@ -136,7 +136,7 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
         messenger.connect(to: endpoint, expecting: .osd(osd))
     }
     func close(_ session: SessionID) {
-        if CephListener.owns(session) { ceph.guests.close(session) } else { messenger.core.close(session) }
+        if CephListener.owns(session) { ceph.clientHandler.close(session) } else { messenger.core.close(session) }
     }
     func setReading(_ isReading: Bool, from session: SessionID) {
         if !CephListener.owns(session) { messenger.core.setReading(isReading, from: session) }
@@ -225,7 +225,7 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
     }
     func newMap(_ map: OSDMap, increments: [OSDMap.Increment]) {
         core.mapsReceived(map, increments: increments)
-        ceph.guests.mapsReceived(map, increments)
+        ceph.clientHandler.mapsReceived(map, increments)
     }
     func monitorReachable(_ isReachable: Bool) { if isReachable { core.monitorFound() } }
     func convertStore() { core.allowConversion() }
@@ -250,7 +250,7 @@ final class SimulatedDisk {
     /// Other OSDs get each flat write in the general form. So scrubs and the final check compare the results of both.
     var takesFlatWrites: Bool { identity.store.low % 3 != 1 }
 
-    /// The disk as it is now, to which it may be set back later.
+    /// A copy of the disk's current state, which may be restored later.
     init(copying other: SimulatedDisk) {
         (device, keys) = (other.device.copy(), other.keys.copy())
         (identity, machine, options) = (other.identity, other.machine, other.options)

@@ -17,7 +17,7 @@ public final class CrowdedOSD: OSDEnvironment {
     private var core: OSDCore<CrowdedOSD>!
     private var map: OSDMap
     /// The messages that it has sent, with their receivers.
-    private var said: [(message: Message, osd: OSDID)] = []
+    private var outbox: [(message: Message, osd: OSDID)] = []
 
     /// Creates a cluster in which osd.0 is not up yet.
     public init(osds: Int, groups: UInt32) throws {
@@ -38,21 +38,21 @@ public final class CrowdedOSD: OSDEnvironment {
     // MARK: Events
 
     /// Starts the OSD: it goes through the first map and `past` epochs, in each of which an OSD went down or came up,
-    /// and then comes up itself. When this returns, the groups that it leads serve.
+    /// and then comes up itself. When this returns, the PGs that it leads serve.
     public func start(past: Int = 100) {
         core.mapReceived(map)
-        for number in 0..<past { goOn(someoneMoves(number)) }
-        goOn { map, increment in
+        for number in 0..<past { advance(toggleOSD(number)) }
+        advance { map, increment in
             var record = map.osds[OSDID(0)]
             record?.markUp(in: increment.epoch, incarnation: 2, endpoint: Endpoint(host: "10.0.0.1", port: 6800))
             increment.osds[OSDID(0)] = record
         }
-        goOn { map, increment in
+        advance { map, increment in
             increment.osds[OSDID(0)] = map.osds[OSDID(0)]
             increment.osds[OSDID(0)]?.upThru = map.epoch
         }
         settle()
-        // Leases that an earlier run may have given have to end.
+        // Waits for leases that an earlier incarnation may have granted to expire.
         for _ in 0..<30 {
             tick()
             settle()
@@ -80,9 +80,9 @@ public final class CrowdedOSD: OSDEnvironment {
     }
 
     /// An epoch in which an OSD goes down, or, with the next number, comes up again.
-    public func movingEpoch(_ number: Int) -> Bytes { epoch(someoneMoves(number)) }
+    public func movingEpoch(_ number: Int) -> Bytes { epoch(toggleOSD(number)) }
 
-    private func someoneMoves(_ number: Int) -> (OSDMap, inout OSDMap.Increment) -> Void {
+    private func toggleOSD(_ number: Int) -> (OSDMap, inout OSDMap.Increment) -> Void {
         { map, increment in
             let osd = OSDID(Int32(1 + number / 2 % (map.osds.count - 1)))
             guard var record = map.osds[osd] else { return }
@@ -96,7 +96,7 @@ public final class CrowdedOSD: OSDEnvironment {
         }
     }
 
-    private func goOn(_ change: (OSDMap, inout OSDMap.Increment) -> Void) { take(epoch(change)) }
+    private func advance(_ change: (OSDMap, inout OSDMap.Increment) -> Void) { take(epoch(change)) }
 
     /// Gives the OSD the next epoch, which it decodes, verifies and follows.
     public func take(_ epoch: Bytes) {
@@ -109,7 +109,7 @@ public final class CrowdedOSD: OSDEnvironment {
         }
     }
 
-    /// Another OSD that it shares groups with sends it a heartbeat, and answers one.
+    /// Another OSD that it shares PGs with sends it a heartbeat, and answers one.
     public func exchangeHeartbeats() {
         guard let osd = peers.first else { preconditionFailure("it shares no group with anyone") }
         let stamp = nowMilliseconds
@@ -132,8 +132,8 @@ public final class CrowdedOSD: OSDEnvironment {
         while true {
             core.endOfTurn()
             core.turnSent()
-            let messages = said
-            said.removeAll()
+            let messages = outbox
+            outbox.removeAll()
             for (message, osd) in messages { answer(message, as: osd) }
             let isDiskIdle = device.pendingOperations == 0 && !keys.isBusy
             if !isDiskIdle {
@@ -168,9 +168,9 @@ public final class CrowdedOSD: OSDEnvironment {
 
     // MARK: Observations
 
-    /// The OSDs that it shares groups with.
+    /// The OSDs that it shares PGs with.
     public private(set) var peers: [OSDID] = []
-    /// How many groups it leads, and how many of them serve.
+    /// How many PGs it leads, and how many of them serve.
     public var ledGroups: (all: Int, serving: Int) {
         let groups = core.statistics.groups
         return (groups.count, groups.count { $0.state.contains(.active) })
@@ -185,7 +185,7 @@ public final class CrowdedOSD: OSDEnvironment {
     private static func session(to osd: OSDID) -> SessionID { SessionID(UInt64(osd.rawValue)) }
 
     public func send(_ message: Message, to session: SessionID) {
-        said.append((message, OSDID(Int32(session.rawValue))))
+        outbox.append((message, OSDID(Int32(session.rawValue))))
     }
 
     public func send(_ message: Message, to sessions: [SessionID]) {

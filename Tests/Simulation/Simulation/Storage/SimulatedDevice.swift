@@ -4,10 +4,8 @@ import ObjectStore
 public struct SeededGenerator: RandomNumberGenerator, Sendable {
     private var state: UInt64
 
-    /// A generator with the sequence of `seed`.
     public init(seed: UInt64) { state = seed }
 
-    /// The next number.
     public mutating func next() -> UInt64 {
         state &+= 0x9e37_79b9_7f4a_7c15
         var z = state
@@ -85,7 +83,7 @@ public final class SimulatedDevice: BlockDevice {
         stable.reserveCapacity(Int(capacity))
     }
 
-    /// Another disk with what this one would have after a power cut that loses nothing but the operations in flight.
+    /// A copy of this disk as after a power cut that loses only the operations in flight.
     func copy() -> SimulatedDevice {
         let other = SimulatedDevice(capacity: capacity)
         other.current.append(contentsOf: current)
@@ -316,10 +314,10 @@ public final class SimulatedDevice: BlockDevice {
         guard start < size else { return false }
         let from = Int.random(in: Int(start)..<Int(size), using: &random)
         let end = min(from + Self.rotSearch, Int(size))
-        guard let place = (from..<end).first(where: { stable[$0] != 0 && current[$0] == stable[$0] }) else {
+        guard let position = (from..<end).first(where: { stable[$0] != 0 && current[$0] == stable[$0] }) else {
             return false
         }
-        flipBit(at: UInt64(place), bit: Int.random(in: 0..<8, using: &random))
+        flipBit(at: UInt64(position), bit: Int.random(in: 0..<8, using: &random))
         return true
     }
 

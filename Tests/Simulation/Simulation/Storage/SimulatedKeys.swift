@@ -7,7 +7,6 @@ public struct SortedMap: Sendable {
     private var keys: [Bytes] = []
     private var values: [Bytes: Bytes] = [:]
 
-    /// An empty map.
     public init() {}
 
     /// Number of keys.
@@ -88,10 +87,9 @@ public final class SimulatedKeys: KeyValueStore {
     private var pendingLookups: [(tag: UInt64, found: KeyLookup.Found)] = []
     private var endedLookups: [(tag: UInt64, found: KeyLookup.Found)] = []
 
-    /// An empty store.
     public init() {}
 
-    /// Another store with the newest state of this one.
+    /// A copy of this store's newest state.
     func copy() -> SimulatedKeys {
         let other = SimulatedKeys()
         (other.current, other.stable, other.isCold) = (current, current, isCold)
