@@ -1,6 +1,6 @@
 import Wire
 
-/// What Ceph's clients tell each other by way of an image's header, by the number that it begins with.
+/// The notifications that Ceph clients exchange through an image's header, by their leading type number.
 package enum CephNotice: UInt32, Sendable {
     case lockAcquired = 0
     case lockReleased = 1
@@ -9,13 +9,13 @@ package enum CephNotice: UInt32, Sendable {
     case headerUpdated = 3
     case progress = 4
     case complete = 5
-    /// Nothing may be written for a moment.
+    /// Writes must pause.
     case quiesce = 18
     case unquiesce = 19
-    /// Any other number: the owner of the image is to do something.
+    /// Any other number: a request that the image's owner carry out an operation.
     case operation = 0xffff_ffff
 
-    /// Nil for what is no notice of Ceph's.
+    /// Nil if the payload is not a Ceph notification.
     package init?(_ payload: Bytes) {
         var reader = ByteReader(payload)
         let number = try? reader.versioned("notice", supported: .max) { r, _ throws(WireError) in try r.readU32() }
@@ -23,9 +23,9 @@ package enum CephNotice: UInt32, Sendable {
         self = CephNotice(rawValue: number) ?? .operation
     }
 
-    /// Tells that the header has changed.
+    /// Announces that the header has changed.
     package static let headerChange = encoded(.headerUpdated)
-    /// Tells that the image has no owner any more.
+    /// Announces that the image no longer has an owner.
     package static let lockRelease = encoded(.lockReleased)
     /// Asks the owner to give the image up.
     package static let lockRequest = encoded(.lockRequested)
@@ -34,10 +34,10 @@ package enum CephNotice: UInt32, Sendable {
         .encoding { w in w.versioned(1) { $0.writeU32(notice.rawValue) } }
     }
 
-    /// The answer to what the owner of the image is asked for: 0, or why it does not do it.
+    /// The owner's reply to a request: 0, or the error.
     package static func answer(errno: Int32) -> Bytes { .encoding { w in w.versioned(1) { $0.writeI32(-errno) } } }
 
-    /// What the owner has answered; nil if this is no such answer.
+    /// The errno in an owner's reply; nil if the payload is not such a reply.
     package static func errno(ofAnswer payload: Bytes) -> Int32? {
         var reader = ByteReader(payload)
         return try? reader.versioned("answer", supported: .max) { r, _ throws(WireError) in -(try r.readI32()) }

@@ -55,7 +55,7 @@ package struct DelegatedCommand: Sendable {
         }
     }
 
-    /// The notice that tells the client how the command has ended.
+    /// The notification that reports the command's result to the client.
     package func completion(errno: Int32) -> Bytes {
         .encoding { writer in
             writer.versioned(7, compatible: 1) { w in

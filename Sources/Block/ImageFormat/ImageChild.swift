@@ -2,10 +2,9 @@ import Wire
 
 /// A clone, as its parent knows it.
 public struct ImageChild: Hashable, Sendable {
-    /// Where it is.
+    /// The clone's pool and namespace.
     public var pool: PoolID
     public var namespace: Name
-    /// Its id.
     public var id: String
     /// The parent's snapshot that it was made from.
     public var snap: SnapID

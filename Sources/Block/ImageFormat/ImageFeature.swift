@@ -31,12 +31,12 @@ public enum ImageFeature: UInt64, CaseIterable, Sendable {
         }
     }
 
-    /// A bit that RBD does not have: objects come by blocks of their own one by one, see `OwnBlocks`.
+    /// A bit that RBD does not have: the clone owns individual blocks of its objects, see `OwnBlocks`.
     package static let ownBlocks: UInt64 = 1 << 62
-    /// What the headers of clones say.
+    /// The bits in the header of a clone.
     package static let ofClones = layering.rawValue | ownBlocks
-    /// The same where an object that is there has all that it is to have, as Ceph's clients write them. Releases that would write single
-    /// blocks there do not know the second bit.
+    /// The bits of a clone that copies up whole objects, as Ceph clients do. Releases that would write single blocks
+    /// there do not know the second bit.
     package static let ofWholeClones = layering.rawValue | operations.rawValue
 
     /// A bit that RBD does not have: the image has no `exclusive-lock`. Headers without it have the lock.
@@ -46,11 +46,11 @@ public enum ImageFeature: UInt64, CaseIterable, Sendable {
     /// The level from which headers may have `withoutLock`, `importing` and `deepFlatten`.
     package static let level = FormatLevel.third
 
-    /// What headers can say; who reads another bit has an image of a later version.
+    /// All bits that this release knows. Any other bit means that a later release wrote the header.
     package static let known =
         ofClones | withoutLock | importing | bits(of: [.striping, .deepFlatten, .dataPool, .migrating, .operations])
 
-    /// Features that may be requested for a new image, which does without them: they only save time.
+    /// Features that a new image accepts but does not get. They are only optimisations.
     package static let dispensable = bits(of: [.objectMap, .fastDiff])
 
     package static func bits(of features: some Sequence<ImageFeature>) -> UInt64 {

@@ -9,16 +9,15 @@ package enum ImageNaming {
     package static let headerPrefix = "rbd_header."
     package static func header(_ id: String) -> ObjectName { ObjectName(headerPrefix + id) }
     package static let dataMark = "rbd_data."
-    /// What the names of an image's data objects begin with; where they are in another pool, that of the header stands
-    /// in them.
+    /// The name prefix of an image's data objects. In a separate data pool, it includes the id of the header's pool.
     package static func dataPrefix(_ id: String, ofPool pool: PoolID? = nil) -> String {
         dataMark + (pool.map { "\($0.rawValue)." } ?? "") + id
     }
-    /// Whether an object has data of an image.
+    /// Whether an object is a data object of an image.
     package static func isOfData(_ object: ObjectName) -> Bool { object.bytes.starts(with: dataMark.utf8) }
 
-    /// The image that an object has data of: its id, the pool of its header where that is another one, and which of its
-    /// objects it is. Nil for an object of another kind.
+    /// Parses the name of a data object: the header's pool if that is a different one, the image id, and the object
+    /// number. Nil for other objects.
     package static func image(ofData object: Bytes) -> (pool: PoolID?, id: String, number: UInt64)? {
         var parts = object.array.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false)
         guard parts.count == 3 || parts.count == 4, parts[0].elementsEqual(dataMark.utf8.dropLast()),
@@ -60,7 +59,7 @@ package enum ImageNaming {
     package static let removing = Bytes("nacre_removing")
     /// Header: the holder of the image's `ChangeLease`, as the client instance and the cookie of its watch.
     package static let changing = Bytes("nacre_resizing")
-    /// Header: the image was made smaller, and some clients that were suspended may not have been shut out yet.
+    /// Header: the image was made smaller, and some clients that were suspended may not have been blocklisted yet.
     package static let shrinking = Bytes("nacre_shrinking")
     /// Header: the image is being rolled back to this snapshot, and cannot be opened during that.
     package static let rollingBack = Bytes("nacre_rolling_back")
@@ -72,7 +71,7 @@ package enum ImageNaming {
     /// The end of the range of keys with this prefix.
     package static let displacedEnd = Bytes("nacre_displaced`")
     /// Header: clients with this identity have lost the image to its owner, and do not get it back by reconnecting. The
-    /// value says when their last connection was lost, 0 while there is one.
+    /// value is the time when their last connection was lost, or 0 while they are connected.
     package static func displacedKey(_ seat: String) -> Bytes { Bytes("nacre_displaced_" + seat) }
     package static let openerPrefix = Bytes("nacre_opener_")
     /// The end of the range of keys with this prefix.
@@ -92,25 +91,25 @@ package enum ImageNaming {
     /// The notification that asks clients that have the image open for their statistics. They answer with
     /// `ImageStatistics`.
     package static let statisticsWanted = Bytes("statistics")
-    /// They are asked for their slowest requests. Earlier releases look at the header instead.
+    /// Asks clients for their slowest requests. Earlier releases reread the header instead.
     package static let slowRequestsWanted = Bytes("slow requests")
 
-    /// A client of Ceph's that owns the image is asked to give it up. Ours look at the header.
+    /// Asks a Ceph client that owns the image to release it. Nacre clients reread the header.
     package static let imageWanted = Bytes("image wanted")
-    /// The answer of one that does not own the image. One that owns it and keeps it answers as to `headerChanged`.
+    /// The reply of a client that does not own the image. An owner that keeps it replies as to `headerChanged`.
     package static let imageNotOwned = Bytes("image not owned")
-    /// A command has ended for which clients of Ceph's have stopped writing.
+    /// Announces the end of a command for which Ceph clients have paused their writes.
     package static let imageFree = Bytes("image free")
 
-    /// Header: the image takes another's place, or another takes its (`ImageMove`).
+    /// Header: the image is the source or the target of a move (`ImageMove`).
     package static let move = Bytes("nacre_move")
-    /// Header: what an image that was moved was at first.
+    /// Header: the original identity of an image that was moved.
     package static let origin = Bytes("nacre_origin")
-    /// Header: by what a client of Ceph's that owns the image tells its lock from others, as the class `lock` keeps
-    /// locks. It counts only as long as that client is the owner.
+    /// Header: the lock of a Ceph client that owns the image, in the format of the class `lock`. It is valid only while
+    /// that client is the owner.
     package static let lock = Bytes("nacre_lock")
-    /// Header: the client of Ceph's that owned the image last, and has only paused (`ImageOwner`). It counts as long as
-    /// that client watches the header, and nobody else owns the image.
+    /// Header: the Ceph client that owned the image last, and has only paused (`ImageOwner`). It is valid while that
+    /// client watches the header and the image has no other owner.
     package static let pausedOwner = Bytes("nacre_paused_owner")
 
     /// `rbd_id.NAME`: the id again, because guards can compare only omap values.
@@ -145,16 +144,17 @@ package enum ImageNaming {
     /// Header: how many snapshots the image may have.
     package static let snapshotLimit = Bytes("snap_limit")
     package static let scheduledPrefix = Bytes("nacre_scheduled_")
-    /// Header of an image or group: the moment for which a schedule has made the snapshot with this id.
+    /// Header of an image or group: the time for which a schedule has made the snapshot with this id.
     package static func scheduledKey(_ id: String) -> Bytes { Bytes("nacre_scheduled_" + id) }
     package static func scheduledKey(_ snap: SnapID) -> Bytes { scheduledKey(hexadecimal(snap.rawValue)) }
-    /// Header: a command moves the image to the trash, so nobody opens it. It counts only while that command is the
-    /// holder in `changing`, because Ceph's `rbd` neither sets nor removes it. The next holder removes it.
+    /// Header: a command is moving the image to the trash, so it cannot be opened. The key is valid only while that
+    /// command is the holder in `changing`, because Ceph's `rbd` neither sets nor removes it. The next holder removes
+    /// it.
     package static let trashed = Bytes("nacre_trashed")
 
     /// Header: the source of an image that librbd imports, as librbd encodes it.
     package static let migration = Bytes("migration")
-    /// Header: the parents that a client of Ceph's has removed from the snapshots (`ImageSnapshot`s as they were).
+    /// Header: the parents that a Ceph client has removed from the snapshots (`ImageSnapshot`s as they were).
     package static let detached = Bytes("nacre_detached")
 
     /// Header: the group that the image is in.

@@ -1,28 +1,28 @@
 import Wire
 
-/// Who changes an image, as its header says: the opening that took it over last, or all who share it.
+/// The writer of an image according to its header: the session that took it over last, or all hosts that share it.
 public struct ImageOwner: Hashable, Sendable {
-    /// The run of a client that stands for one opening of the image; 0 when several share it.
+    /// The client instance of the owning session; 0 if the image is shared.
     public var client: UInt64
-    /// How it calls itself, for people: the gateway, and who uses the image through it.
+    /// A description for people: the gateway, and the client that uses the image through it.
     public var name: String
-    /// What stays the same when a client of the image connects anew; empty where nobody does.
+    /// The identity that stays the same when a client reconnects; empty if clients do not reconnect.
     public var seat: String
-    /// When the last connection of its clients was lost, in seconds since 1970; 0 while there is one.
+    /// When the last connection of its clients was lost, in seconds since 1970; 0 while connected.
     package var leftAt: UInt64 = 0
 
-    /// An opening that takes the image for itself.
+    /// An exclusive owner.
     public init(client: UInt64, name: String, seat: String) {
         (self.client, self.name, self.seat) = (client, name, seat)
     }
 
-    /// All who have opened the image to share it.
+    /// Stands for all clients that have opened the image in shared mode.
     package static let shared = ImageOwner(client: 0, name: "hosts that share it", seat: "")
 
     /// Several hosts change the image at once.
     public var isShared: Bool { client == 0 }
 
-    /// The end of an owner's name that is its client's address, behind the gateway's name.
+    /// Separates the gateway's name from the client's address in an owner's name.
     package static let separator: Character = "/"
 
     package init(decoding bytes: Bytes) throws(WireError) {
@@ -48,15 +48,15 @@ public struct ImageOwner: Hashable, Sendable {
     }
 }
 
-/// The limits of what headers say of owners, in one place.
+/// Limits on the owner information in headers.
 package enum OwnershipLimits {
     /// Bytes of a peer's address, and of a seat.
     package static let part = 128
-    /// Those that a header names of who use an image through one opening.
+    /// The number of peers that a header lists for one session.
     package static let peers = 16
     /// Bytes of a text in the header.
     package static let text = 512
-    /// Seconds after which a client whose connection was lost does not come back any more. Until then whoever connects at its
-    /// seat is taken for it.
+    /// Seconds after which a disconnected client is no longer expected back. Until then, any client that connects with
+    /// the same seat counts as that client.
     package static let returnSeconds: UInt64 = 600
 }

@@ -3,7 +3,7 @@ import Wire
 
 /// The snapshot that an image was cloned from, and how much of it shows through. Stored as in RBD's headers.
 public struct ImageParent: Hashable, Sendable {
-    /// Where the parent is.
+    /// The parent's pool and namespace.
     public var pool: PoolID
     public var namespace: Name
     /// The parent's id.
@@ -44,13 +44,13 @@ public struct ImageParent: Hashable, Sendable {
 
     package var encoded: Bytes { .encoding { encode(into: &$0) } }
 
-    /// The same snapshot, whatever shows of it.
+    /// True if both refer to the same snapshot, regardless of the overlap.
     package func isSame(as other: ImageParent) -> Bool {
         pool == other.pool && namespace == other.namespace && id == other.id && snap == other.snap
     }
 
-    /// What an image of `size` bytes still shows of it. What was cut off never comes back; cut where a block ends, so that no
-    /// block is partly the parent's.
+    /// The parent with its overlap reduced for an image of `size` bytes. Truncated data never comes back. The overlap
+    /// is rounded up to a block, so that no block is only partly the parent's.
     package func cut(to size: ByteCount) -> ImageParent {
         var cut = self
         let block = OwnBlocks.block

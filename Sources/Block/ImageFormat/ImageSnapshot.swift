@@ -4,9 +4,8 @@ import Wire
 public struct ImageSnapshot: Hashable, Sendable {
     /// Its number in the pool.
     public var id: SnapID
-    /// Its name.
     public var name: Name
-    /// Bytes of the image when it was made.
+    /// The size of the image when the snapshot was made.
     public var size: ByteCount
     /// When it was made.
     public var created: Timestamp
@@ -14,9 +13,9 @@ public struct ImageSnapshot: Hashable, Sendable {
     public var isProtected = false
     /// Its removal has started, so it may have lost data.
     public var isBeingRemoved = false
-    /// What the image showed of a parent when it was made.
+    /// The image's parent when the snapshot was made.
     public package(set) var parent: ImageParent?
-    /// What it was called before it was removed, of one that is kept because clones show it.
+    /// The original name of a snapshot that was removed but is kept for its clones.
     public private(set) var formerName: Name?
 
     /// True if it was removed, but is kept for its clones.
@@ -28,7 +27,7 @@ public struct ImageSnapshot: Hashable, Sendable {
     public var isOfGroup: Bool { Self.isOfGroup(name) }
     package static func isOfGroup(_ name: Name) -> Bool { name.utf8.starts(with: groupPrefix.utf8) }
 
-    /// Frees its name: nobody can type the one it has from now on.
+    /// Frees its name by replacing it with one that users cannot specify.
     package mutating func hide() {
         formerName = name
         name = Name("@" + ImageNaming.hexadecimal(id.rawValue))
@@ -41,7 +40,6 @@ public struct ImageSnapshot: Hashable, Sendable {
         self.created = created
     }
 
-    /// Decodes what `encoded` gave.
     package init(decoding bytes: Bytes) throws(WireError) {
         var reader = ByteReader(bytes)
         self = try reader.versioned("snapshot of an image", supported: 2) { r, version throws(WireError) in
@@ -65,7 +63,7 @@ public struct ImageSnapshot: Hashable, Sendable {
         }
     }
 
-    /// The snapshot as the header has it.
+    /// The snapshot's entry in the header.
     package var encoded: Bytes {
         // Without the new fields, earlier versions can read it, too.
         let version: UInt8 = parent == nil && formerName == nil ? 1 : 2

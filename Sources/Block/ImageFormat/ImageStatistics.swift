@@ -41,7 +41,7 @@ public struct ImageStatistics: Hashable, Sendable {
     public var reads = Sum()
     /// Changes of every kind. Discards transfer no bytes.
     public var writes = Sum()
-    /// The snapshot that is open; nil for the image itself, and from releases that do not say.
+    /// The snapshot that is open; nil for the image itself, and from releases that do not report it.
     public package(set) var snapshot: SnapID?
 
     public init() {}

@@ -1,10 +1,10 @@
 import Protocol
 import Wire
 
-/// What one of Ceph's clients has done with an image at one OSD, since it was connected there. Our own clients count for
-/// themselves (`ImageStatistics`).
+/// One Ceph client's I/O on an image at one OSD, since it connected there. Nacre clients keep their own counters
+/// (`ImageStatistics`).
 package struct ImageUse: Hashable, Sendable {
-    /// An image, as far as the names of its data objects tell.
+    /// An image, as identified by the names of its data objects.
     package struct Image: Hashable, Sendable {
         /// The pool that has its header.
         package var pool: PoolID
@@ -16,21 +16,20 @@ package struct ImageUse: Hashable, Sendable {
         }
     }
 
-    /// Which image.
     package var image: Image
     /// The client instance.
     package var client: UInt64
-    /// What it has done. A request of the client that concerns several objects counts once for each.
+    /// A client request that spans several objects counts once for each.
     package var statistics = ImageStatistics()
-    /// The slowest of its requests in the last minutes. An OSD does not know how large the objects of an image are, so their
-    /// offsets are those of an image with the largest ones, see `place`.
+    /// The client's slowest requests in the last minutes. An OSD does not know an image's object size, so the offsets
+    /// assume the largest size, see `place`.
     package var slowest: [SlowRequest] = []
 
     package init(of image: Image, by client: UInt64) { (self.image, self.client) = (image, client) }
 
     private static let largest = UInt64(FormatLimits.order.upperBound)
 
-    /// The offset by which `slowest` names a byte of an object.
+    /// The offset that `slowest` uses for a byte of an object.
     package static func offset(of byte: UInt64, in object: UInt64) -> UInt64 { object << largest | byte }
 
     /// The object that such an offset names, and the byte in it.
@@ -39,11 +38,12 @@ package struct ImageUse: Hashable, Sendable {
     }
 }
 
-/// What an OSD tells of the images that Ceph's clients use. Monitors pass it on unread, to those who know the names of images.
+/// An OSD's report on the images that Ceph clients use. Monitors forward it undecoded to clients, which know the image
+/// names.
 package struct ImageUseReport: Hashable, Sendable {
-    /// Who tells it.
+    /// The reporting OSD.
     package var osd: OSDID
-    /// When, in microseconds of its own clock.
+    /// The time of the report, in microseconds of the OSD's clock.
     package var time: UInt64
     /// All images in use.
     package var uses: [ImageUse]

@@ -1,23 +1,24 @@
 import Wire
 
-/// What the header says of someone who has opened the image and not closed it.
+/// The header's record of a client that has opened the image and not closed it.
 package struct OpenerRecord: Hashable, Sendable {
-    /// The run of the client.
+    /// The client instance.
     package var client: UInt64
-    /// It may have sent changes. One that asks before its first change has not until it owned the image.
+    /// True if it may have sent writes. For a client that takes over before writing, this is false until it has owned
+    /// the image.
     package var mayHaveWritten: Bool
-    /// Who use the image through it.
+    /// The peers that use the image through this client.
     package var peers: [String]
 
     package init(client: UInt64, mayHaveWritten: Bool, peers: [String]) {
         (self.client, self.mayHaveWritten, self.peers) = (client, mayHaveWritten, peers)
     }
 
-    /// True for a client of Ceph's with a key that may write; its name is the only peer. It writes only while it owns
-    /// the image, unless the image has no `exclusive-lock`.
+    /// True for a Ceph client with a key that may write; its name is the only peer. It writes only while it owns the
+    /// image, unless the image has no `exclusive-lock`.
     package var isOfCeph: Bool { peers.first.map(CephClientName.isOne) ?? false }
 
-    /// Earlier versions wrote the client alone, and asked nobody before they changed something.
+    /// Earlier releases stored only the client, and wrote without a takeover.
     package init(decoding bytes: Bytes) throws(WireError) {
         var reader = ByteReader(bytes)
         client = try reader.readU64()
@@ -31,7 +32,7 @@ package struct OpenerRecord: Hashable, Sendable {
         }
     }
 
-    /// Begins with the client, which is all that the earliest versions read; later ones read one peer, too.
+    /// The client comes first, because the earliest releases read only that. Later ones also read one peer.
     package var encoded: Bytes {
         .encoding { writer in
             writer.writeU64(client)

@@ -3,7 +3,6 @@ import Wire
 
 /// A request to an image that took long, and where its time went, in microseconds.
 public struct SlowRequest: Hashable, Sendable {
-    /// What was asked for.
     public enum Kind: UInt8, Sendable { case read, write, discard }
 
     public var kind: Kind
@@ -13,26 +12,26 @@ public struct SlowRequest: Hashable, Sendable {
     public var isUnderWay = false
     /// How long ago it ended.
     public var age: UInt64 = 0
-    /// All its time, from when its client asked.
+    /// The total time since the client sent it.
     public var total: UInt64
-    /// The limits of the image held it up.
+    /// Time spent waiting for the image's rate limits.
     public var limits: UInt64 = 0
-    /// It waited in the gateway: for older requests, for the end of a snapshot or move, or for the image to be taken over.
+    /// Time spent waiting in the gateway: for older requests, for a snapshot or move to finish, or for a takeover.
     public var gateway: UInt64 = 0
-    /// The slowest of its parts at its OSDs; not known of one that was quick there.
+    /// The OSD times of its slowest part; unknown if the OSDs were fast.
     public var osds = RequestTimes()
 
-    /// On its way to OSDs and back, and whatever else is known of nobody.
+    /// Time spent in the network, plus any time that is not accounted for.
     public var network: UInt64 {
         total - min(total, limits + gateway + UInt64(osds.waited) + UInt64(osds.disks))
     }
 
-    /// Where its time went, with how many microseconds, in the order in which it went there. `primary` is the OSD that it was sent to, if
-    /// that is known: one that stands still does not know how long a request has waited for it.
+    /// The stages of the request in order, with their microseconds. `primary` is the OSD that it was sent to, if known.
+    /// A stalled OSD cannot measure how long a request has waited for it.
     public func parts(by primary: OSDID? = nil) -> [(what: String, time: UInt64)] {
         let disks = kind == .read ? "disk of \(osds.last)" : "disks, \(osds.last) last"
-        let way = isUnderWay ? [] : [(primary.map { "network to \($0)" } ?? "network", network)]
-        return [("limits", limits), ("gateway", gateway)] + way
+        let networkStage = isUnderWay ? [] : [(primary.map { "network to \($0)" } ?? "network", network)]
+        return [("limits", limits), ("gateway", gateway)] + networkStage
             + [("waiting for \(osds.cause.text)", UInt64(osds.waited)), (disks, UInt64(osds.disks))]
     }
 
@@ -59,12 +58,11 @@ public struct SlowRequest: Hashable, Sendable {
         writer.writeI32(osds.last.rawValue)
     }
 
-    /// One that took this long.
     package init(_ kind: Kind, _ offset: UInt64, _ length: UInt64, total: UInt64) {
         (self.kind, self.offset, self.length, self.total) = (kind, offset, length, total)
     }
 
-    /// Those that one who has the image open tells.
+    /// Decodes the list that a client with the image open reports.
     package static func decode(_ bytes: Bytes) throws(WireError) -> [SlowRequest] {
         var reader = ByteReader(bytes)
         return try reader.versioned("slow requests", supported: 1) { r, _ throws(WireError) in
@@ -94,27 +92,27 @@ extension RequestTimes.Cause {
     }
 }
 
-/// The slowest requests of the last minutes. Others cost a comparison each.
+/// The slowest requests of the last minutes. A faster request costs only one comparison.
 package struct SlowestRequests: Sendable {
-    /// The slowest first, with when they ended, in nanoseconds.
+    /// Slowest first, with their end times in nanoseconds.
     private var kept: [(end: UInt64, request: SlowRequest)] = []
-    /// Nanoseconds of the last of them, once there are enough.
+    /// The duration of the fastest kept request in nanoseconds, once the list is full.
     package private(set) var least: UInt64 = 0
-    /// How many are enough.
+    /// The capacity of the list.
     private let limit: Int
 
     package init(limit: Int) { self.limit = limit }
 
-    /// A request has ended now.
+    /// Records a request that has just ended.
     package mutating func add(_ request: SlowRequest, at now: UInt64) {
         guard request.total * 1000 >= least else { return }
-        let place = kept.firstIndex { $0.request.total < request.total } ?? kept.count
-        kept.insert((now, request), at: place)
+        let position = kept.firstIndex { $0.request.total < request.total } ?? kept.count
+        kept.insert((now, request), at: position)
         if kept.count > limit { kept.removeLast() }
         setLeast()
     }
 
-    /// Older ones make room for what comes.
+    /// Drops expired entries.
     package mutating func forgetOld(at now: UInt64) {
         guard kept.contains(where: { now - $0.end > FormatLimits.slowNanoseconds }) else { return }
         kept.removeAll { now - $0.end > FormatLimits.slowNanoseconds }

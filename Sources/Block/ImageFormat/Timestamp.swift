@@ -1,13 +1,11 @@
 import Wire
 
-/// A moment as RBD's headers keep it.
+/// A time in the format of RBD's headers.
 public struct Timestamp: Hashable, Sendable {
     /// Seconds since 1970, UTC.
     public var seconds: UInt32
-    /// And nanoseconds.
     public var nanoseconds: UInt32
 
-    /// A moment.
     public init(seconds: UInt32, nanoseconds: UInt32) {
         self.seconds = seconds
         self.nanoseconds = nanoseconds

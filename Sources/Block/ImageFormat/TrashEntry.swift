@@ -1,18 +1,18 @@
 import Wire
 
-/// What the trash says of an image.
+/// An image's entry in the trash.
 public struct TrashEntry: Hashable, Sendable {
     /// The name that it had.
     public var name: Name
     /// When it was moved there.
     public var deleted: Timestamp
-    /// It is not removed before, unless that is forced.
+    /// The image is not removed before this time, unless forced.
     public var keptUntil: Timestamp
-    /// Why it is there, by RBD's numbers: 0 because a user has moved it.
+    /// The reason, as RBD numbers it: 0 if a user moved it.
     private var source: UInt8 = 0
     package var state = State.normal
 
-    /// What is being done with it, by RBD's numbers.
+    /// The operation in progress, as RBD numbers it.
     package enum State: UInt8, Sendable { case normal, moving, removing, restoring }
 
     /// Ceph's `rbd rm` takes an image through the trash.
@@ -45,7 +45,7 @@ public struct TrashEntry: Hashable, Sendable {
         }
     }
 
-    /// As RBD has it.
+    /// The entry in RBD's format.
     package var encoded: Bytes {
         .encoding { writer in
             writer.versioned(2) { w in
