@@ -1,7 +1,7 @@
 import RADOS
 import Wire
 
-/// The place of images, as people write it: `pool[/namespace]`. Images in different namespaces of a pool are
+/// The location of images, as people write it: `pool[/namespace]`. Images in different namespaces of a pool are
 /// independent of each other. The default namespace, which has no name, always exists.
 public struct PoolSpec: Hashable, Sendable, CustomStringConvertible {
     /// The pool's name.
@@ -9,7 +9,7 @@ public struct PoolSpec: Hashable, Sendable, CustomStringConvertible {
     /// The namespace's name; empty for the default namespace.
     public var namespace: Name
 
-    /// The default place: the pool `rbd`.
+    /// The default location: the pool `rbd`.
     public static let standard = PoolSpec(pool: "rbd")
 
     /// A namespace of a pool, or its default namespace.

@@ -1,2 +1,2 @@
-/// Users of images see what is stored of them, which has a module of its own.
+/// Re-export the stored format, which is a separate module.
 @_exported import ImageFormat

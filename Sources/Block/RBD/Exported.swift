@@ -1,2 +1,2 @@
-/// What programs do with open images, and what they know of others, is in a module of its own.
+/// Re-export the module for opening and inspecting images.
 @_exported import ImageEngine

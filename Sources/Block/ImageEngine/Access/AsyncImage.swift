@@ -65,7 +65,7 @@ public final class AsyncImage: ImageAccess {
 
 extension AsyncImage {
     /// The pool and name of the image that a client gets when it opens this one. They differ while the image is being
-    /// moved. What one of the two headers says about snapshots and objects is not true for the other image.
+    /// moved. The snapshots and objects in one header do not apply to the other image.
     public static func leading(to name: Name, in pool: RADOSPool) async throws(RBDError) -> (RADOSPool, Name) {
         let (pool, info) = try await ImageSession<PendingOutcome>.leading(to: name, in: pool)
         return (pool, info.name)

@@ -1,7 +1,7 @@
 import Protocol
 import Wire
 
-/// Searches an image for the ranges for which the answer to a question is yes, in order, several requests ahead.
+/// Searches an image for the ranges that match a query, in order, several requests ahead.
 public final class ImageSurvey {
     private let image: any ImageAccess
     private let question: ImageQuery
@@ -12,12 +12,12 @@ public final class ImageSurvey {
     /// The offset up to which everything is known.
     public private(set) var position: UInt64 = 0
 
-    /// How many objects one question covers, and how many questions are in progress at a time.
+    /// How many objects one query covers, and how many queries are in progress at a time.
     private static let objects: UInt64 = 256
     private static let ahead = 4
 
-    /// Searches `ranges` of the image, which must be in order; by default all of it. With `wholeObjects`, the answer
-    /// for an object is yes if it is yes for any part of it, or of another object in the same stripe set.
+    /// Searches `ranges` of the image, which must be in order; by default all of it. With `wholeObjects`, a whole
+    /// stripe set matches if any part of it does.
     public init(
         of image: any ImageAccess, _ question: ImageQuery = .hasData, in ranges: [Range<UInt64>]? = nil,
         wholeObjects: Bool = false
@@ -35,7 +35,7 @@ public final class ImageSurvey {
     /// returned separately.
     public func next() async throws(RBDError) -> [Range<UInt64>]? {
         while asked.count < Self.ahead, let range = left.popLast() {
-            // Each question ends at the end of an object.
+            // Each query ends at the end of an object.
             let most = (range.lowerBound / image.objectSize + Self.objects) * image.objectSize
             let part = range.lowerBound..<min(most, range.upperBound)
             if part.upperBound < range.upperBound { left.append(part.upperBound..<range.upperBound) }

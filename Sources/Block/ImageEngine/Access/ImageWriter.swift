@@ -17,7 +17,6 @@ public final class ImageWriter {
     static let bytesAhead = 48 << 20
     static let requestsAhead = 128
 
-    /// A writer to an image that is open.
     public init(_ image: any ImageAccess) { self.image = image }
 
     /// Writes `data`. Returns when the requests are started. Throws the failure of this write or of an earlier one.
@@ -26,8 +25,8 @@ public final class ImageWriter {
         while position < data.count {
             let start = offset + UInt64(position)
             // Each request is on one object, so that none waits for another.
-            let room = Int(image.objectSize - start % image.objectSize)
-            let part = data[position..<min(data.count, position + room)]
+            let remaining = Int(image.objectSize - start % image.objectSize)
+            let part = data[position..<min(data.count, position + remaining)]
             try await begin(.write(offset: start, data: part), at: start, part.count)
             position += part.count
         }

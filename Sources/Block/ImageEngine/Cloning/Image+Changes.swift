@@ -8,7 +8,7 @@ import Wire
 /// object is also asked which blocks it had of its own at both moments. A block has changed if it was the object's own
 /// at only one of them. A block that was the parent's at both has not.
 struct ObjectComparison {
-    /// One of the two moments that are compared.
+    /// One of the two points in time that are compared.
     struct Moment {
         let scope: SnapshotScope
         /// How many bytes from the beginning of the object are the parent's, unless they are its own.

@@ -51,7 +51,7 @@ extension Image {
             let isWhole = range.count == layout.objectSize
             if case .discard = requests[index].kind, isWhole {
                 // Snapshots get the parent's data before it is hidden.
-                if layering.hasWholeObjects, !placeOfChange(index).context.snaps.isEmpty {
+                if layering.hasWholeObjects, !scopeOfChange(index).context.snaps.isEmpty {
                     return change(part, layering)
                 }
                 // The object must stay, or the parent would show through again.
@@ -119,7 +119,7 @@ extension Image {
     ) {
         let token = PartToken.layer(question: layering.begin(change, on: object))
         objects.submit(
-            steps, on: ImageNaming.dataObject(prefix: prefix, number: object), scope: scope ?? placeOfChange(index),
+            steps, on: ImageNaming.dataObject(prefix: prefix, number: object), scope: scope ?? scopeOfChange(index),
             token: token.packed, isUrgent: false)
     }
 
@@ -132,7 +132,7 @@ extension Image {
         if gathering.errno != 0 || isRemoved {
             fail(gathering.part, gathering.errno != 0 ? gathering.errno : Errno.noEntry)
         } else if layering.hasWholeObjects {
-            change(gathering.part, bringing: gathering.pieces, layering)
+            change(gathering.part, parentData: gathering.pieces, layering)
         } else {
             let fillings = gathering.ranges.compactMap { range -> BlockOwnership.Filling? in
                 let data = LayerPieces.join(gathering.pieces, in: range)
@@ -156,7 +156,7 @@ extension Image {
 
     // MARK: Looking through the layers
 
-    /// Puts together what stands in these ranges of the image, from a layer down.
+    /// Assembles the content of these ranges of the image, searching from a layer downwards.
     func gather(
         _ purpose: Layering.Gathering.Purpose, _ ranges: [Range<UInt64>], from layer: Int, _ part: RequestPart,
         _ layering: Layering
@@ -217,7 +217,7 @@ extension Image {
         return known.own
     }
 
-    /// The parts of these ranges that an object has, and those of the others that the next layer may have.
+    /// Splits ranges into the parts that an object owns, and the parts that the next layer may have.
     private func split(
         _ ranges: [Range<UInt64>], _ object: UInt64, _ own: OwnBlocks, _ layout: ImageLayout, _ overlap: UInt64
     ) -> (own: [Range<UInt64>], others: [Range<UInt64>]) {

@@ -3,15 +3,15 @@ import RADOS
 import Storage
 import Wire
 
-/// What a clone does not have to ask again.
+/// Caching which blocks a clone owns.
 ///
-/// The images below it never change. The blocks that the image itself has can be remembered while no other client adds
-/// to them. A client that wants to change the image first tells all clients that have it open, and waits for their
-/// answers (`Takeover`). If a client has told us, or does not ask at all, the header names it as a possible writer. So
-/// a client that only reads can remember blocks, too, while the header names no such client and our watch is certainly
-/// valid. Without a valid watch, nobody would wait for us.
+/// The layers below the image never change. The image's own blocks can be cached while no other client adds to them. A
+/// client that wants to write first notifies all clients that have the image open, and waits for their replies
+/// (`Takeover`). The header lists such a client as a possible writer, and also any client that writes without a
+/// takeover. So a reader can cache blocks, too, while the header lists no possible writer and our watch is certainly
+/// valid. Without a valid watch, a writer would not wait for us.
 extension Image {
-    /// True while the image's own blocks can be remembered, because no other client adds to them.
+    /// True while the image's own blocks can be cached, because no other client adds to them.
     public var mayRemember: Bool { snapshot != nil || isOnlyWriter || isQuiet }
 
     /// Records blocks of the image itself. Ceph's clients may also remove the objects of a clone, by a rollback.
@@ -19,7 +19,7 @@ extension Image {
         if !layering.hasWholeObjects || mayRemember { layering.note(own, isAll: isAll, 0, object) }
     }
 
-    /// Never for a clone that Ceph's clients can write to, because they do not wait until we have heard of them.
+    /// Always false for a clone that Ceph clients can write to, because they do not wait until we know of them.
     private var isQuiet: Bool {
         guard let layering, !layering.hasWholeObjects, layering.hasOtherWriters == false, !isShutOut else {
             return false
@@ -30,7 +30,8 @@ extension Image {
     /// Long before the watch expires.
     private static var quietNanoseconds: UInt64 { UInt64(ImageLimits.leaseMilliseconds) * 1_000_000 }
 
-    /// Whether the header must be asked for other possible writers. Only clients that would be told about changes need this.
+    /// Whether the header must be checked for other possible writers. Only clients that are notified of takeovers need
+    /// this.
     var asksForWriters: Bool {
         layering?.hasWholeObjects == false && snapshot == nil && follower.ownership.state != .free
     }
@@ -55,8 +56,8 @@ extension Image {
                     && (try? OpenerRecord(decoding: opener.value))?.mayHaveWritten ?? true
             } ?? true
         // Another client may have had the image while our watch was not valid.
-        let wasHeard = objects.now &- follower.watch.renewed < Self.quietNanoseconds
-        if hasOthers != layering.hasOtherWriters || !wasHeard { layering.forget() }
+        let wasWatchValid = objects.now &- follower.watch.renewed < Self.quietNanoseconds
+        if hasOthers != layering.hasOtherWriters || !wasWatchValid { layering.forget() }
         layering.hasOtherWriters = hasOthers
     }
 
@@ -93,7 +94,7 @@ extension Image {
 }
 
 extension OwnBlocks {
-    /// True when some block that a range touches is own.
+    /// True if the object owns any block that the range touches.
     fileprivate func has(anyOf range: Range<UInt64>) -> Bool {
         self != .none && runs(in: range).contains(where: \.isOwn)
     }

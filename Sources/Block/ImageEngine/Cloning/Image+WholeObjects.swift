@@ -2,30 +2,31 @@ import Protocol
 import RADOS
 import Wire
 
-/// Writing to clones as `rbd` makes them. An object is the parent's as long as it is not there. The first change brings
-/// all that the parent has of it, in the request that makes it: so Ceph's clients never find one that lacks something.
-/// If the image has snapshots, that is a request of its own, so that they get the data, too.
+/// Writing to whole-object clones, as `rbd` creates them. An object that does not exist reads as the parent's. The
+/// first change copies up all of the parent's data in the request that creates the object, so Ceph clients never see an
+/// incomplete one. If the image has snapshots, the copy-up is a separate request, so that they get the data, too.
 extension Image {
-    /// Does what a part changes, if its object is there.
+    /// Applies a part's change, if its object exists.
     func change(_ part: RequestPart, _ layering: Layering) {
         submit([.assertExists], part, layering)
     }
 
-    /// Makes the object with what the parent has, and does what the part changes.
-    func change(_ part: RequestPart, bringing pieces: [(offset: UInt64, data: Bytes)], _ layering: Layering) {
+    /// Creates the object with the parent's data, and applies the part's change.
+    func change(_ part: RequestPart, parentData pieces: [(offset: UInt64, data: Bytes)], _ layering: Layering) {
         let (index, _, range) = place(of: part)
         let parent = pieces.map { (offset: layout.place(of: $0.offset).offset, data: $0.data) }
         var kept = [0..<layout.objectSize]
-        // What the part replaces need not come: together both are no larger than an object.
+        // Skip the data that the part overwrites, so that the request is no larger than an object.
         if case .write = requests[index].kind { kept = [0..<range.lowerBound, range.upperBound..<layout.objectSize] }
         let steps = kept.flatMap { LayerPieces.writes(parent, in: $0) }
         submit([.create(exclusive: true)] + steps, part, layering)
     }
 
-    /// Makes the object with what the parent has, if snapshots need that before the change. Other parts on it wait.
+    /// Creates the object with the parent's data, if snapshots need it before the change. Other parts on the object
+    /// wait.
     func copyUp(_ pieces: [(offset: UInt64, data: Bytes)], for part: RequestPart, _ layering: Layering) -> Bool {
         let (index, object, _) = place(of: part)
-        let context = placeOfChange(index).context
+        let context = scopeOfChange(index).context
         guard !context.snaps.isEmpty else { return false }
         let parent = pieces.map { (offset: layout.place(of: $0.offset).offset, data: $0.data) }
         let writes = LayerPieces.writes(parent, in: 0..<layout.objectSize)
@@ -38,7 +39,8 @@ extension Image {
         return true
     }
 
-    /// The object has its parent's data, from this client or another, or that has failed.
+    /// Handles the reply to a copy-up. Unless it failed, the object now has the parent's data, from this client or
+    /// another.
     func copiedUp(_ part: RequestPart, _ object: UInt64, _ reply: OperationReply, _ errno: Int32, _ layering: Layering)
     {
         layering.endChange(of: object)
@@ -59,7 +61,8 @@ extension Image {
         submit(steps, on: object, index, .change(part, object: object), layering)
     }
 
-    /// A change was answered: it is done, or the object has to be made first, or has been made by another meanwhile.
+    /// Handles the reply to a change: it is done, or the object must be created first, or another client has just
+    /// created it.
     func changed(_ part: RequestPart, _ object: UInt64, _ reply: OperationReply, _ errno: Int32, _ layering: Layering) {
         layering.endChange(of: object)
         guard reply.isAnswer, !isRemoved else { return answered(part, reply) }
@@ -67,14 +70,14 @@ extension Image {
         case 0:
             note(.whole, isAll: false, of: object, layering)
             answered(part, reply)
-        case Errno.noEntry: bring(object, for: part, layering)
+        case Errno.noEntry: fetchParent(object, for: part, layering)
         case Errno.exists: change(part, layering)
         default: answered(part, reply)
         }
     }
 
-    /// Reads what the parent has of an object. Other parts on it wait.
-    private func bring(_ object: UInt64, for part: RequestPart, _ layering: Layering) {
+    /// Reads the parent's data for an object. Other parts on the object wait.
+    private func fetchParent(_ object: UInt64, for part: RequestPart, _ layering: Layering) {
         guard layering.queues[object] == nil else {
             layering.queues[object]?.parts.append(part)
             return

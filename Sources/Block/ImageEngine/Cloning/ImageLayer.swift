@@ -1,13 +1,12 @@
 import Wire
 
-/// An image that shows through a clone, at a snapshot: what is needed to read it.
+/// An ancestor of a clone at a snapshot, with everything needed to read it.
 public struct ImageLayer: Hashable, Sendable {
-    /// Where its objects are.
+    /// The pool and namespace of its data objects.
     public var pool: PoolID
     public var namespace: Name
-    /// What their names begin with.
+    /// The name prefix of its data objects.
     package var prefix: [UInt8]
-    /// Which of them holds which bytes.
     package var layout: ImageLayout
     package var snap: SnapID
     /// Bytes of the next layer that show through this one; 0 for the last.

@@ -4,10 +4,10 @@ import Wire
 
 /// Bytes of an image that come from several objects.
 package enum LayerPieces {
-    /// Pieces that are written one by one: a request has no more steps.
+    /// The most pieces that are written separately, because a request has a limited number of steps.
     private static let written = 12
 
-    /// The steps that write what pieces have in a range of a new object, where what is not written reads as zeros.
+    /// The steps that write the pieces within a range of a new object. Unwritten bytes read as zeros.
     package static func writes(_ pieces: [(offset: UInt64, data: Bytes)], in range: Range<UInt64>) -> [ObjectOperation]
     {
         var parts: [(offset: UInt64, data: Bytes)] = []
@@ -23,7 +23,7 @@ package enum LayerPieces {
         return parts.map { .write(offset: $0.offset, data: $0.data) }
     }
 
-    /// What stands in a range: the pieces, and zeros between them. `isShort` leaves out the zeros at the end.
+    /// The content of a range: the pieces, with zeros between them. `isShort` omits the trailing zeros.
     package static func join(_ pieces: [(offset: UInt64, data: Bytes)], in range: Range<UInt64>, isShort: Bool = false)
         -> Bytes
     {
@@ -38,10 +38,10 @@ package enum LayerPieces {
         return Bytes(count: count) { buffer in
             _ = buffer.initializeMemory(as: UInt8.self, repeating: 0)
             for piece in inside {
-                let place = Int(piece.offset - range.lowerBound)
-                let length = min(piece.data.count, count - place)
+                let start = Int(piece.offset - range.lowerBound)
+                let length = min(piece.data.count, count - start)
                 piece.data.withUnsafeBytes { data in
-                    UnsafeMutableRawBufferPointer(rebasing: buffer[place..<place + length])
+                    UnsafeMutableRawBufferPointer(rebasing: buffer[start..<start + length])
                         .copyMemory(from: UnsafeRawBufferPointer(rebasing: data[0..<length]))
                 }
             }

@@ -19,7 +19,7 @@ final class Layering {
         let scope: SnapshotScope?
         /// How many bytes of the next layer show through; 0 for none.
         var overlap: UInt64
-        /// It may be flattened, and the next layer removed, before this client hears of it.
+        /// It may be flattened, and the next layer removed, before this client is notified.
         let mayLoseParent: Bool
         var known: [UInt64: Known] = [:]
     }
@@ -28,7 +28,8 @@ final class Layering {
     var layers: [Layer]
     /// In objects that begin before this offset, writers mark which blocks become the image's own.
     var marked: UInt64
-    /// True for a clone as `rbd` makes them: an object that is there has all that it is to have, and says nothing of blocks.
+    /// True for a whole-object clone, as `rbd` creates them. An object that exists is complete, and records no own
+    /// blocks.
     let hasWholeObjects: Bool
 
     /// A part of the image that is being combined from the layers.
@@ -46,12 +47,12 @@ final class Layering {
     }
     var gatherings = Slots<Gathering>()
 
-    /// A request that is in progress, or waits for its turn.
+    /// A request that is in progress or queued.
     enum Question {
         case look(LayerQuery)
         /// A change that makes this range of an object the image's own.
         case take(RequestPart, object: UInt64, range: Range<UInt64>?)
-        /// A change of an object that is whole if it is there, or comes with it.
+        /// A change to an object of a whole-object clone, which may create the object.
         case change(RequestPart, object: UInt64)
         /// The request that gives such an object its parent's data, before the change of this part.
         case copyUp(RequestPart, object: UInt64)
@@ -71,9 +72,11 @@ final class Layering {
     private var changing: [UInt64: Int] = [:]
     /// Changes when the known blocks of the image itself may be incomplete.
     var era = 0
-    /// Whether another client that has the image open may change it without telling us first; nil until the header was read.
+    /// Whether another client that has the image open may change it without notifying us first; nil until the header
+    /// was read.
     var hasOtherWriters: Bool?
-    /// True if the objects of all layers have the same layout, so that each has a byte of the image at the same place.
+    /// True if the objects of all layers have the same layout, so that a byte of the image has the same object and
+    /// offset in each.
     let isUniform: Bool
     /// The layer that has all of an object below the image itself. This never changes.
     private(set) var homes: [UInt64: Int] = [:]
@@ -94,7 +97,7 @@ final class Layering {
             }
     }
 
-    // MARK: Questions
+    // MARK: Queries
 
     /// Records a query to a layer. Returns its number, or nil if it has to wait: an image with larger objects than its
     /// parent would otherwise send thousands of queries at once.
@@ -132,7 +135,7 @@ final class Layering {
     /// True while changes in progress make blocks of the object the image's own.
     func isChanging(_ object: UInt64) -> Bool { changing[object] != nil }
 
-    /// The question with this number was answered.
+    /// Removes and returns the request with this number, which was answered.
     func answered(_ question: Int) -> Question { questions.remove(question) }
 
     // MARK: Known blocks
@@ -154,13 +157,13 @@ final class Layering {
         homes[object] = layer
     }
 
-    /// Others may write to the image from now on, or could do so until now.
+    /// Drops the image's cached blocks, because other clients may write to it from now on, or could until now.
     func forget() {
         era += 1
         layers[0].known.removeAll()
     }
 
-    /// A layer may have got objects that were known to be missing.
+    /// Drops all cached blocks, because a layer may have gained objects that were known to be missing.
     func forgetAll() {
         forget()
         for index in layers.indices { layers[index].known.removeAll() }
@@ -182,7 +185,7 @@ struct LayerQuery {
     let object: UInt64
     /// In bytes of the image.
     let ranges: [Range<UInt64>]
-    /// True when the object also has to say which blocks are its own. Otherwise it has all of these ranges.
+    /// True when the object also has to report which blocks are its own. Otherwise it has all of these ranges.
     let asksOwn: Bool
     /// How much of the next layer showed through when the query was made. An object that is missing in the answer may
     /// have been copied since.

@@ -2,10 +2,10 @@ import Protocol
 import RADOS
 import Wire
 
-/// What an open image follows of its header: its watch there, changes that other clients announce, who may change the
-/// image, whether it is held, and whether another image has taken its place. `Change` is an operation that waits.
+/// The state that an open image derives from its header: its watch, changes that other clients announce, who may write,
+/// whether the image is held, and whether it was moved. `Change` is an operation that waits.
 ///
-/// Only this type changes that state. It calls nothing outside: its methods say what the image has to do.
+/// Only this type changes that state. It calls nothing outside: its results determine what the image does next.
 struct HeaderFollower<Change> {
     private(set) var watch = Watch()
     private(set) var looks = Looks()
@@ -20,13 +20,13 @@ struct HeaderFollower<Change> {
     private let isWritable: Bool
     /// The client instance that owns the image, as far as it is known; nil for none.
     private(set) var knownOwner: UInt64?
-    /// False if others may change the image, whoever owns it.
+    /// False if other clients may change the image, even if it has an owner.
     private(set) var hasExclusiveLock: Bool
     /// Changes that wait until the image is taken over.
     private(set) var held: [Change] = []
-    /// Another image is taking its place. While this one is held, only the holder decides when it continues.
+    /// True while the image is being moved. Only the holder can then end a hold.
     private(set) var isBeingMoved: Bool
-    /// Set once another image has taken the place of this one.
+    /// Set once another image has replaced this one.
     private(set) var departure: Departure<Change>?
     /// The numbers that snapshots had in the images that this one has replaced. Other snapshots may have these numbers
     /// here.
@@ -46,8 +46,8 @@ struct HeaderFollower<Change> {
 
     /// The state of the watch on the header.
     struct Watch {
-        /// The watch is being renewed and the header read. This happens once at a time, so that no answer is older than
-        /// the one before.
+        /// The watch is being renewed and the header read. Only one renewal runs at a time, so that no answer is older
+        /// than the one before.
         fileprivate(set) var isRenewing = false
         /// The header's version at the latest read; zero if it must be read again.
         fileprivate var seen = Version.zero
@@ -57,19 +57,19 @@ struct HeaderFollower<Change> {
         /// Another renewal was requested in the meantime.
         fileprivate(set) var isWanted = false
         fileprivate(set) var isClosing = false
-        /// The urgent request to give it up was refused, so a normal one waits for its turn.
+        /// The urgent unwatch request was refused, so a normal one is queued.
         fileprivate var isGivenUpLater = false
         /// The header does not exist any more, or says that the image is being removed or rolled back.
         fileprivate(set) var isRemoved = false
-        /// The cluster refuses all requests of this client instance.
+        /// This client instance is blocklisted.
         fileprivate(set) var isShutOut = false
         /// When the client of the image lost its last connection, in seconds since 1970; 0 if it disconnected cleanly.
         fileprivate(set) var leftAt: UInt64 = 0
-        /// How often the header contradicted our state when we gave up the image.
+        /// How often a guard on the header failed while we closed the image.
         fileprivate(set) var refusals = 0
     }
 
-    /// Begins to renew the watch alone. False if the header must be read, too, or nothing may begin.
+    /// Starts a renewal that does not read the header. False if the header must be read, too, or no renewal may start.
     mutating func beginRenewal(now: UInt64) -> Bool {
         guard !watch.isClosing, !watch.isRemoved, !watch.isRenewing, watch.seen != .zero else { return false }
         watch.isRenewing = true
@@ -85,8 +85,8 @@ struct HeaderFollower<Change> {
         return true
     }
 
-    /// Begins to renew the watch and read the header. False if nothing may begin, or a renewal is in progress: then
-    /// another one follows.
+    /// Starts a renewal that also reads the header. False if none may start, or if one is in progress; another then
+    /// follows it.
     mutating func beginReading(now: UInt64) -> Bool {
         guard !watch.isClosing, !watch.isRemoved else { return false }
         watch.isWanted = watch.isRenewing
@@ -104,7 +104,7 @@ struct HeaderFollower<Change> {
         watch.seen = .zero
     }
 
-    /// The data that was read is lost: it is read again.
+    /// The output of the read was lost, so the header must be read again.
     mutating func readAgain() { watch.isWanted = true }
 
     /// The header was read in this version, and is followed from now on.
@@ -113,8 +113,8 @@ struct HeaderFollower<Change> {
         watch.renewed = watch.asked
     }
 
-    /// The image is being closed. True if the watch can be given up now. A renewal that is sent again after that would
-    /// create the watch again, so giving up waits for the renewal.
+    /// Starts closing the image. True if the watch can be removed now. Otherwise, a renewal must finish first, because
+    /// it would recreate the watch if it were resent.
     mutating func close(leftAt: UInt64) -> Bool {
         guard !watch.isClosing else { return false }
         watch.leftAt = leftAt
@@ -122,26 +122,26 @@ struct HeaderFollower<Change> {
         return !watch.isRenewing
     }
 
-    /// The urgent request to give up the watch was refused. True if a normal one has to follow.
+    /// The urgent unwatch request was refused. True if a normal one must follow.
     mutating func giveUpLater() -> Bool {
         defer { watch.isGivenUpLater = true }
         return !watch.isGivenUpLater
     }
 
-    /// The header contradicted our state. True if giving up has to be tried with another one.
+    /// A guard on the header failed during the close. True if the close must be retried with other steps.
     mutating func contradicted() -> Bool {
         guard watch.refusals < 2 else { return false }
         watch.refusals += 1
         return true
     }
 
-    /// The image was removed. False if that was known.
+    /// Marks the image as removed. False if that was already known.
     mutating func remove() -> Bool {
         defer { watch.isRemoved = true }
         return !watch.isRemoved
     }
 
-    /// The cluster refuses all requests of this client instance. False if that was known.
+    /// Marks this client instance as blocklisted. False if that was already known.
     mutating func shutOut() -> Bool {
         guard !watch.isShutOut else { return false }
         watch.isShutOut = true
@@ -165,7 +165,7 @@ struct HeaderFollower<Change> {
         fileprivate var notices: [(number: UInt64, look: UInt64)] = []
     }
 
-    /// A notification says that the header has changed. False if nothing has to be done about it.
+    /// Records a notification that the header has changed. False if no action is needed.
     mutating func changed(notification number: UInt64) -> Bool {
         guard !watch.isClosing, !looks.notices.contains(where: { $0.number == number }) else { return false }
         looks.notices.append((number, looks.begun + 1))
@@ -175,7 +175,7 @@ struct HeaderFollower<Change> {
     /// The answer of the latest read is used.
     mutating func use() { looks.used = looks.begun }
 
-    /// Requests in progress do not follow what is known from now on.
+    /// Starts a new generation. Requests in progress still use the old header state.
     mutating func leaveBehind(_ outstanding: Int) {
         looks.generation &+= 1
         looks.older = outstanding
@@ -198,8 +198,8 @@ struct HeaderFollower<Change> {
 
     // MARK: Holds
 
-    /// The header says who holds the image; nil for nobody. False if nothing has changed. `before` is the snapshot
-    /// scope before the header had the snapshots that the hold is for.
+    /// Applies the holder from the header; nil if the image is not held. False if nothing has changed. `before` is the
+    /// snapshot scope without the snapshots that the hold is for.
     mutating func follow(hold holder: Bytes?, before: SnapshotScope?) -> Bool {
         guard holder != hold.holder, holder != hold.ended || holder == nil else { return false }
         hold.holder = holder
@@ -207,7 +207,7 @@ struct HeaderFollower<Change> {
         return true
     }
 
-    /// This hold lasted too long, whatever the header says. False if it has ended already.
+    /// Ends a hold that has timed out, even if the header still has it. False if it has already ended.
     mutating func endHold(by holder: Bytes) -> Bool {
         guard hold.holder == holder else { return false }
         hold.ended = holder
@@ -217,7 +217,7 @@ struct HeaderFollower<Change> {
 
     // MARK: Ownership
 
-    /// From now on, this rule says whether the image may be changed.
+    /// Sets the rule that decides whether the image may be changed.
     mutating func own(by rule: Ownership) { ownership = rule }
 
     /// A change arrives that may not start immediately.
@@ -229,7 +229,7 @@ struct HeaderFollower<Change> {
     /// The takeover has failed: another client owns the image, or it could not be done.
     mutating func notTakenOver(_ owner: ImageOwner?) { ownership.notTaken(owner) }
 
-    /// Follows what the header that is used says of the owner and the lock.
+    /// Applies the owner and the lock feature from the current header.
     mutating func followOwner(in header: ImageHeader) -> Ownership.News? {
         (knownOwner, hasExclusiveLock) = (header.knownOwner, header.hasExclusiveLock)
         ownership.follow(hasLock: hasExclusiveLock)
@@ -248,14 +248,14 @@ struct HeaderFollower<Change> {
         return held
     }
 
-    // MARK: Another image takes the place of this one
+    // MARK: Moves
 
     mutating func follow(isBeingMoved: Bool) { self.isBeingMoved = isBeingMoved }
 
-    /// The header of this image, which was moved, has these snapshots.
+    /// Records the snapshots in the header of this image, which was moved.
     mutating func addFormer(_ snapshots: some Sequence<SnapID>) { formerSnapshots.formUnion(snapshots) }
 
-    /// Another image has taken the place of this one, and will do what waits here.
+    /// Another image has replaced this one, and will execute the waiting operations.
     mutating func depart(to place: ImagePlace, waiting: [Change]) {
         departure = Departure(to: place, waiting: waiting + takeHeld())
     }
@@ -298,7 +298,7 @@ struct ImageHold {
     }
 }
 
-/// What an open image must still do when another has taken its place.
+/// The remaining work of an open image that another has replaced.
 struct Departure<Change> {
     let to: ImagePlace
     /// Requests that were not started here.

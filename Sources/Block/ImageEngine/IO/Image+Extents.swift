@@ -39,7 +39,7 @@ extension Image {
         }
     }
 
-    /// The ranges of an object for which the answer is yes.
+    /// The ranges of an object that match the query.
     private func extents(_ question: ImageQuery, _ output: Bytes) throws(WireError) -> [DepthExtent] {
         // The result may be a combination of several answers.
         var isPutTogether = layering != nil

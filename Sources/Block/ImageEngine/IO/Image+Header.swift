@@ -2,11 +2,11 @@ import Protocol
 import RADOS
 import Wire
 
-/// A client that resizes an image or makes a snapshot of it tells all clients that have it open, and waits for their
+/// A client that resizes an image or makes a snapshot of it notifies all clients that have it open, and waits for their
 /// answers. An open image then reads its header, follows it from that moment, and answers when no earlier request is in
 /// progress any more.
 extension Image {
-    /// A notification with this number says that the header has changed.
+    /// Handles a notification that the header has changed.
     public func headerChanged(notification number: UInt64) {
         guard follower.changed(notification: number) else { return }
         isRemoved ? answerNotices() : renew()
@@ -56,7 +56,7 @@ extension Image {
         return header.rollingBack != nil || header.lastRollback != lastRollback
     }
 
-    /// Requests in progress do not follow what is known from now on.
+    /// Starts a new generation. Requests in progress still use the old header state.
     func leaveBehind() {
         follower.leaveBehind(outstanding)
     }

@@ -3,8 +3,8 @@ import Wire
 
 /// Holding an image: see `ImageHold`.
 extension Image {
-    /// Follows what the header says about a hold. `leaveBehind` was called before, because the header has a new
-    /// snapshot. `before` is the scope without it.
+    /// Applies the hold from the header. `leaveBehind` was called before, because the header has a new snapshot.
+    /// `before` is the scope without it.
     func follow(hold: Bytes?, before: SnapshotScope? = nil) {
         guard follower.follow(hold: hold, before: before) else { return }
         if let hold { objects.held(by: hold) }
@@ -13,8 +13,8 @@ extension Image {
         pump()
     }
 
-    /// Ends a hold, whatever the header says. Must be called `ImageLimits.holdMilliseconds` after `ImageObjects.held`,
-    /// because the holder may have died. True when this holder held the image until now.
+    /// Ends a hold, even if the header still has it. Must be called `ImageLimits.holdMilliseconds` after
+    /// `ImageObjects.held`, because the holder may have died. True when this holder held the image until now.
     @discardableResult
     public func endHold(by holder: Bytes) -> Bool {
         guard follower.endHold(by: holder) else { return false }
@@ -24,7 +24,7 @@ extension Image {
 
     /// The snapshot scope of a change. A change that continues during a hold may be answered before other images know
     /// about the hold, and changes that follow it there are in the snapshot. So this one must be in it, too.
-    func placeOfChange(_ request: Int) -> SnapshotScope {
+    func scopeOfChange(_ request: Int) -> SnapshotScope {
         guard follower.hold.holder != nil, let before = follower.hold.before,
             !follower.hold.delays(requests[request].generation)
         else { return scope }

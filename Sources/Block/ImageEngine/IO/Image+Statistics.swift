@@ -2,7 +2,7 @@ import Protocol
 import Wire
 
 extension Image {
-    /// A notification with this number asks for the statistics.
+    /// Handles a notification that requests the statistics.
     public func statisticsWanted(notification number: UInt64) {
         guard !follower.watch.isClosing else { return }
         var statistics = statistics

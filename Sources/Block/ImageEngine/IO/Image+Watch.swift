@@ -34,9 +34,9 @@ extension Image {
         submit(.renew, [.assertExists, Self.watchStep(cookie)] + ImageHeader.steps + writers + [.stat])
     }
 
-    /// Gives up the watch. Ends in `ImageObjects.closed`. No operation may be outstanding. A client that has not
-    /// disconnected cleanly may come back. Then `leftAt` says when it lost its connection, in seconds since 1970, and
-    /// the image remains reserved for it.
+    /// Removes the watch. Ends in `ImageObjects.closed`. No operation may be outstanding. A client that has not
+    /// disconnected cleanly may come back. Then `leftAt` is the time when it lost its connection, in seconds since
+    /// 1970, and the image remains reserved for it.
     public func close(leftAt: UInt64 = 0) {
         precondition(
             outstanding == 0 && follower.held.isEmpty, "an image is closed with \(outstanding) operations outstanding")
@@ -44,8 +44,8 @@ extension Image {
     }
 
     /// Stops waiting for the end of `close`. The record that this client instance has the image open must not remain
-    /// because of an unanswered renewal. Otherwise, a client that makes the image smaller would shut out this instance,
-    /// with all its other images.
+    /// because of an unanswered renewal. Otherwise, a client that makes the image smaller would blocklist this
+    /// instance, with all its other images.
     public func abandon() {
         precondition(follower.watch.isClosing, "an image that is open is abandoned")
         if follower.watch.isRenewing { giveUp(isUrgent: true) }
@@ -60,7 +60,7 @@ extension Image {
     }
 
     func submit(_ request: HeaderRequest, _ steps: [ObjectOperation], isUrgent: Bool = true) {
-        // If a watch had to wait behind the data of an image whose group does not serve, it would expire.
+        // If a watch had to wait behind data requests to an inactive PG, it would expire.
         objects.submit(
             steps, on: headerName, scope: .head, token: PartToken.header(request).packed,
             isUrgent: isUrgent)
@@ -77,8 +77,8 @@ extension Image {
         case .acknowledge: break
         case .release: renew()
         case .unwatch:
-            // The record that this client instance has the image open must not remain, because a rollback would shut
-            // out the instance.
+            // The record that this client instance has the image open must not remain, because a rollback would
+            // blocklist the instance.
             if errno == Errno.tryAgain, !reply.isAnswer, follower.giveUpLater() { return giveUp(isUrgent: false) }
             if errno == Errno.canceled, follower.contradicted() { return giveUp(isUrgent: true) }
             // A client that took the image while we were suspended waits for a message from our client. `ImageObjects`

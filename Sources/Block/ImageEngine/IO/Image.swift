@@ -9,8 +9,8 @@ import Wire
 ///   nothing to wait for. It covers the writes that were answered before it, and those are durable. Writes in progress
 ///   have not been promised to any client.
 /// - Requests on the same object are done in the order of their calls. A request on many objects is sent in parts, and
-///   a later request waits if it touches an object that the earlier one has yet to reach. So a request that nobody
-///   waits for any more cannot overtake the copy that was sent again in its place.
+///   a later request waits if it touches an object that the earlier one has yet to reach. So an abandoned request
+///   cannot overtake its resent copy.
 /// - A range that was never written, or was discarded, reads as zeros.
 /// - Ranges are checked against the size at the time of the call.
 ///
@@ -56,7 +56,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
     /// The operations since the image was opened.
     public private(set) var statistics = ImageStatistics()
     var slow = SlowRequests()
-    /// How long the request that is just being begun has waited before, in nanoseconds.
+    /// How long the request that is being started has already waited, in nanoseconds.
     private var lateness = (limits: UInt64(0), gateway: UInt64(0))
 
     /// Opens the image that `info` describes, or a snapshot of it, which must not be written to. `cookie` distinguishes
@@ -80,7 +80,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
 
     /// The client instance that owns the image, as far as it is known; nil for none.
     package var knownOwner: UInt64? { follower.knownOwner }
-    /// Another image is taking its place. While this one is held, only the holder decides when it continues.
+    /// True while the image is being moved. Only the holder can then end a hold.
     public var isBeingMoved: Bool { follower.isBeingMoved }
 
     enum Kind {
@@ -113,7 +113,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         var next: UInt64
         var partsInFlight = 0
         var errno: Int32 = 0
-        /// The generation of the image's knowledge when it was started.
+        /// The generation of the header state when it was started.
         var generation: UInt32
         /// When it was started, by `ImageObjects.now`.
         var start: UInt64
@@ -138,7 +138,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
 
     // MARK: Operations
 
-    /// Does `body`, which begins an operation that has waited: at limits, or for this image.
+    /// Runs `body`, which starts an operation that has already waited for rate limits or in the gateway.
     public func late(byLimits limits: UInt64 = 0, gateway: UInt64 = 0, _ body: () -> Void) {
         lateness = (limits, gateway)
         body()
@@ -167,8 +167,8 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         begin(keepsSpace ? .provision : .discard, offset, length, reply, beyondEnd: Errno.noSpace)
     }
 
-    /// Finds the parts of a range for which the answer is yes, see `ImageOutcome.extents`. With `isOne`, only the first
-    /// extent is needed, and not many more objects are asked than that takes. Past the end is EINVAL.
+    /// Finds the parts of a range that match the query, see `ImageOutcome.extents`. With `isOne`, only the first extent
+    /// is needed, and few objects beyond it are queried. Past the end is EINVAL.
     public func ask(_ question: ImageQuery, offset: UInt64, length: UInt64, isOne: Bool, reply: Reply) {
         var most = ImageLimits.mappedObjects << UInt64(layout.order) - offset % layout.objectSize
         if layout.isStriped { most = min(most, ImageLimits.mappedStripes) }
@@ -247,7 +247,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
                 noteWait(of: slot)
                 submitParts(of: slot)
             }
-            // What was submitted meanwhile stands behind, so the index stays good.
+            // New requests are appended, so the index stays valid.
             if requests[Int(slot)].isSubmitted {
                 queue.remove(at: index)
                 settle(slot)
@@ -313,7 +313,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         return taken
     }
 
-    /// Ends the requests that a hold has delayed, if the header will not tell us the end of the hold any more.
+    /// Fails the requests that a hold has delayed, because the header can no longer report the end of the hold.
     func failKeptBack(_ errno: Int32) {
         guard follower.hold.holder != nil, !isPumping else { return }
         let waiting = takeWaiting()
@@ -322,7 +322,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         for request in waiting { request.reply.finish(.failed(errno: errno)) }
     }
 
-    /// A request has waited here until now, if it has not begun.
+    /// Records how long a request was queued, if it has not started yet.
     private func noteWait(of slot: Int32) {
         guard requests[Int(slot)].next == requests[Int(slot)].firstObject else { return }
         let time = objects.now &- requests[Int(slot)].start
@@ -373,7 +373,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
     func submit(_ part: RequestPart, _ index: Int, _ object: UInt64) {
         objects.submit(
             steps(of: requests[index], object), on: ImageNaming.dataObject(prefix: prefix, number: object),
-            scope: requests[index].isMap ? scope : placeOfChange(index), token: PartToken.part(part).packed,
+            scope: requests[index].isMap ? scope : scopeOfChange(index), token: PartToken.part(part).packed,
             isUrgent: false)
     }
 
@@ -431,11 +431,11 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         note(reply, index, part: UInt64(part.number))
         countClearing(index, requests[index].firstObject + UInt64(part.number), -1)
         requests[index].partsInFlight -= 1
-        // There may be space for a part of any request now. And a query whose answer is complete ends in the queue.
+        // Any request may now have capacity for a part. Also, a query whose answer is complete ends in the queue.
         let isWaitedFor = (requests[index].isClearing || requests[index].isMap) && !queue.isEmpty
-        let goesOn = !requests[index].isSubmitted && !requests[index].isSubmitting
+        let continues = !requests[index].isSubmitted && !requests[index].isSubmitting
         settle(part.slot)
-        if goesOn || isWaitedFor { pump() }
+        if continues || isWaitedFor { pump() }
     }
 
     private func note(_ reply: OperationReply, _ index: Int, part: UInt64) {

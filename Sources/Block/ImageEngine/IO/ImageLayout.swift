@@ -55,7 +55,7 @@ public struct ImageLayout: Hashable, Sendable {
     private var stripeSize: UInt64 { stripeCount << UInt64(unitOrder) }
 
     /// The beginning of the set of an object, and the object's position in the set. A client that writes to a pool can
-    /// give objects numbers that no image reaches: these are treated as behind everything.
+    /// give objects numbers that no image reaches: these are treated as beyond the end of any image.
     private func set(of object: UInt64) -> (base: UInt64, place: UInt64) {
         let (set, place) = object.quotientAndRemainder(dividingBy: stripeCount)
         let (base, isTooLarge) = set.multipliedReportingOverflow(by: setSize)
@@ -123,7 +123,7 @@ public struct ImageLayout: Hashable, Sendable {
         return (position >> order + 1) << order
     }
 
-    /// Splits a range of the image where it continues in another place.
+    /// Splits a range of the image into pieces that are each contiguous in one object.
     func runs(of range: Range<UInt64>) -> [Range<UInt64>] {
         var runs: [Range<UInt64>] = []
         var start = range.lowerBound
@@ -165,7 +165,7 @@ public struct ImageLayout: Hashable, Sendable {
     }
 }
 
-/// The requested layout of a new image. The rest comes from a model.
+/// The requested layout of a new image. Unspecified values come from a model layout.
 public struct LayoutRequest: Hashable, Sendable {
     /// Bytes of an object, as a power of two.
     public var order: UInt8?

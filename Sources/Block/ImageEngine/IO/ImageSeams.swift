@@ -12,7 +12,7 @@ public protocol ImageObjects: AnyObject {
     /// The same on an object of an image that shows through this one, `ImageInfo.layers[layer]`.
     func submit(
         _ steps: [ObjectOperation], on object: ObjectName, ofLayer layer: Int, scope: SnapshotScope, token: UInt64)
-    /// False while requests to the image's pool are waiting for their turn.
+    /// False while requests to the image's pool are queued for capacity.
     var hasRoom: Bool { get }
     /// A monotonic clock, in nanoseconds.
     var now: UInt64 { get }
@@ -20,14 +20,14 @@ public protocol ImageObjects: AnyObject {
     func sizeChanged(to size: ByteCount)
     /// The image was removed: everything on it fails from now on.
     func imageRemoved()
-    /// The watch was given up, or could not be. Nothing more is submitted.
+    /// The watch was removed, or its removal failed. Nothing more is submitted.
     func closed()
     /// The first change is waiting, so the image must be taken over (`Images.takeOver`). Ends in `Image.takeoverEnded`.
     func takeOver()
     /// Another client has become or stopped being the owner, which matters to the user of this image.
     func ownership(_ news: OwnershipEvent)
-    /// Another image has taken the place of this one, and no request is in progress here any more. This image must be
-    /// closed. Then the new one must be opened, and continue in its place (`Image.goOn`).
+    /// Another image has replaced this one, and no request is in progress here any more. This image must be closed.
+    /// Then the new one must be opened to continue for it (`Image.goOn`).
     func moved(to place: ImagePlace)
     /// The image starts no changes for now. `Image.endHold` must be called after `ImageLimits.holdMilliseconds`.
     func held(by holder: Bytes)
@@ -76,14 +76,14 @@ public enum ImageQuery: Hashable, Sendable {
     /// The same, with the depth: 1 for the image's own data, 2 for its parent's. The own blocks of a clone count even
     /// if they are all zeros.
     case depth
-    /// Whether it may have changed since a snapshot. If the answer is no, it certainly has not.
+    /// Whether it may have changed since a snapshot. A range that does not match is certainly unchanged.
     case hasChanged(since: SnapID)
 }
 
-/// A range of an image, and whether the answer to a query is yes there.
+/// A range of an image, and whether it matches a query.
 public struct ImageExtent: Hashable, Sendable {
     public var length: UInt64
-    /// 0 if the answer is no. Otherwise 1, or the depth of the data if the query asked for it.
+    /// 0 if it does not match. Otherwise 1, or the depth of the data if the query asked for it.
     public var depth: UInt32
     public var isSo: Bool { depth > 0 }
 

@@ -8,9 +8,9 @@ import Wire
 /// An open image of a connected cluster: the data path and a watch, on the cluster's event loop.
 ///
 /// While it is open, its header has a watch, so that the image cannot be removed. The watch is renewed on a timer, and
-/// whenever the cluster may have forgotten it. A client that resizes the image or makes a snapshot of it tells us, and
-/// waits until we follow the change. Every renewal also checks the header, in case we have missed a message. The first
-/// change takes the image over from the client that changed it before.
+/// whenever the cluster may have forgotten it. A client that resizes the image or makes a snapshot of it notifies us,
+/// and waits until we follow the change. Every renewal also checks the header, in case we have missed a message. The
+/// first change takes the image over from the client that changed it before.
 ///
 /// All operations are called on the loop. `Image` describes their guarantees. `@unchecked Sendable` relies on that.
 public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver, @unchecked Sendable {
@@ -19,7 +19,7 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
         /// The image as it was then.
         var info: ImageInfo
         var snapshot: ImageSnapshot?
-        /// The pool as the client instance of this opening sees it, and as the connection's own instance does.
+        /// The pool as this session's client instance sees it, and as the connection's own instance does.
         var pool: RADOSPool
         var connection: RADOSPool
         /// The pool with its data, if that is another one.
@@ -31,7 +31,7 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
     var home: Home { place.withLock { $0 } }
     /// The image as it was when it was opened.
     public var info: ImageInfo { home.info }
-    /// The images in the same place.
+    /// The images in the same pool and namespace.
     public var images: Images { Images(pool: connection) }
     /// Its pool, as this connection sees it.
     public var connection: RADOSPool { home.connection }
@@ -48,25 +48,25 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
     /// The image that replaces this one, while the old one is being closed.
     var next: Home?
     private let receiver: @Sendable (ImageSession) -> any ReplyReceiver
-    /// Set once this opening was shut out: whether the reason is that another client has taken the image while we were
-    /// silent.
+    /// Set once this session is blocklisted. True if the reason is that another client took the image while we were
+    /// unresponsive.
     private var replacement: EventLoopFuture<Bool>?
     private var wasReplaced = false
     let user: ImageUser
-    /// The users of the image through this opening, as the header lists them.
+    /// The users of the image through this session, as the header lists them.
     var users: OpeningUsers
     let report: @Sendable (OwnershipEvent) -> Void
     private var renewal: RepeatedTask?
     private(set) var closing: EventLoopPromise<Void>?
-    /// The watch was given up, and no other image replaces this one.
+    /// The watch was removed, and no other image replaces this one.
     private var hasEnded = false
     private var leftAt: UInt64 = 0
-    /// Called on the loop whenever a notification says that something about the image has changed.
+    /// Called on the loop whenever a notification reports a change to the image.
     public var onNews: (() -> Void)?
-    /// Called on the loop to carry out a command of librbd's while this opening owns the image. Without it, such
-    /// commands are refused.
+    /// Called on the loop to carry out a librbd command while this session owns the image. Without it, such commands
+    /// are refused.
     package var onCommand: ((DelegatedCommand) -> Void)?
-    /// The client of Ceph's that has last said that it took the image.
+    /// The Ceph client that most recently announced that it took the image.
     private var announcedOwner: UInt64?
 
     /// Opens an image of `pool`, or a snapshot of it, and watches it. Throws ENOENT when it does not exist or is being
@@ -82,8 +82,8 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
         report: @escaping @Sendable (OwnershipEvent) -> Void = { _ in },
         receiver: @escaping @Sendable (ImageSession) -> any ReplyReceiver = { $0 }
     ) async throws(RBDError) -> ImageSession {
-        // Each opening is a client instance of its own, whose watch has the same number. So it can be shut out while
-        // others of the connection continue.
+        // Each session is a separate client instance, and uses the same number as its watch cookie. So it can be
+        // blocklisted while the connection's other sessions continue.
         let cookie = ClientLimits.drawNumber()
         let opener = OpenerRecord(client: cookie, mayHaveWritten: false, peers: OpeningUsers(user.peer).named)
         let home = try await find(name, at: snapshot, in: pool, cookie: cookie, as: opener)
@@ -105,12 +105,12 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
         }
     }
 
-    /// Watches the image that a name leads to.
+    /// Watches the image that a name resolves to.
     static func find(
         _ name: Name, at snapshot: Name?, in pool: RADOSPool, cookie: UInt64, as opener: OpenerRecord
     ) async throws(RBDError) -> Home {
         var (connection, name) = (pool, name)
-        // Of one that is being moved the snapshots may be where the name is not.
+        // During a move, the snapshots may belong to the image with the other name.
         if snapshot != nil {
             let leading = try await leading(to: name, in: pool)
             (connection, name) = (leading.0, leading.1.name)
@@ -120,8 +120,8 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
         do {
             if info.header.move != nil, snapshot == nil {
                 let (other, leading) = try await leading(to: name, in: connection)
-                // The new image may have taken the name just now: its id alone tells it from the old one, whose data is
-                // being removed.
+                // The new image may have just taken the name. Only its id distinguishes it from the old one, whose data
+                // is being removed.
                 if leading.id != info.id {
                     await images.unwatch(info, cookie: cookie)
                     return try await find(leading.name, at: nil, in: other, cookie: cookie, as: opener)
@@ -133,8 +133,8 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
             }
             var below: [RADOSPool] = []
             for layer in info.layers {
-                // This uses the same client instance. If it is shut out, it must not read blocks there that the image
-                // itself has by now.
+                // This uses the same client instance. If it is blocklisted, it must not read blocks there that the
+                // image itself has by now.
                 below.append(try await connection.sibling(layer.pool, namespace: layer.namespace).run(cookie))
             }
             return Home(
@@ -186,7 +186,7 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
         return .nanoseconds(Int64(period - (NIODeadline.now().uptimeNanoseconds + connection % period) % period))
     }
 
-    /// The owner that the header names while this opening changes the image.
+    /// The owner that the header names while this session changes the image.
     private var owner: ImageOwner {
         guard user.rule == .alone else { return .shared }
         let name = user.peer.isEmpty ? pool.clientName : "\(pool.clientName)\(ImageOwner.separator)\(user.peer)"
@@ -197,16 +197,15 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
     public var size: UInt64 { image.size }
     /// The snapshot that is read; nil for the image itself.
     public var snapshot: SnapID? { image.snapshot?.id }
-    /// True once the image was found to be removed, or was moved to a place that this client cannot use. Every
-    /// operation then fails.
+    /// True once the image was found to be removed, or was moved to a pool or namespace that this client cannot use.
+    /// Every operation then fails.
     public var isRemoved: Bool { image.isRemoved || image.follower.departure.map { $0.errno != 0 } ?? false }
     /// True once another client has taken over the image. This handle does not change it any more.
     public var isDisplaced: Bool { image.isDisplaced || wasReplaced }
-    /// True when the cluster refuses all requests of this opening, for another reason than that another client has the
-    /// image now.
+    /// True if this session is blocklisted for a reason other than a takeover by another client.
     public func isShutOut() async -> Bool { await findReplacement() == false }
 
-    /// Whether another client has taken the image while we were silent; nil for an opening that was not shut out.
+    /// Whether another client took the image while we were unresponsive; nil if this session is not blocklisted.
     private func findReplacement() async -> Bool? {
         try? await loop.flatSubmit { [self] () -> EventLoopFuture<Bool?> in
             guard let replacement else { return loop.makeSucceededFuture(nil) }
@@ -254,7 +253,7 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
     /// See `Image.flush`.
     public func flush(reply: Reply) { image.flush(reply: reply) }
 
-    /// Gives up the watch. Every operation must have been answered, and the handle must not be used afterwards. If the
+    /// Removes the watch. Every operation must have been answered, and the handle must not be used afterwards. If the
     /// cluster does not answer within `ClientLimits.administrativeSeconds`, this stops waiting, and the watch expires
     /// later. A client that has not disconnected cleanly may come back, so the image remains reserved for it.
     public func close(tookLeave: Bool = true) async {
@@ -276,7 +275,7 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
             return promise.futureResult
         }.get()
         if !user.seat.isEmpty, tookLeave { try? await images.forget(cookie, ofHeader: info.id, info.name) }
-        // A client instance that was shut out could not record this itself.
+        // A client instance that was blocklisted could not record this itself.
         if !user.seat.isEmpty, await findReplacement() == true {
             let key = ImageNaming.displacedKey(user.seat)
             let steps: [ObjectOperation] =
@@ -330,7 +329,7 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
     }
 
     public func takeOver() {
-        // Ceph's clients do not wait until we have read the header.
+        // Ceph clients do not wait until we have read the header.
         let known = user.yields ? [home.info.header.knownOwner] : [image.knownOwner, announcedOwner]
         let (peers, isOpen) = (users.now, !image.follower.hasExclusiveLock)
         let takeover = Takeover(

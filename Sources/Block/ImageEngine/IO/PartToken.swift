@@ -2,7 +2,7 @@ import Wire
 
 /// What a request on an image does in one of its objects.
 struct RequestPart: Hashable {
-    /// Where the image keeps the request.
+    /// The request's slot in the image.
     let slot: Int32
     /// Counted from the request's first object.
     let number: UInt32
@@ -13,7 +13,7 @@ enum PartToken {
     /// The part of a request, on an object that needs nothing else.
     case part(RequestPart)
     case header(HeaderRequest)
-    /// A question of a clone, by its number in `Layering`.
+    /// A request of a clone to its layers, by its number in `Layering`.
     case layer(question: Int)
     /// A query of an `ObjectComparison`, by the number of the comparison.
     case comparison(Int)
@@ -55,7 +55,7 @@ enum HeaderRequest: UInt32 {
     case unwatch
     /// Only renews the watch.
     case keep
-    /// Answers a client that has told us about a change, once we follow the change.
+    /// Acknowledges the notification of a change, once we follow the change.
     case acknowledge
     /// Gives up the ownership, and keeps the watch.
     case release

@@ -4,7 +4,7 @@ import Storage
 import Wire
 
 extension SlowRequest {
-    /// One of an image; nil for a question, which nobody waits for as for data.
+    /// Describes a request of an image. Nil for an extent query, whose latency matters less than that of data.
     fileprivate init?<Objects, Reply>(_ request: Image<Objects, Reply>.Request, total: UInt64) {
         switch request.kind {
         case .read: self.init(.read, request.offset, request.length, total: total)
@@ -15,34 +15,34 @@ extension SlowRequest {
     }
 }
 
-/// The slowest requests of an open image in the last minutes. Others cost it a comparison each.
+/// The slowest requests of an open image in the last minutes. A faster request costs only one comparison.
 struct SlowRequests {
-    /// What is known of requests under way, by their slots, where there is something to say.
+    /// The stage times of requests in progress, by slot. Only requests with a recorded time have an entry.
     private struct Stages {
         var limits: UInt64 = 0
         var gateway: UInt64 = 0
-        /// What of this was before the request was begun.
+        /// The part of these waits that came before the request started.
         var before: UInt64 = 0
         var osds = RequestTimes()
     }
     private var stages: [Int32: Stages] = [:]
     private var slowest = SlowestRequests(limit: FormatLimits.slowRequests)
 
-    /// False for what can be passed over: most requests.
+    /// False if the request can be ignored, as most can.
     @inline(__always)
     func concerns(_ nanoseconds: UInt64) -> Bool { nanoseconds >= slowest.least || !stages.isEmpty }
 
-    /// A request is begun that has waited before.
+    /// Records the waits before a request started.
     mutating func began(_ slot: Int32, limits: UInt64, gateway: UInt64) {
         stages[slot] = Stages(limits: limits, gateway: gateway, before: limits + gateway)
     }
 
-    /// One has waited since it was begun.
+    /// Records a wait after a request started.
     mutating func waited(_ slot: Int32, _ nanoseconds: UInt64) {
         stages[slot, default: Stages()].gateway += nanoseconds
     }
 
-    /// A part of a request has come back, with what the OSD says of it.
+    /// Records the times that an OSD reported for a part of a request.
     mutating func answered(_ slot: Int32, _ times: RequestTimes) {
         let known = stages[slot]?.osds ?? RequestTimes()
         guard UInt64(times.waited) + UInt64(times.disks) > UInt64(known.waited) + UInt64(known.disks) else { return }
@@ -52,14 +52,14 @@ struct SlowRequests {
     @inline(__always)
     mutating func forget(_ slot: Int32) { if !stages.isEmpty { stages[slot] = nil } }
 
-    /// A request has ended; it took so many nanoseconds since it was begun.
+    /// Records a request that has ended, `time` nanoseconds after it started.
     mutating func ended<Objects, Reply>(
         _ request: Image<Objects, Reply>.Request, _ slot: Int32, took time: UInt64, at now: UInt64
     ) {
         if let slow = describe(request, slot, time) { slowest.add(slow, at: now) }
     }
 
-    /// Older ones make room for what comes.
+    /// Drops expired entries.
     mutating func forgetOld(at now: UInt64) { slowest.forgetOld(at: now) }
 
     /// The stages of a request.
@@ -79,7 +79,7 @@ struct SlowRequests {
 }
 
 extension Image {
-    /// The slowest requests, those that have not ended first.
+    /// The slowest requests, with pending ones first.
     func slowRequests() -> [SlowRequest] {
         let now = objects.now
         let waiting = requests.indices.compactMap { index -> SlowRequest? in
@@ -93,7 +93,7 @@ extension Image {
         return waiting.sorted { $0.total > $1.total }.prefix(FormatLimits.slowRequests) + slow.all(at: now)
     }
 
-    /// Someone asks for them, in a notification of this number.
+    /// Handles a notification that asks for the slowest requests.
     public func slowRequestsWanted(notification number: UInt64) {
         guard !follower.watch.isClosing else { return }
         submit(
@@ -103,7 +103,7 @@ extension Image {
 }
 
 extension Images {
-    /// The slowest requests of an image by each who has it open; nil of those who are of a release that does not say.
+    /// The slowest requests of each client that has the image open; nil for clients whose release does not report them.
     public func slowRequests(of name: Name) async throws(RBDError) -> [(user: Watcher, requests: [SlowRequest]?)] {
         let info = try await info(name)
         let watchers = try await watchers(of: info)

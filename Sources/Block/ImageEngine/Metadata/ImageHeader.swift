@@ -3,7 +3,7 @@ import RADOS
 import Storage
 import Wire
 
-/// What an image's header says.
+/// The contents of an image's header.
 public struct ImageHeader: Hashable, Sendable {
     /// Bytes of the image.
     public var size: ByteCount
@@ -17,7 +17,7 @@ public struct ImageHeader: Hashable, Sendable {
     public var features: UInt64
     /// The number of the latest snapshot; 0 if there has never been one.
     public var snapshotSequence: UInt64
-    /// When it was created; nil if the header does not say.
+    /// When it was created; nil if the header does not record it.
     public var created: Timestamp?
     /// A removal has started.
     package var isBeingRemoved = false
@@ -29,15 +29,15 @@ public struct ImageHeader: Hashable, Sendable {
     package var lastRollback: UInt64?
     /// The client that changes the image; nil before the first change, and after its owner has closed it.
     public internal(set) var owner: ImageOwner?
-    /// The client of Ceph's that owned the image last and has only paused, if no other has taken it since.
+    /// The Ceph client that owned the image last and has only paused, if no other has taken it since.
     var pausedOwner: ImageOwner?
     /// It has the mark `ImageNaming.trashed`, which may be outdated.
     var hasTrashMark = false
     /// It belongs to a group of images.
     public internal(set) var isInGroup = false
-    /// Who delays changes of it for a moment.
+    /// The holder of the current hold, which delays changes briefly.
     var hold: Bytes?
-    /// The image is taking another's place, or another is taking its place.
+    /// Set if the image is the source or the target of a move.
     public internal(set) var move: ImageMove?
     /// The pool and id of the first image that was moved here. To its users, this is still the same image.
     public internal(set) var origin: String?
@@ -57,7 +57,8 @@ public struct ImageHeader: Hashable, Sendable {
         }
     }
 
-    /// True for a clone as `rbd` makes them: what an object does not have is the parent's only where there is no object.
+    /// True for a whole-object clone, as `rbd` creates them. The parent shows through only where an object does not
+    /// exist.
     package var hasWholeObjects: Bool { features & ImageFeature.ownBlocks == 0 }
 
     /// False if several clients may write at once: the feature `exclusive-lock` is off.
@@ -67,7 +68,7 @@ public struct ImageHeader: Hashable, Sendable {
     /// True while librbd fills it from outside the cluster.
     package var isImporting: Bool { features & ImageFeature.importing != 0 }
 
-    /// The client that others are told is the owner.
+    /// The owner, or the paused owner if there is none.
     var knownOwner: UInt64? { (owner ?? pausedOwner)?.client }
 
     /// Succeeds unless a command is moving the image to the trash, or has done so since the header was read.
@@ -84,7 +85,7 @@ public struct ImageHeader: Hashable, Sendable {
         return overlaps
     }
 
-    /// What the image shows of its parent once it has `size` bytes: what is cut off never comes back.
+    /// The parent after the image is resized to `size` bytes. Truncated data never comes back.
     package func parent(within size: ByteCount) -> ImageParent? {
         guard hasWholeObjects, var parent else { return parent?.cut(to: size) }
         parent.overlap = min(parent.overlap, size)

@@ -3,11 +3,12 @@ import RADOS
 import Wire
 
 extension Images {
-    /// True for a command of this host whose process has ended. Gateways do not count, because their clients return to the next run.
+    /// True for a command of this host whose process has ended. Gateways do not count, because their clients return to
+    /// the next incarnation.
     public static func hasEnded(command name: String) -> Bool { name.hasPrefix("admin@") && ClientName.hasEnded(name) }
 
     /// The watchers of an image that must be waited for. If a command was killed, its watch would remain valid for a
-    /// while. So the command is shut out instead: its remaining requests are refused, and its watch ends.
+    /// while. So the command is blocklisted instead: its remaining requests are refused, and its watch ends.
     package func living(_ watchers: [Watcher], ofHeader id: String, _ name: Name) async throws(RBDError) -> [Watcher] {
         let ended = watchers.filter { hasEnded($0.name) }
         guard !ended.isEmpty else { return watchers }
@@ -18,7 +19,7 @@ extension Images {
             // A client that is not allowed to do this must wait.
             let isShutOut: Void? = try? await pool.blocklist(client, seconds: ImageLimits.endedExclusionSeconds)
             guard isShutOut != nil else { continue }
-            // Otherwise, the next client that takes over the image would shut it out again, and for long.
+            // Otherwise, the next client that takes over the image would blocklist it again, for much longer.
             let keys = ended.filter { $0.client == client }.map { ImageNaming.openerKey($0.cookie) }
             _ = try await performGuarded([.assertExists, .removeOmap(keys: keys)], on: ImageNaming.header(id), name)
             living.removeAll { $0.client == client }

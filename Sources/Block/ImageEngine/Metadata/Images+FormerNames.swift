@@ -7,13 +7,13 @@ import Wire
 ///
 /// A client knows its image by the name with which it connected. When its gateway restarts, the client connects with
 /// this name again, perhaps weeks after the image was renamed. So `rbd_id.NAME` remains, marked as a name that the
-/// image does not have any more. The image's header says for which openings: `nacre_former_` with the place and the
-/// name. No other image gets the name until these clients have closed the image, or have been gone for so long that
-/// they will not come back. A command that needs the name checks this.
+/// image does not have any more. The image's header lists the sessions that use it, under `nacre_former_` plus the
+/// pool, namespace and name. No other image gets the name until these clients have closed the image, or have been gone
+/// for so long that they will not come back. A command that needs the name checks this.
 ///
 /// Earlier releases take such a name for the remains of an interrupted command, and remove it when they need the name.
 package struct FormerName: Hashable, Sendable {
-    /// An opening of the image under this name.
+    /// A session that opened the image under this name.
     package struct Use: Hashable, Sendable {
         /// The number of its watch.
         var cookie: UInt64
@@ -85,7 +85,7 @@ extension Images {
         return found
     }
 
-    /// The image that had this name while clients used it that may come back. Nil for any other name.
+    /// The image that had this name, if its clients may still reconnect under it. Nil for any other name.
     public func image(formerlyCalled name: Name) async throws(RBDError) -> (images: Images, info: ImageInfo)? {
         guard let (there, info, _) = try await former(name) else { return nil }
         return (there, info)
@@ -109,7 +109,7 @@ extension Images {
         return found.map { (there, info, $0) }
     }
 
-    /// The openings of an image that are not commands. Their clients reconnect with the name that they know.
+    /// The sessions of an image that are not commands. Their clients reconnect with the name that they know.
     private func lasting(_ info: ImageInfo) async throws(RBDError) -> [Watcher] {
         try await living(try await watchers(of: info), ofHeader: info.id, info.name).filter {
             !$0.name.hasPrefix("admin@")
@@ -140,11 +140,11 @@ extension Images {
         return KeyValue(former.key, former.value)
     }
 
-    /// Records that an opening knows the image by a former name.
+    /// Records that a session knows the image by a former name.
     public func note(_ cookie: UInt64, asUserOf name: Name) async throws(RBDError) {
         for _ in 0..<ImageLimits.attempts {
             guard let (there, info, former) = try await former(name) else { return }
-            // Clients that were gone have come back with this opening.
+            // This session replaces those of clients that had disconnected.
             let others = try await there.lasting(info).map(\.cookie).filter { $0 != cookie }
             var next = former
             next.uses = former.uses.filter { others.contains($0.cookie) }.suffix(OperationLimits.watchers - 1)
@@ -153,7 +153,7 @@ extension Images {
         }
     }
 
-    /// An opening has ended permanently, and does not reserve names any more.
+    /// A session has ended permanently, and does not reserve names any more.
     public func forget(_ cookie: UInt64, ofHeader id: String, _ name: Name) async throws(RBDError) {
         for former in try await formerNames(ofHeader: id, name)
         where former.uses.contains(where: { $0.cookie == cookie }) {

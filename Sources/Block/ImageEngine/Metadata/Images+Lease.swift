@@ -9,7 +9,7 @@ import Wire
 /// another command has made the image larger.
 ///
 /// The header names the holder by a watch that the holder has on it, and the holder renews the watch while it works. A
-/// holder whose watch has expired is dead. The next command has it shut out, takes its place, and does the work itself.
+/// holder whose watch has expired is dead. The next command blocklists it, takes the lease, and does the work itself.
 /// The watch also prevents the removal of the image in the meantime.
 package final class ChangeLease: Sendable {
     package let id: String
@@ -78,8 +78,8 @@ package final class ChangeLease: Sendable {
 
 extension Images {
     /// Takes the lease of an image. Most commands have it only for a moment, and this waits for them. Throws EBUSY,
-    /// naming the holder, if another live command keeps it, or a client of Ceph's writes to the image. With `pausing`,
-    /// which is for short changes, that client stops writing until the lease is given up.
+    /// naming the holder, if another live command keeps it, or a Ceph client writes to the image. With `pausing`, which
+    /// is for short changes, that client stops writing until the lease is given up.
     package func takeLease(on info: ImageInfo, pausing: Bool = false) async throws(RBDError) -> ChangeLease {
         let client: UInt64
         do { client = try await pool.client() } catch { throw RBDError(error, shown(info.name)) }
@@ -130,11 +130,11 @@ extension Images {
         throw .contended(shown(info.name))
     }
 
-    /// The client of Ceph's that writes to an image. One that is gone is shut out, and owns the image no more.
+    /// The Ceph client that writes to an image. If it is gone, it is blocklisted and loses its ownership.
     private func cephOwner(of info: ImageInfo, for lease: ChangeLease) async throws(RBDError) -> ImageOwner? {
         guard let owner = try await header(of: info.id, info.name)?.owner, owner.isOfCeph else { return nil }
         if try await watchers(of: info).contains(where: { $0.client == owner.client }) { return owner }
-        // One that has closed the image in the meantime is no owner any more, and may use other images.
+        // A client that has closed the image in the meantime is no longer the owner, and may use other images.
         guard try await header(of: info.id, info.name)?.owner == owner else { return nil }
         try await shutOut(owner.client, by: lease.client, info.name)
         let steps: [ObjectOperation] = [
@@ -152,8 +152,8 @@ extension Images {
             errno: Errno.busy, "image '\(shown(info.name))' is written to by \(user): close it there first")
     }
 
-    /// Has a client of Ceph's that writes to the image stop. As long as the header names the holder of the lease, it
-    /// does not start again.
+    /// Makes a Ceph client stop writing to the image. It does not resume while the header names the holder of the
+    /// lease.
     private func pauseCephOwner(of info: ImageInfo, for lease: ChangeLease) async throws(RBDError) {
         var request: OwnerRequest?
         while let owner = try await cephOwner(of: info, for: lease) {
@@ -183,7 +183,7 @@ extension Images {
         guard try await performGuarded(steps, on: ImageNaming.header(lease.id), name) else {
             throw .contended(shown(name))
         }
-        await tellWaiting(for: lease, name)
+        await notifyWaiting(for: lease, name)
         await pause(.milliseconds(ImageLimits.leaseLookMilliseconds * 2))
     }
 
@@ -220,11 +220,11 @@ extension Images {
     package func end(_ lease: ChangeLease, _ name: Name, after steps: [ObjectOperation] = []) async throws(RBDError) {
         _ = try await performGuarded(
             [lease.guardStep] + steps + lease.endSteps, on: ImageNaming.header(lease.id), name)
-        await tellWaiting(for: lease, name)
+        await notifyWaiting(for: lease, name)
     }
 
-    /// Clients of Ceph's that wait to write do not look again for ten seconds if they hear nothing.
-    private func tellWaiting(for lease: ChangeLease, _ name: Name) async {
+    /// Notifies Ceph clients that wait to write. Without a notification, they retry only after ten seconds.
+    private func notifyWaiting(for lease: ChangeLease, _ name: Name) async {
         guard let watchers = try? await watchers(ofHeader: lease.id, name), watchers.contains(where: \.isOfCeph) else {
             return
         }
@@ -267,9 +267,9 @@ extension Images {
         return (holder, watcher)
     }
 
-    /// Shuts out a holder whose watch has expired. It may only have been suspended, with requests still in transit.
-    /// Before an image is made larger, and before a rollback ends, every group is asked for its objects. So by then,
-    /// none of these requests can be carried out any more.
+    /// Blocklists a holder whose watch has expired. It may only have been suspended, with requests still in transit.
+    /// Before an image is made larger, and before a rollback ends, every PG is asked for its objects. So by then, none
+    /// of these requests can be carried out any more.
     private func shutOut(_ holder: Bytes, for lease: ChangeLease, _ name: Name) async throws(RBDError) {
         // The previous version did not store the client.
         guard holder.count == lease.value.count else { return }
@@ -278,7 +278,7 @@ extension Images {
         try await shutOut(client, by: lease.client, name)
     }
 
-    /// Has the cluster refuse all requests of a client instance, unless it is `own`, which is ours.
+    /// Blocklists a client instance, unless it is our own (`own`).
     package func shutOut(_ client: UInt64, by own: UInt64, _ name: Name) async throws(RBDError) {
         // Requests that this client itself had started are done before those that it starts now.
         guard client != own else { return }

@@ -21,8 +21,8 @@ extension Images {
         _ = try await performGuarded(steps, on: ImageNaming.idObject(name), name)
     }
 
-    /// Removes what an interrupted command has left of a name that stands for no image. Throws EBUSY while this command
-    /// is alive, or a client that knows an image by this name.
+    /// Removes a name that an interrupted command has left without an image. Throws EBUSY while that command is alive,
+    /// or while a client uses an image under this name.
     package func clearMovedName(_ name: Name) async throws(RBDError) {
         guard let claim = try await storedClaim(name), claim.isMoving,
             try await self.name(of: claim.id) != name
@@ -33,7 +33,7 @@ extension Images {
         }
         let lease = try await takeLease(on: ImageInfo(name: name, id: claim.id, header: header))
         do throws(RBDError) {
-            // The command that left it has ended, or is shut out now.
+            // The command that left it has ended, or is blocklisted now.
             if try await self.name(of: claim.id) != name { try await removeName(name, of: claim.id) }
             try await end(lease, name)
         } catch {

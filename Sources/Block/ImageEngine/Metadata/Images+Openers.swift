@@ -4,7 +4,7 @@ import Storage
 import Wire
 
 /// The clients that may still write to an image. A client whose watch has expired may only have been suspended, with
-/// requests in transit. So the header names the client instance of each opening that was not closed, whether its watch
+/// requests in transit. So the header names the client instance of each session that was not closed, whether its watch
 /// is still valid or not.
 extension Images {
     package struct Opener {
@@ -14,20 +14,20 @@ extension Images {
         package var mayHaveWritten: Bool
         /// See `OpenerRecord.isOfCeph`.
         var isOfCeph = false
-        /// The users of the image through this opening.
+        /// The users of the image through this session.
         var peers: [String] = []
         /// The watch under which it opened the image, while that is valid.
         package var watcher: Watcher?
 
-        /// False for a client of Ceph's that would first have to own the image. An owner is shut out as such.
+        /// False for a Ceph client that must own the image before it writes. An owner is blocklisted separately.
         func needsShuttingOut(of header: ImageHeader) -> Bool { !isOfCeph || !header.hasExclusiveLock }
     }
 
-    // MARK: Telling them
+    // MARK: Notifying openers
 
-    /// Tells all possible writers that the header has changed, and waits until each of them follows it: it starts only
-    /// requests that follow the change, and no earlier request is in progress. Returns those that have not confirmed
-    /// this and whose watches have expired. They are dead, or suspended with requests in transit.
+    /// Notifies all possible writers that the header has changed, and waits until each of them follows it: it starts
+    /// only requests that follow the change, and no earlier request is in progress. Returns those that have not
+    /// confirmed this and whose watches have expired. They are dead, or suspended with requests in transit.
     ///
     /// Throws ETIMEDOUT, naming one that is alive and does not answer. `undone` describes the state in that case.
     package func tellOpeners(
@@ -36,11 +36,11 @@ extension Images {
         var waited = 0
         while true {
             try await keep(lease, info.name)
-            let told = try await tellWatchers(of: info)
+            let replies = try await tellWatchers(of: info)
             let unaware = try await openers(of: info).filter {
-                !told.aware.contains($0.key) && !($0.watcher?.isOfCeph == true && told.heard.contains($0.key))
+                !replies.aware.contains($0.key) && !($0.watcher?.isOfCeph == true && replies.heard.contains($0.key))
             }
-            // Who has opened the image since, or come back, has a watch: it is told in the next round.
+            // A client that has opened the image or reconnected since has a watch, and is notified in the next round.
             let awaited = unaware.compactMap(\.watcher)
             guard !awaited.isEmpty else { return unaware }
             guard let one = try await living(awaited, ofHeader: info.id, info.name).first else { continue }
@@ -52,7 +52,7 @@ extension Images {
                 )
             }
             progress?(UInt64(waited), UInt64(ImageLimits.openersMilliseconds) + 1)
-            if told.haveAllAnswered {
+            if replies.haveAllAnswered {
                 await pause(.milliseconds(ImageLimits.noticePauseMilliseconds))
                 waited += ImageLimits.noticePauseMilliseconds
             } else {
@@ -61,8 +61,8 @@ extension Images {
         }
     }
 
-    /// Tells everybody who watches the header that it has changed, and gives them a moment to answer. Returns the keys under
-    /// which the header names those who go by it now, if it does, and those who have answered at all.
+    /// Notifies all watchers that the header has changed, and waits briefly for replies. Returns the opener keys of the
+    /// clients that now follow the change, and of all clients that replied.
     @discardableResult
     package func tellWatchers(
         of info: ImageInfo
@@ -92,11 +92,10 @@ extension Images {
         }
     }
 
-    // MARK: Shutting them out
+    // MARK: Blocklisting openers
 
-    /// Has the cluster refuse all requests of these clients. Requests that have arrived by then are done before
-    /// anything that this command does afterwards. Clients of Ceph's that only read are left alone, because they would
-    /// lose all their other images, too.
+    /// Blocklists these clients. Requests that have arrived by then are done before anything that this command does
+    /// afterwards. Ceph clients that only read are left alone, because they would lose all their other images, too.
     package func shutOut(_ openers: [Opener], of info: ImageInfo, for lease: ChangeLease) async throws(RBDError) {
         for client in Set(openers.filter { $0.needsShuttingOut(of: info.header) }.map(\.client)).sorted() {
             try await keep(lease, info.name)
@@ -104,9 +103,9 @@ extension Images {
         }
     }
 
-    /// Clients that died leave their names. If there are more than `ImageLimits.silentOpeners`, the excess ones are
-    /// shut out and their names removed. The others stay, so a rollback still has clients to shut out, and the map with
-    /// which it then continues also shuts out these.
+    /// Dead clients leave their opener records behind. Those beyond `ImageLimits.silentOpeners` are blocklisted and
+    /// removed. The others stay, so a rollback still has clients to blocklist, and the map with which it then continues
+    /// also blocklists the removed ones.
     func boundOpeners(of info: ImageInfo, by client: UInt64) async throws(RBDError) {
         let silent = try await openers(of: info).filter { $0.watcher == nil && $0.client != client }
         let excess = silent.dropFirst(ImageLimits.silentOpeners)
@@ -118,9 +117,9 @@ extension Images {
             [.assertExists, .removeOmap(keys: excess.map(\.key))], on: ImageNaming.header(info.id), info.name)
     }
 
-    // MARK: Finding them
+    // MARK: Listing openers
 
-    /// The openings that the header names, in the order of their keys.
+    /// The sessions that the header names, in the order of their keys.
     package func openers(of info: ImageInfo) async throws(RBDError) -> [Opener] {
         try await openers(ofHeader: info.id, info.name)
     }
@@ -131,13 +130,13 @@ extension Images {
         return openers
     }
 
-    /// Of the gateways that share an image, one speaks for all. True if that is the opening with this watch.
+    /// One of the gateways that share an image answers for all. True if that is the session with this watch.
     package func speaksForSharers(_ cookie: UInt64, of info: ImageInfo) async throws(RBDError) -> Bool {
         let sharers = try await openers(of: info).filter { $0.mayHaveWritten && !$0.isOfCeph }
         return sharers.compactMap(\.watcher).first?.cookie == cookie
     }
 
-    /// Adds the openings that follow; true when there may be more.
+    /// Appends the next page of openers. True if there may be more.
     private func addOpeners(ofHeader id: String, _ name: Name, to openers: inout [Opener]) async throws(RBDError)
         -> Bool
     {

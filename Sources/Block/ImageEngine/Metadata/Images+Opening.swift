@@ -26,7 +26,7 @@ extension Images {
     /// The request that creates the watch also checks that the header has no marks of a removal or a rollback. The
     /// requests that set these marks check that there are no watches. The request for the watch also names this client
     /// as a possible writer. A failed opening leaves neither behind: the watch would prevent others from removing the
-    /// image until it expires, and because of the name, a rollback would shut out this client.
+    /// image until it expires, and because of the name, a rollback would blocklist this client.
     package func watch(
         _ name: Name, at snapshot: Name? = nil, cookie: UInt64, as opener: Bytes? = nil
     ) async throws(RBDError) -> (ImageInfo, ImageSnapshot?) {

@@ -45,7 +45,7 @@ public struct ImageOptions: Hashable, Sendable {
     public var isShared = false
     /// Whether a clone copies whole objects, which Ceph's clients need, or blocks; nil leaves that to the pool.
     public var clonesWholeObjects: Bool?
-    /// The same where the pool does not say.
+    /// The default if the pool has no such setting.
     package var prefersWholeObjects = false
     /// Bytes of a data object, as a power of two within `ImageLimits.order`.
     public var order: UInt8 { layout.order }

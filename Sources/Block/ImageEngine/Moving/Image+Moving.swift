@@ -2,10 +2,10 @@ import Protocol
 import RADOS
 import Wire
 
-/// How clients that have an image open continue after it was moved. Just before that, nobody could change it for a
-/// moment (`Image+Hold.swift`), so no change is in progress. Waiting requests, and all new ones, are done by the new image.
+/// How clients that have an image open continue after it was moved. The image is held just before that
+/// (`Image+Hold.swift`), so no change is in progress. Waiting requests, and all new ones, are done by the new image.
 extension Image {
-    /// The header says that another image has taken the place of this one.
+    /// Handles a header that says that another image has replaced this one.
     func depart(to place: ImagePlace) {
         guard follower.departure == nil else { return }
         follower.depart(to: place, waiting: takeWaiting())

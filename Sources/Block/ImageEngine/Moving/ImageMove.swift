@@ -25,7 +25,7 @@ public struct ImagePlace: Hashable, Sendable {
     }
 }
 
-/// The entry in the headers of two images while one takes the place of the other.
+/// The entry in the headers of two images while one replaces the other.
 ///
 /// Both names lead to the old image until its header says that it was moved, and to the new one from then on. So a
 /// single request on one object decides. The header of the new image only says where to look.
@@ -34,7 +34,7 @@ public struct ImageMove: Hashable, Sendable {
     public enum State: UInt8, Sendable {
         case prepared = 1
         case executing, executed
-        /// The new image has all that the old one had, and takes its place.
+        /// The new image has all data of the old one, and replaces it.
         case moved
         case aborting
     }
@@ -81,7 +81,8 @@ public struct ImageMove: Hashable, Sendable {
 }
 
 extension ImageNaming {
-    /// Directory: where an image went that was moved away, or is that was moved here, for clients that know it by its identity.
+    /// Directory: the present location of an image that was moved from or to this pool, for clients that know it by its
+    /// id.
     package static func movedKey(_ id: String) -> Bytes { Bytes("nacre_moved_\(id)") }
 }
 
@@ -125,7 +126,7 @@ extension Images {
                 + "'migration commit' first")
     }
 
-    /// The image at a place; nil when there is none any more.
+    /// The image at a location; nil if it no longer exists.
     package func image(at place: ImagePlace) async throws(RBDError) -> (images: Images, info: ImageInfo)? {
         let there: Images
         do { there = try await images(in: place.pool, place.namespace) } catch {
@@ -137,7 +138,7 @@ extension Images {
         return (there, ImageInfo(name: name, id: place.id, header: header))
     }
 
-    /// The new place of an image that was moved away from here; nil for any other.
+    /// The new location of an image that was moved away from here; nil for any other.
     package func place(afterMoveOf id: String) async throws(RBDError) -> ImagePlace? {
         try await directoryValue(ImageNaming.movedKey(id)) { reader throws(WireError) in try ImagePlace(from: &reader) }
     }

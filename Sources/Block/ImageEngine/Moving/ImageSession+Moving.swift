@@ -5,7 +5,7 @@ import Wire
 
 /// How an open image is replaced by the one that it was moved to, while it is in use.
 extension ImageSession {
-    /// The image that who opens this one gets, and its pool.
+    /// The image that a client gets when it opens this name, and its pool.
     static func leading(to name: Name, in pool: RADOSPool) async throws(RBDError) -> (RADOSPool, ImageInfo) {
         let (images, info) = try await Images(pool: pool).leading(to: name)
         guard images.pool.id != pool.id || images.pool.namespace != pool.namespace else { return (pool, info) }
@@ -48,7 +48,7 @@ extension ImageSession {
         }
     }
 
-    /// All operations fail from now on, and nobody has to wait for this opening of the old image any more.
+    /// Fails all operations from now on, and closes the old image so that no command waits for this session.
     private func cannotFollow(_ error: RBDError) {
         image.failDeparture(error.errno)
         if error.errno == Errno.notPermitted { report(.barred(error.description)) }
@@ -65,8 +65,8 @@ extension ImageSession {
         image.close()
     }
 
-    /// The command that moves the image has held it for too long. The image continues only when the header does not say
-    /// any more that it is held, because the command relies on this until the same header says that the image was moved.
+    /// The command that moves the image has held it for too long. The image resumes only after the hold is removed from
+    /// the header, because the command relies on the hold until that header marks the image as moved.
     func takeBack(_ holder: Bytes) {
         guard image.follower.hold.holder == holder else { return }
         let (connection, header) = (connection, ImageNaming.header(info.id))

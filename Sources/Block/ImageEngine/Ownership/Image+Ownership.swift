@@ -5,15 +5,16 @@ import Wire
 
 /// Events about the owner of an image, for the user of an open image.
 public enum OwnershipEvent: Hashable, Sendable {
-    /// This opening has taken over the image from another client, whose own clients may still be connected.
+    /// This session has taken over the image from another client, whose own clients may still be connected.
     case taken(from: ImageOwner)
     /// Another client has taken over the image, or a command has taken it away (nil). Changes fail from now on.
     case lost(to: ImageOwner?)
     /// Changes fail, because this owner has the image. It took the image from a client that seems to have come back.
     case refused(by: ImageOwner)
-    /// The cluster refuses all requests of this opening, because it was silent for so long that it counted as dead.
+    /// This session is blocklisted, because it was unresponsive for so long that it counted as dead.
     case shutOut
-    /// The image was moved to a place that this client may not access, for this reason. Everything on it fails from now on.
+    /// The image was moved to a pool or namespace that this client may not access, for this reason. Everything on it
+    /// fails from now on.
     case barred(String)
 }
 
@@ -30,13 +31,14 @@ extension Image {
         var since: UInt64
     }
 
-    /// True while no other client changes the image: from when all clients follow our takeover until we hear of another one.
+    /// True while no other client changes the image: from when all clients follow our takeover until we are notified of
+    /// another takeover.
     public var isOnlyWriter: Bool { follower.ownership.isOnlyWriter && follower.hasExclusiveLock }
 
     /// True once another client has taken over the image.
     public var isDisplaced: Bool { follower.ownership.state == .lost && !isShutOut }
 
-    /// True once the cluster refuses all requests of this client instance.
+    /// True once this client instance is blocklisted.
     public var isShutOut: Bool { follower.watch.isShutOut }
 
     /// From now on, the first change takes over the image for `mine`. Must be called before any operation.
@@ -114,7 +116,7 @@ extension Image {
         for change in follower.takeHeld() { change.reply.finish(.failed(errno: errno)) }
     }
 
-    /// The header says who owns the image. Requests that were started before are counted already.
+    /// Handles a change of owner in the header. Requests that were started before are already counted.
     func heard(_ news: Ownership.News?) {
         switch news {
         case nil: break
@@ -125,14 +127,14 @@ extension Image {
         }
     }
 
-    /// The cluster refuses all requests of this client instance.
+    /// Handles the blocklisting of this client instance.
     func shutOut() {
         guard changeOwnership({ $0.shutOut() }) else { return }
         failHeld(Errno.blocklisted)
         objects.ownership(.shutOut)
     }
 
-    /// Gives the image up as closing would, for an opening whose remaining users have only read.
+    /// Gives the image up as closing would, for a session whose remaining users have only read.
     func release(recording opener: OpenerRecord) {
         let mine = follower.ownership.mine
         guard follower.ownership.state == .owner, !mine.isShared, follower.departure == nil, !follower.watch.isClosing,
@@ -151,7 +153,7 @@ extension Image {
 
     // MARK: Closing
 
-    /// The operations that end this opening in the header. If its client has disconnected cleanly, the image has no
+    /// The operations that end this session in the header. If its client has disconnected cleanly, the image has no
     /// owner any more, and the clients from which we took it may use it again. If the connection was lost, the client
     /// may come back. Then only the time is recorded.
     var leavingSteps: [ObjectOperation] {
@@ -188,7 +190,7 @@ extension Image {
 }
 
 extension ImageObjects {
-    /// Only for images that ask before they are changed.
+    /// Only for images that require a takeover before changes.
     public func takeOver() { preconditionFailure("an image that asks nobody is taken over") }
     /// For users that do not need these events.
     public func ownership(_ news: OwnershipEvent) {}

@@ -3,16 +3,16 @@ import Protocol
 import RADOS
 import Wire
 
-/// What an open image does when clients of Ceph's want something of its owner.
+/// How an open image handles requests from Ceph clients to its owner.
 extension ImageSession {
-    /// A client of Ceph's wants to change the image.
+    /// A Ceph client wants to change the image.
     func wanted(notification: UInt64) {
         guard image.isKept(notification: notification) else { return }
         let time = TimeAmount.milliseconds(ImageLimits.handoverMilliseconds)
         loop.assumeIsolated().scheduleTask(in: time) { [weak self] in self?.image.refuse(notification: notification) }
     }
 
-    /// A client of Ceph's asks the owner to carry out a command.
+    /// A Ceph client asks the owner to carry out a command.
     func commanded(_ payload: Bytes, notification: UInt64) {
         guard image.isAskedForCommand(notification: notification) else { return }
         guard let command = DelegatedCommand(payload), onCommand != nil else {

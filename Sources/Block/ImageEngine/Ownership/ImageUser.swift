@@ -2,9 +2,9 @@ import RADOS
 
 /// Who opens an image, and how it wants to change it.
 public struct ImageUser: Sendable {
-    /// Whose changes wait for whom.
+    /// How the writes of different clients are coordinated.
     public enum Rule: Sendable {
-        /// The first change takes the image over from whoever had it.
+        /// The first change takes the image over from its previous owner.
         case alone
         /// Several hosts change it at once, as cluster file systems do.
         case shared
@@ -12,19 +12,20 @@ public struct ImageUser: Sendable {
 
     /// How it changes the image.
     public var rule: Rule
-    /// Who uses the image through this opening, for people: a client's address, for example.
+    /// Who uses the image through this session, for people: a client's address, for example.
     public var peer: String
-    /// What stays the same when its clients connect anew. Whoever lost the image while he was connected does not get it back by
-    /// that. Empty where clients do not connect anew.
+    /// The identity that stays the same when its clients reconnect. A client that lost the image while connected does
+    /// not get it back by reconnecting. Empty if clients do not reconnect.
     public var seat: String {
         didSet { seat = Self.cut(seat) }
     }
-    /// Takes the image from nobody: opening it fails while another has it open to change it, and changes fail once another does.
+    /// If true, this user never displaces another. Opening fails while another client has the image open for writing,
+    /// and changes fail once one does.
     public var yields = false
-    /// True for the name of a client whose process has certainly ended, so that nobody waits for its answer.
+    /// True for the name of a client whose process has certainly ended, so that its reply is not awaited.
     public var hasEnded: @Sendable (_ client: String) -> Bool
 
-    /// A user; one that takes the image for itself unless said otherwise.
+    /// By default, the user takes the image exclusively.
     public init(
         rule: Rule = .alone, peer: String = "", seat: String = "",
         hasEnded: @escaping @Sendable (_ client: String) -> Bool = { ClientName.hasEnded($0) }

@@ -4,7 +4,7 @@ import Wire
 
 extension Images {
     /// Performs a takeover. Continues while the cluster does not serve, like every request on the image, unless
-    /// `isWanted` says that no client is waiting any more. `former` is told from whom the image was taken.
+    /// `isWanted` says that no client is waiting any more. `former` receives the previous owner.
     package func takeOver(
         _ id: String, _ first: Takeover, former: (ImageOwner) -> Void = { _ in },
         isWanted: @escaping @Sendable () -> Bool

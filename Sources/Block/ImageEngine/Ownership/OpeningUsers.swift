@@ -3,14 +3,14 @@ import RADOS
 import Storage
 import Wire
 
-/// The users of an image through one opening, for people: the clients of a gateway.
+/// The users of an image through one session, for people: the clients of a gateway.
 struct OpeningUsers: Sendable {
     /// The present users.
     private(set) var now: [String]
     /// The users that the header names.
     var named: [String]
     /// The header is being updated.
-    var isTelling = false
+    var isUpdatingHeader = false
 
     init(_ peer: String) { (now, named) = ([peer].filter { !$0.isEmpty }, [peer].filter { !$0.isEmpty }) }
 
@@ -23,7 +23,7 @@ struct OpeningUsers: Sendable {
 }
 
 extension ImageSession {
-    /// Sets the present users of the image through this opening. Must be called on the loop.
+    /// Sets the present users of the image through this session. Must be called on the loop.
     public func isUsed(by clients: [String]) {
         users.note(clients)
         nameUsers()
@@ -31,15 +31,15 @@ extension ImageSession {
 
     /// Updates the users in the header. During this, others may come and go.
     func nameUsers() {
-        guard users.now != users.named, !users.isTelling, snapshot == nil, closing == nil else { return }
-        users.isTelling = true
+        guard users.now != users.named, !users.isUpdatingHeader, snapshot == nil, closing == nil else { return }
+        users.isUpdatingHeader = true
         let (images, id, cookie, loop, peers) = (Images(pool: home.pool), info.id, cookie, loop, users.now)
         Task { [weak self] in
             await images.enter(peers, of: cookie, inHeader: id)
             loop.execute { [weak self] in
                 guard let self else { return }
                 users.named = peers
-                users.isTelling = false
+                users.isUpdatingHeader = false
                 nameUsers()
             }
         }
@@ -55,7 +55,8 @@ extension ImageSession {
 }
 
 extension Images {
-    /// Writes the users of an opening to the header, and keeps the rest of its entry. If that fails, they are not shown to people.
+    /// Writes the users of a session to the header, and keeps the rest of its entry. If that fails, they are not shown
+    /// to people.
     func enter(_ peers: [String], of cookie: UInt64, inHeader id: String) async {
         let (header, key) = (ImageNaming.header(id), ImageNaming.openerKey(cookie))
         for _ in 0..<ImageLimits.attempts {
@@ -72,18 +73,18 @@ extension Images {
                     ], on: header)
                 return
             } catch {
-                // This opening may have just taken over the image.
+                // This session may have just taken over the image.
                 guard error.isAnswer, error.errno == Errno.canceled else { return }
             }
         }
     }
 
-    /// The users of the image through each opening, by the number of its watch.
+    /// The users of the image through each session, by the number of its watch.
     public func users(of info: ImageInfo) async throws(RBDError) -> [UInt64: [String]] {
         try await users(ofHeader: info.id, info.name)
     }
 
-    /// The same, with only the first user of each opening.
+    /// The same, with only the first user of each session.
     public func peers(of info: ImageInfo) async throws(RBDError) -> [UInt64: String] {
         try await users(of: info).compactMapValues(\.first)
     }

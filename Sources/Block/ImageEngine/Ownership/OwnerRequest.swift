@@ -2,10 +2,10 @@ import Protocol
 import RADOS
 import Wire
 
-/// How a client of Ceph's that owns an image is asked to give it up. It completes the writes that it has started, and
-/// then removes itself from the header.
+/// How a Ceph client that owns an image is asked to give it up. It completes the writes that it has started, and then
+/// removes itself from the header.
 ///
-/// A state machine without I/O. Whoever uses it reads the header before each call of `next`.
+/// A state machine without I/O. The caller reads the header before each call of `next`.
 struct OwnerRequest {
     enum Step {
         /// A request on the header; ends in `answered`.
@@ -35,7 +35,7 @@ struct OwnerRequest {
             .notify(payload: ImageNaming.imageWanted, timeoutMilliseconds: UInt32(ImageLimits.noticeMilliseconds)))
     }
 
-    /// The owner has agreed, or refused. If it says nothing, it may have given the image up just now, or is gone.
+    /// Handles the owner's reply. If there is none, the owner may have just released the image, or is gone.
     mutating func answered(_ output: Bytes) throws(WireError) {
         let answers = try NotifyResult(decoding: output).answers.filter { $0.client == owner.client }
         isRefused = answers.contains { CephNotice.errno(ofAnswer: $0.payload) ?? 0 != 0 }

@@ -4,10 +4,10 @@ import Protocol
 ///
 /// Opening and reading take nothing. The first change starts a takeover (`Takeover`), and changes wait until that is
 /// done. A client that finds another owner in the header does not change the image any more. This is permanent, because
-/// what its own clients remember of the image is outdated by then.
+/// the caches of its own clients are outdated by then.
 ///
-/// A state machine without I/O. Only reads of the header decide, and these are in sequence. So a client that was told
-/// about a takeover, and has answered, has seen it.
+/// A state machine without I/O. Only reads of the header decide, and these are in sequence. So a client that was
+/// notified of a takeover, and has answered, has seen it.
 package struct Ownership {
     package enum State: Equatable {
         /// No permission is needed, because something else ensures that the image has one user.
@@ -138,6 +138,6 @@ package struct Ownership {
         return nil
     }
 
-    /// The cluster refuses all requests of this opening.
+    /// This session is blocklisted.
     package mutating func shutOut() { if state != .free { state = .lost } }
 }

@@ -6,19 +6,19 @@ import Wire
 /// How a client that has an image open takes it over.
 ///
 /// 1. The header is read to find the owner, and whether the owner has taken the image from a client of ours that is
-///    still connected or is trying to reconnect. Such a client does not get it back. If the owner is a client of
-///    Ceph's, it is asked to give the image up, and the header is read again until it has.
+///    still connected or is trying to reconnect. Such a client does not get it back. If the owner is a Ceph client, it
+///    is asked to give the image up, and the header is read again until it has.
 /// 2. The header names us as the owner, in a request that also checks that none of this has changed.
-/// 3. All clients that have the image open are told. They answer when they have seen the change, and none of their
+/// 3. All clients that have the image open are notified. They answer when they have seen the change, and none of their
 ///    earlier requests is in progress. Clients whose watches have expired, or whose processes have ended, cannot
-///    answer. They are shut out, so that their requests in transit are refused.
+///    answer. They are blocklisted, so that their requests in transit are refused.
 ///
 /// A state machine without I/O: `Step` says what to do next, and the methods take the result.
 package struct Takeover: Sendable {
     package enum Step: Sendable {
         /// A request on the header; ends in `answered`.
         case ask([ObjectOperation])
-        /// Has the cluster refuse all requests of these client instances; ends in `goesOn`.
+        /// Blocklists these client instances; ends in `goesOn`.
         case shutOut([UInt64], seconds: UInt64)
         /// Ends in `goesOn`.
         case pause(milliseconds: Int)
@@ -36,7 +36,7 @@ package struct Takeover: Sendable {
         case looking, asking, waiting, claiming, finding, telling, shuttingOut, forgetting
     }
 
-    /// Counts something that happens rarely, for tests that must have seen it.
+    /// How often another client claimed the image first. Tests use it to confirm that this race occurred.
     package private(set) var lostRaces = 0
     /// The previous owner, if its clients may still be connected.
     package private(set) var former: ImageOwner?
@@ -50,23 +50,24 @@ package struct Takeover: Sendable {
     private let isNews: @Sendable (ImageOwner) -> Bool
     private var phase = Phase.looking
     private var owner: Bytes?
-    /// Client instances that were shut out.
+    /// Client instances that were blocklisted.
     private var isShutOut: Set<UInt64> = []
-    /// The keys of clients whose processes have ended, from when they are shut out until the header forgets them.
+    /// The keys of clients whose processes have ended, from when they are blocklisted until the keys are removed from
+    /// the header.
     private var gone: [Bytes] = []
     /// The keys of clients that follow the takeover.
     private var aware: Set<Bytes> = []
     /// The keys of live clients that must still answer.
     private var awaited: Set<Bytes> = []
-    /// Those of clients of Ceph's, which answer in words of their own. None of them owns the image.
+    /// The keys of Ceph clients, which reply in their own format. None of them owns the image.
     private var ofCeph: Set<Bytes> = []
-    /// To the client of Ceph's that owned the image.
+    /// The request to the Ceph client that owned the image.
     private var request: OwnerRequest?
-    /// How often the header was read again to see whether a command of Ceph's has ended.
+    /// How often the header was read again to see whether a Ceph command has ended.
     private var looks = 0
-    /// The client of Ceph's that owned the image and had no watch: to be shut out in any case.
+    /// The Ceph client that owned the image and had no watch. It must always be blocklisted.
     private var formerOfCeph: UInt64?
-    /// Some of those who were told seem to have ended: whoever has not answered by now has.
+    /// True once clients that seem to have ended were notified. Those that have not replied have really ended.
     private var hasAskedEnded = false
 
     /// `cookie` is the number of our watch on the header. `isNews` is true for an owner that the image did not have
@@ -98,7 +99,7 @@ package struct Takeover: Sendable {
         do throws(WireError) {
             switch phase {
             case .looking:
-                // While our watch is valid, nobody can remove the image or roll it back.
+                // While our watch is valid, no command can remove the image or roll it back.
                 if errno == Errno.canceled { return .end(.failed(errno: Errno.noEntry)) }
                 return errno == 0 ? try claim(outputs) : .end(.failed(errno: errno))
             case .asking:
@@ -114,8 +115,8 @@ package struct Takeover: Sendable {
                     return begin()
                 }
                 return errno == 0 ? find() : .end(.failed(errno: errno))
-            case .finding: return errno == 0 ? try tell(outputs) : .end(.failed(errno: errno))
-            case .telling: return errno == 0 ? try told(outputs) : .end(.failed(errno: errno))
+            case .finding: return errno == 0 ? try notifyOthers(outputs) : .end(.failed(errno: errno))
+            case .telling: return errno == 0 ? try handleNotifyResult(outputs) : .end(.failed(errno: errno))
             case .forgetting: return errno == 0 ? find() : .end(.failed(errno: errno))
             case .shuttingOut, .waiting: preconditionFailure("an answer to no request")
             }
@@ -130,14 +131,14 @@ package struct Takeover: Sendable {
             return begin()
         }
         guard !gone.isEmpty else { return find() }
-        // Otherwise, the next takeover would shut them out again, and for long, because it cannot know that they have
-        // ended.
+        // Otherwise, the next takeover would blocklist them again, for much longer, because it cannot know that they
+        // have ended.
         defer { gone = [] }
         phase = .forgetting
         return .ask([.assertExists, .removeOmap(keys: gone)])
     }
 
-    // MARK: Naming us
+    // MARK: Claiming the image
 
     private mutating func claim(_ outputs: [Bytes]) throws(WireError) -> Step {
         guard outputs.count == 5 else { throw WireError("an answer is missing") }
@@ -156,16 +157,16 @@ package struct Takeover: Sendable {
         let pausing = try paused.map { value throws(WireError) in try ImageOwner(decoding: value) }
         let isThere = watchers.contains { $0.client == pausing?.client }
         let displacer = before ?? (isThere ? pausing : nil)
-        // While we could not ask, our client may have gone on there. Who takes an image tells all who are heard, so it
-        // was not taken before our change came.
+        // While we could not reach the cluster, our client may have moved to that owner. A takeover notifies all
+        // reachable clients, so the image was not taken before our change arrived.
         if let displacer, displacer != mine, isNews(displacer) { return .end(.refused(by: displacer)) }
         if let mark, let displacer, displacer.seat != mine.seat {
             var reader = ByteReader(mark)
             if mayReturn(try reader.readU64()) { return refused(by: displacer) }
         }
-        // A client of Ceph's gives an image up by itself only. Once it is gone, it is shut out like any other.
+        // A Ceph client only releases an image voluntarily. Once it is gone, it is blocklisted like any other.
         if let before, before.isOfCeph, watchers.contains(where: { $0.client == before.client }) { return ask(before) }
-        // Its watch may be renewed before it hears that the image is not its own any more.
+        // It may renew its watch before it learns that it has lost the image.
         if let before, before.isOfCeph { formerOfCeph = before.client }
         phase = .claiming
         var named = [
@@ -186,8 +187,8 @@ package struct Takeover: Sendable {
         ])
     }
 
-    /// Our client was displaced. But if that was a command of Ceph's, such as `rbd snap create` while our gateway
-    /// restarted, the image is free again soon.
+    /// Our client was displaced. But if that was a Ceph command, such as `rbd snap create` while our gateway restarted,
+    /// the image is free again soon.
     private mutating func refused(by displacer: ImageOwner) -> Step {
         guard displacer.isOfCeph, looks < ImageLimits.looksForCommand else { return .end(.refused(by: displacer)) }
         looks += 1
@@ -200,7 +201,7 @@ package struct Takeover: Sendable {
         leftAt == 0 || now < leftAt + OwnershipLimits.returnSeconds
     }
 
-    /// A client of Ceph's owns the image, and is there.
+    /// Asks a live Ceph client to release the image.
     private mutating func ask(_ owner: ImageOwner) -> Step {
         var asked = request?.owner == owner ? request ?? OwnerRequest(to: owner) : OwnerRequest(to: owner)
         defer { request = asked }
@@ -215,7 +216,7 @@ package struct Takeover: Sendable {
         }
     }
 
-    // MARK: Telling the others
+    // MARK: Notifying other clients
 
     private mutating func find() -> Step {
         phase = .finding
@@ -224,7 +225,7 @@ package struct Takeover: Sendable {
         ])
     }
 
-    private mutating func tell(_ outputs: [Bytes]) throws(WireError) -> Step {
+    private mutating func notifyOthers(_ outputs: [Bytes]) throws(WireError) -> Step {
         guard outputs.count == 2 else { throw WireError("an answer is missing") }
         var reader = ByteReader(outputs[0])
         let entries = try reader.readArray(atMost: Int(ImageLimits.listing)) { r throws(WireError) in
@@ -254,7 +255,7 @@ package struct Takeover: Sendable {
                 awaited.insert(entry.key)
                 seemEnded = true
             } else if watcher != nil {
-                // This includes clients that only read: until their watches expire, every command that tells the
+                // This includes clients that only read: until their watches expire, every command that notifies the
                 // watchers would wait for them.
                 ended.append(opener.client)
                 gone.append(entry.key)
@@ -262,12 +263,12 @@ package struct Takeover: Sendable {
                 silent.append(opener.client)
             }
         }
-        for (runs, seconds) in [
+        for (instances, seconds) in [
             (ended, ImageLimits.endedExclusionSeconds), (silent, ImageLimits.exclusionSeconds),
-        ] where !runs.isEmpty {
-            isShutOut.formUnion(runs)
+        ] where !instances.isEmpty {
+            isShutOut.formUnion(instances)
             phase = .shuttingOut
-            return .shutOut(runs, seconds: seconds)
+            return .shutOut(instances, seconds: seconds)
         }
         guard !awaited.isEmpty else { return .end(.taken) }
         phase = .telling
@@ -276,9 +277,9 @@ package struct Takeover: Sendable {
         return .ask([.notify(payload: ImageNaming.headerChanged, timeoutMilliseconds: UInt32(time))])
     }
 
-    private mutating func told(_ outputs: [Bytes]) throws(WireError) -> Step {
+    private mutating func handleNotifyResult(_ outputs: [Bytes]) throws(WireError) -> Step {
         let result = try NotifyResult(decoding: outputs.first ?? .empty)
-        // One that is just opening the image is answered for, without a word.
+        // A client that is still opening the image sends an empty reply.
         for answer in result.answers {
             let key = ImageNaming.openerKey(answer.cookie)
             if answer.payload == ImageNaming.headerChanged || ofCeph.contains(key) { aware.insert(key) }

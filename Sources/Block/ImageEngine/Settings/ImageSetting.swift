@@ -17,11 +17,11 @@ public struct ImageSetting: Hashable, Sendable {
     /// For how many seconds such images are kept there.
     package static let trashSeconds = ImageSetting(name: "rbd_move_to_trash_on_remove_expire_seconds", standard: "0")
 
-    /// Whether clones are made as `rbd` of Ceph makes them, so that its clients can write to them. Of pools alone.
+    /// Whether clones copy whole objects, as Ceph's `rbd` does, so that Ceph clients can write to them. Only for pools.
     package static let clonesWholeObjects = ImageSetting(name: "rbd_clone_whole_objects", standard: "false")
     private static let flags = [trashesRemoved, clonesWholeObjects]
 
-    /// Those that have an effect here.
+    /// The settings that have an effect in Nacre.
     public static let all: [ImageSetting] =
         (RateLimits.Meter.allCases.flatMap { meter in
             [("limit", "0"), ("burst", "0"), ("burst_seconds", "1")].map {

@@ -1,4 +1,4 @@
-/// Delays requests according to limits. A machine without a clock: it is told the time, in nanoseconds.
+/// Delays requests according to limits. It has no clock: the caller passes the time, in nanoseconds.
 ///
 /// Each limit is a bucket that fills at its rate. It holds at most the amount for a tenth of a second, plus what a
 /// burst may take. A request passes when no bucket that it takes from is in debt, and may leave a bucket in debt. So
@@ -32,7 +32,6 @@ public struct RateGate<Request> {
     /// For how many seconds' worth of a limit requests can pass at once after a pause.
     private static var slack: Double { 0.1 }
 
-    /// A gate with these limits.
     public init(_ limits: RateLimits, now: UInt64) {
         time = now
         change(to: limits, now: now)

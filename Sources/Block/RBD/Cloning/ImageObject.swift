@@ -3,7 +3,7 @@ import RADOS
 import Storage
 import Wire
 
-/// An object with data of an image, as an OSD sees it before it does a request of one of Ceph's clients.
+/// A data object of an image, as an OSD sees it before it executes a request of a Ceph client.
 ///
 /// These clients assume that a snapshot has an object wherever the image has one, and wherever the image no longer
 /// shows the parent. That holds with `deep-flatten`. Images without it may have been written, flattened or made smaller
@@ -62,8 +62,8 @@ package struct ImageObject: Sendable {
 
     // MARK: Versions
 
-    /// True if the image or an ancestor is a clone by blocks, whose versions do not say where it shows the parent. librbd
-    /// ignores an error from an ancestor, so the image itself must refuse.
+    /// True if the image or an ancestor is a clone by blocks, whose versions do not record where it shows the parent.
+    /// librbd ignores an error from an ancestor, so the image itself must refuse.
     package func imageShowsBlocks() async throws(RBDError) -> Bool {
         guard header.hasWholeObjects else { return true }
         for parent in Set(([header.parent] + header.snapshots.map(\.parent)).compactMap { $0?.cut(to: ByteCount(0)) }) {

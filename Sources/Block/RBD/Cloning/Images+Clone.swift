@@ -5,9 +5,9 @@ import Wire
 
 /// Makes clones, and keeps parents and children consistent.
 ///
-/// A clone's header names its parent before the parent's header names the clone, and until after that ends. So if a
-/// parent's header has a child that does not name the parent, an interrupted command has left it there. Any command
-/// that finds it removes it.
+/// A clone's header names its parent before the parent's header lists the clone, and until after that entry is removed.
+/// So a listed child that does not name the parent was left by an interrupted command. Any command that finds it
+/// removes it.
 extension Images {
     /// Makes an image that has the contents of this snapshot, and takes no space until it is written. It may be in
     /// another pool. Throws ENOENT when the snapshot does not exist, EEXIST when there is an image with the new name.
@@ -127,17 +127,17 @@ extension Images {
                 throw RBDError(errno: Errno.inputOutput, "image '\(shown(name))': its clones cannot be read: \(error)")
             }
         }
-        let areThere = try await sideBySide(listed) { child throws(RBDError) in try await isThere(child, of: id) }
-        let gone = zip(listed, areThere).filter { !$0.1 }.map { ImageNaming.childKey($0.0) }
+        let exists = try await sideBySide(listed) { child throws(RBDError) in try await childExists(child, of: id) }
+        let gone = zip(listed, exists).filter { !$0.1 }.map { ImageNaming.childKey($0.0) }
         if !gone.isEmpty {
             _ = try await performGuarded(
                 [.assertExists, .removeOmap(keys: gone)], on: ImageNaming.header(id), name)
         }
-        return (zip(listed, areThere).filter(\.1).map(\.0), mark)
+        return (zip(listed, exists).filter(\.1).map(\.0), mark)
     }
 
     /// False for a child that an interrupted command has left.
-    private func isThere(_ child: ImageChild, of id: String) async throws(RBDError) -> Bool {
+    private func childExists(_ child: ImageChild, of id: String) async throws(RBDError) -> Bool {
         let there: Images
         do { there = try await images(in: child.pool, child.namespace) } catch {
             if error.errno == Errno.noEntry { return false }
@@ -199,7 +199,7 @@ extension Images {
     func leave(_ parent: ImageParent, _ id: String, _ name: Name) async throws(RBDError) {
         let there: Images
         do { there = try await images(in: parent.pool, parent.namespace) } catch {
-            // The parent has gone with its pool.
+            // The parent was removed with its pool.
             if error.errno == Errno.noEntry { return }
             throw RBDError(error, shown(name))
         }
@@ -212,8 +212,8 @@ extension Images {
         }
     }
 
-    /// Throws ENOTEMPTY while an image has snapshots, and names the clones that need them. With `exceptScheduled`, it
-    /// may have snapshots of schedules that nobody needs.
+    /// Throws ENOTEMPTY while an image has snapshots, and names the clones that need them. With `exceptScheduled`,
+    /// scheduled snapshots without clones or protection are allowed.
     func refuseSnapshots(of info: ImageInfo, exceptScheduled: Bool = false) async throws(RBDError) {
         guard !info.header.snapshots.isEmpty else { return }
         try await sweep(info.id, info.name)

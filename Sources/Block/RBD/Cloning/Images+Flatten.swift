@@ -7,31 +7,31 @@ import Wire
 extension Images {
     /// Copies all data that a clone shows of its parent, while the clone is in use. Throws EINVAL when it has no parent.
     ///
-    /// 1. Blocks that the image does not have are copied in the same way as a write brings them, so the image reads the
-    ///    same after each step.
+    /// 1. Blocks that the image does not have are copied in the same way as for a write, so the image reads the same
+    ///    after each step.
     /// 2. The header says that the image was flattened instead of naming its parent. The command waits for all clients
     ///    that have the image open. Until then, some clients look in the parent for each block that is not marked as
-    ///    the image's own, so the others continue to mark what they write. Clients whose watches have expired are shut
-    ///    out.
-    /// 3. The header does not mention it any more, and the parent forgets the image, unless older snapshots still show
+    ///    the image's own, so the others continue to mark what they write. Clients whose watches have expired are
+    ///    blocklisted.
+    /// 3. The header drops the parent, and the parent drops the image as a child, unless older snapshots still refer to
     ///    it. With `deep-flatten`, none does: they got their data when the image did, or before it was made smaller.
     ///
     /// During the copy, the command lends its `ChangeLease` from time to time, so that the image can get snapshots,
     /// another size or another name. After a crash, the repeated command continues.
     public func flatten(_ name: Name, progress: Progress? = nil) async throws(RBDError) {
         var seen = try await info(name)
-        // Ceph's clients cannot remove the hidden snapshots of a clone by blocks, and these would keep it one.
+        // Ceph clients cannot remove the hidden snapshots of a clone by blocks, and these would keep it a clone.
         if !seen.header.hasWholeObjects, !seen.header.snapshots.isEmpty {
             do throws(RBDError) { try await sweep(seen.id, name) } catch {
                 guard error.errno == Errno.busy else { throw error }
             }
-            seen = try await again(seen)
+            seen = try await reload(seen)
         }
         try refuseOrphan(seen)
         let copy = try await copyUp(of: seen)
         let lease = try await takeLease(on: seen)
         do throws(RBDError) {
-            var info = try await again(seen)
+            var info = try await reload(seen)
             try refuseOrphan(info)
             if let copy { try await copyUp(copy, &info, lease, progress) }
             let parents = info.header.parents
@@ -52,7 +52,7 @@ extension Images {
                 of: info, for: lease, nil,
                 undone: "image '\(shown(name))' has all its data, but still keeps its parent: repeat the command")
             try await shutOut(silent, of: info, for: lease)
-            let last = try await forgetBlocks(of: again(info), lease)
+            let last = try await forgetBlocks(of: reload(info), lease)
             try await end(lease, name, after: [.removeOmap(keys: [ImageNaming.flattened])] + last)
             try await leave(parents, info.id, name)
             progress?(1, 1)
@@ -65,7 +65,7 @@ extension Images {
     /// Removes the parent from the entries of all snapshots. Other commands may protect or remove one meanwhile.
     private func detachSnapshots(of info: ImageInfo, _ lease: ChangeLease) async throws(RBDError) {
         for _ in 0..<ImageLimits.attempts {
-            let attached = try await again(info).header.snapshots.filter { $0.parent != nil && !$0.isBeingRemoved }
+            let attached = try await reload(info).header.snapshots.filter { $0.parent != nil && !$0.isBeingRemoved }
             if attached.isEmpty { return }
             for snapshot in attached {
                 var detached = snapshot
@@ -82,8 +82,8 @@ extension Images {
         throw .contended(shown(info.name))
     }
 
-    /// Before a clone becomes smaller, its snapshots get what only they will show of the parent. A later flatten would
-    /// not reach it, and Ceph's clients rely on it.
+    /// Before a clone shrinks, copies up the parent data that only its snapshots will still show. A later flatten would
+    /// not reach that data, and Ceph clients rely on the copy.
     func copyUp(beyond size: ByteCount, of info: ImageInfo, _ lease: ChangeLease) async throws(RBDError) {
         guard info.header.hasWholeObjects, let overlap = info.header.parent?.overlap.rawValue, size.rawValue < overlap,
             !info.header.overlaps.isEmpty, let copy = try await copyUp(of: info)
@@ -98,12 +98,14 @@ extension Images {
         }
     }
 
-    /// Makes an image that has all its data one like any other, for Ceph's clients too: its objects say nothing more of their blocks. One
-    /// with snapshots stays what it is, since these show the parent. Returns what then changes in the header.
+    /// Turns an image that has all its data into a plain image, for Ceph clients too, by removing the own-block
+    /// attributes of its objects. An image with snapshots stays a clone, because they refer to the parent. Returns the
+    /// steps that update the header.
     private func forgetBlocks(of info: ImageInfo, _ lease: ChangeLease) async throws(RBDError) -> [ObjectOperation] {
         let header = info.header
         guard header.snapshots.isEmpty, header.parent == nil else { return [] }
-        // Who has it open goes on to say what is its own. Flattened again when nobody has, it is done.
+        // Clients that have the image open keep marking their own blocks. A later flatten of the closed image finishes
+        // this.
         guard try await !openers(of: info).contains(where: { $0.watcher != nil }) else { return [] }
         if !header.hasWholeObjects {
             let images = try await reaching(header, info.name)
@@ -127,7 +129,7 @@ extension Images {
     }
 
     /// The present state of the image, whatever its name is. Throws EBUSY when it was rolled back since, or has another parent.
-    private func again(_ seen: ImageInfo) async throws(RBDError) -> ImageInfo {
+    private func reload(_ seen: ImageInfo) async throws(RBDError) -> ImageInfo {
         guard let header = try await header(of: seen.id, seen.name), !header.isBeingRemoved else {
             throw .notFound(shown(seen.name))
         }
@@ -162,7 +164,7 @@ extension Images {
     private func copyUp(
         _ copy: CopyUp, _ info: inout ImageInfo, _ lease: ChangeLease, _ progress: Progress?
     ) async throws(RBDError) {
-        let turn = Int(max(1, min(1024, ImageLimits.copiedInTurn / info.header.objectSize)))
+        let batchSize = Int(max(1, min(1024, ImageLimits.copiedInTurn / info.header.objectSize)))
         var (done, began) = (0, now())
         while done < copy.numbers.count {
             if now().seconds &- began.seconds > ImageLimits.leaseTurnSeconds {
@@ -170,12 +172,12 @@ extension Images {
                 began = now()
                 try await acquire(lease, on: info)
                 lease.renewed(began)
-                info = try await again(info)
+                info = try await reload(info)
             }
             // Another command has done it.
             guard let parent = info.header.parent else { return }
             let (images, seen, before) = (try await reaching(info.header, info.name), info, done)
-            let numbers = Array(copy.numbers[done..<min(done + turn, copy.numbers.count)])
+            let numbers = Array(copy.numbers[done..<min(done + batchSize, copy.numbers.count)])
             _ = try await sideBySide(
                 numbers, finished: { progress?(UInt64(before + $0), UInt64(copy.numbers.count) + 1) }
             ) { number throws(RBDError) in
@@ -246,7 +248,8 @@ extension Images {
         }
     }
 
-    /// The same for a clone whose objects are whole: all that the parent has comes in one request, unless somebody was quicker.
+    /// The same for a whole-object clone. One request writes all of the parent's data, unless another client was
+    /// faster.
     private func copyWhole(
         _ number: UInt64, _ object: ObjectName, _ end: UInt64, from reader: LayerReader, _ info: ImageInfo,
         _ lease: ChangeLease
@@ -259,7 +262,7 @@ extension Images {
         }
         let parent = pieces.map { (offset: layout.place(of: $0.offset).offset, data: $0.data) }
         let steps = [.create(exclusive: true)] + LayerPieces.writes(parent, in: 0..<end)
-        // Zeros show through nothing as well.
+        // If the parent has only zeros here, a missing object reads the same.
         guard steps.count > 1 else { return }
         try await keep(lease, info.name)
         _ = try await performGuarded(
@@ -267,7 +270,7 @@ extension Images {
             in: SnapshotScope(context: info.header.copyUpContext(of: number)))
     }
 
-    /// What an object of an image has of its own.
+    /// The own blocks of an object.
     private func own(_ object: ObjectName, _ name: Name) async throws(RBDError) -> OwnBlocks {
         do {
             return try BlockOwnership.decode(try await pool.perform([BlockOwnership.get], on: object).first ?? .empty)

@@ -2,7 +2,7 @@ import Protocol
 import RADOS
 import Wire
 
-/// The place and the name of an image's parent or child.
+/// The pool, namespace and name of an image's parent or child.
 public struct ImageLocation: Hashable, Sendable {
     /// Its pool and namespace.
     public var place: PoolSpec
@@ -22,17 +22,17 @@ public struct ImageLocation: Hashable, Sendable {
 }
 
 extension Images {
-    /// The place and name of an image, for people.
+    /// The location and name of an image, for people.
     public func location(of info: ImageInfo) async throws(RBDError) -> ImageLocation {
         try await location(of: ImagePlace(pool: pool.id, namespace: pool.namespace, id: info.id))
     }
 
-    /// The image at a place, for people.
+    /// The pool, namespace and name of the image at `place`, for people.
     public func location(of place: ImagePlace) async throws(RBDError) -> ImageLocation {
         try await location(of: ImageChild(pool: place.pool, namespace: place.namespace, id: place.id, snap: .none))
     }
 
-    /// The place and name of a parent.
+    /// The location and name of a parent.
     public func location(of parent: ImageParent) async throws(RBDError) -> ImageLocation {
         var (there, location) = try await locate(parent.pool, parent.namespace, parent.id)
         let snapshots = try await there.header(of: parent.id, Name(parent.id))?.snapshots ?? []
@@ -44,7 +44,7 @@ extension Images {
         return location
     }
 
-    /// The place and name of a child.
+    /// The location and name of a child.
     public func location(of child: ImageChild) async throws(RBDError) -> ImageLocation {
         try await locate(child.pool, child.namespace, child.id).1
     }

@@ -7,16 +7,14 @@ import Wire
 public struct GroupSnapshot: Hashable, Sendable {
     /// Its id within the group.
     var id: String
-    /// Its name.
     public var name: Name
     /// False while it is being made or removed, and if that was interrupted.
     public var isComplete: Bool
-    /// True once somebody removes it.
+    /// True once its removal has started.
     var isBeingRemoved = false
     /// The ids of the images in it.
     var images: [String]
 
-    /// Decodes what `encoded` gave.
     init(decoding bytes: Bytes) throws(WireError) {
         var reader = ByteReader(bytes)
         self = try reader.versioned("snapshot of a group", supported: 2) { r, version throws(WireError) in
@@ -37,7 +35,7 @@ public struct GroupSnapshot: Hashable, Sendable {
 
     var encoded: Bytes {
         .encoding { writer in
-            // The others are compared with what earlier releases have written.
+            // Use version 1 where possible, because guards compare the entry with what earlier releases wrote.
             writer.versioned(isBeingRemoved ? 2 : 1) { w in
                 w.writeString(id)
                 w.writeName(name)
@@ -112,7 +110,7 @@ extension ImageGroups {
         try await createSnapshot(snapshotName, of: name, for: nil)
     }
 
-    /// The same for a moment of a schedule.
+    /// The same for a scheduled run at the time `moment`.
     func createSnapshot(_ snapshotName: Name, of name: Name, for moment: UInt64?) async throws(RBDError) {
         try ImageSpec.checkSnapshotName(snapshotName)
         let id = try await id(of: name)
@@ -151,7 +149,7 @@ extension ImageGroups {
                 throw RBDError(errno: Errno.busy, "group '\(shown(name))' is being changed by someone else: try again")
             }
         } catch {
-            // Even if somebody else removes it, too: the images may have got more of it since.
+            // Do this even if another command is removing it, because more images may have got their snapshot since.
             try? await takeOut(snapshot, ofID: id)
             throw error
         }
@@ -172,7 +170,7 @@ extension ImageGroups {
 
     // MARK: Changing
 
-    /// Removes a snapshot of a group. Repeated after a crash it completes.
+    /// Removes a snapshot of a group. A retry completes it after a crash.
     public func removeSnapshot(_ snapshotName: Name, of name: Name) async throws(RBDError) {
         let id = try await id(of: name)
         try await remove(try await find(snapshotName, id, name), ofID: id)
@@ -180,7 +178,7 @@ extension ImageGroups {
 
     func remove(_ snapshot: GroupSnapshot, ofID id: String) async throws(RBDError) {
         if !snapshot.isBeingRemoved {
-            // So a command that is still making it does not report success.
+            // Mark it first, so that a command that is still creating it does not report success.
             var marked = snapshot
             (marked.isComplete, marked.isBeingRemoved) = (false, true)
             let steps: [ObjectOperation] = [

@@ -12,7 +12,7 @@ public struct ImageGroups: Sendable {
     /// The pool's number, which is part of RBD's entries.
     let pool: PoolID
 
-    /// The groups in the same place as `images`.
+    /// The groups in the same pool and namespace as `images`.
     public init(_ images: Images, pool: PoolID) { (self.images, self.pool) = (images, pool) }
 
     static let directory = ObjectName("rbd_group_directory")
@@ -64,7 +64,7 @@ public struct ImageGroups: Sendable {
         guard try await images.performGuarded(steps, on: Self.directory, name) else { throw taken(other) }
     }
 
-    /// Removes a group with its snapshots; its images stay. Repeated after a crash it completes.
+    /// Removes a group with its snapshots; its images stay. A retry completes it after a crash.
     public func remove(_ name: Name) async throws(RBDError) {
         let id = try await id(of: name)
         for snapshot in try await snapshots(ofID: id) { try await remove(snapshot, ofID: id) }
@@ -178,8 +178,8 @@ public struct ImageGroups: Sendable {
         try await release(member, from: group)
     }
 
-    /// True if the group that an image's header names was removed, while somebody added the image to it. Then the header
-    /// names it no longer.
+    /// True if the image's group was removed while the image was being added to it. In that case, this removes the
+    /// group from the image's header.
     func leaveRemoved(_ info: ImageInfo) async throws(RBDError) -> Bool {
         let header = ImageNaming.header(info.id)
         let found = try await images.entries(of: header, prefix: ImageNaming.group, "image '\(shown(info.name))'") {

@@ -2,12 +2,12 @@ import Protocol
 import RADOS
 import Wire
 
-/// What one of Ceph's clients has done with an image at one OSD.
+/// One Ceph client's I/O on an image at one OSD.
 package struct NamedImageUse: Sendable {
     /// The image's name.
     package var spec: ImageSpec
     package var osd: OSDID
-    /// When the OSD said it, in microseconds of its own clock.
+    /// The time of the report, in microseconds of the OSD's clock.
     package var time: UInt64
     package var use: ImageUse
 
@@ -16,10 +16,10 @@ package struct NamedImageUse: Sendable {
     }
 }
 
-/// How much Ceph's clients use images. They do not answer for themselves as ours do (`Images.statistics`). So the OSDs count
-/// their requests, and report them to the monitors.
+/// The I/O of Ceph clients on images. Unlike Nacre clients, they do not report their own statistics
+/// (`Images.statistics`). So the OSDs count their requests, and report them to the monitors.
 extension Cluster {
-    /// What OSDs have reported. Fails where the monitors are of a release that does not know.
+    /// The reports of the OSDs. Fails if the monitors' release does not support this.
     package func imageUses(for gateway: String? = nil) async throws(RADOSError) -> [ImageUseReport] {
         let reply = try await command(
             ["osd", "images"], arguments: gateway.map { ["gateway": $0] } ?? [:], timeout: .seconds(10))
@@ -34,8 +34,8 @@ extension Cluster {
         }
     }
 
-    /// The same by the names of images, without those that are gone, and those that this client's key does not allow. A gateway
-    /// gives its name, and gets only what it has to tell to Prometheus.
+    /// The same with image names, omitting images that are gone or that this client's key does not allow. A gateway
+    /// passes its name, and gets only the share that it exports to Prometheus.
     package func namedImageUses(for gateway: String? = nil) async throws(RADOSError) -> [NamedImageUse] {
         let reports = try await imageUses(for: gateway)
         let images = Array(Set(reports.flatMap { $0.uses.map(\.image) }))

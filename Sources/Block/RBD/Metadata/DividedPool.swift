@@ -6,7 +6,7 @@ import Wire
 /// The pool of an image that has its data in another pool. Requests go to the pool of their object, and snapshots get
 /// their numbers in the pool of the data.
 final class DividedPool: ObjectPool {
-    /// Where the header is.
+    /// The pool that has the header.
     let home: any ObjectPool
     private let data: any ObjectPool
 
@@ -29,7 +29,7 @@ final class DividedPool: ObjectPool {
         try await (ImageNaming.isOfData(object) ? data : home).perform(steps, on: object, in: scope)
     }
 
-    // Only data objects are listed, group by group, and have snapshots.
+    // Only data objects are listed, PG by PG, and have snapshots.
 
     func groupCount() async throws(RADOSError) -> UInt32 { try await data.groupCount() }
 
@@ -65,13 +65,13 @@ extension Images {
 
     /// Removes all data of an image. If its pool does not exist any more, the data is gone already.
     func removeData(of header: ImageHeader, _ name: Name, _ progress: Progress?) async throws(RBDError) {
-        guard let images = try await reachingWhatIsLeft(header, name) else { return }
+        guard let images = try await reachingIfPoolExists(header, name) else { return }
         try await images.removeDataObjects(prefix: header.objectPrefix, name, nil, progress)
     }
 
     /// Has the monitors remove snapshots of an image. These, too, are gone already if the pool of its data is.
     func forget(_ snapshots: [ImageSnapshot], of header: ImageHeader, _ name: Name) async throws(RBDError) {
-        guard !snapshots.isEmpty, let images = try await reachingWhatIsLeft(header, name) else { return }
+        guard !snapshots.isEmpty, let images = try await reachingIfPoolExists(header, name) else { return }
         for snapshot in snapshots {
             do { try await images.pool.removeSnapshot(snapshot.id) } catch {
                 throw RBDError(error, "\(shown(name))@\(ImageSpec.shown(snapshot.name))")
@@ -79,7 +79,7 @@ extension Images {
         }
     }
 
-    private func reachingWhatIsLeft(_ header: ImageHeader, _ name: Name) async throws(RBDError) -> Images? {
+    private func reachingIfPoolExists(_ header: ImageHeader, _ name: Name) async throws(RBDError) -> Images? {
         do throws(RBDError) { return try await reaching(header, name) } catch {
             guard error.errno == Errno.noEntry else { throw error }
             return nil

@@ -22,7 +22,7 @@ public struct ImageIdentity: Hashable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// Reads what `description` gave. Nil for anything else.
+    /// Parses a `description`. Nil for any other text.
     public init?(_ text: String) {
         let parts = text.split(separator: ".", omittingEmptySubsequences: false).map(String.init)
         guard parts.count == 3 || parts.count == 4, let pool = Int64(parts[1]), !parts[2].isEmpty else { return nil }
@@ -63,7 +63,7 @@ public struct ImageIdentity: Hashable, Sendable, CustomStringConvertible {
         throw gone
     }
 
-    /// The place of an image that was moved, according to the directory there.
+    /// The location of an image that was moved, according to the directory there.
     private func find(in pools: [Name], of cluster: Cluster) async throws -> ImagePlace? {
         for pool in pools {
             do {

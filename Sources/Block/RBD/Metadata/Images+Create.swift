@@ -141,7 +141,8 @@ extension Images {
             ], on: ImageNaming.directory, name)
     }
 
-    /// Removes the header of an image that cannot be opened any more. Before that, its parents forget it.
+    /// Removes the header of an image that cannot be opened any more. Before that, it is removed from its parents'
+    /// lists of children.
     func removeHeader(_ id: String, _ name: Name) async throws(RBDError) {
         for parent in try await header(of: id, name)?.parents ?? [] { try await leave(parent, id, name) }
         try await removeObject(ImageNaming.header(id), name)

@@ -4,8 +4,8 @@ import Wire
 
 /// Finds what else would be lost with a pool, apart from its own images.
 extension Images {
-    /// All images of this place with their headers, including those in the trash. Images that are being made or removed
-    /// may be missing.
+    /// All images of this pool and namespace with their headers, including those in the trash. Images that are being
+    /// made or removed may be missing.
     private func all() async throws(RBDError) -> [ImageInfo] {
         let named = try await identities().map { (name: $0.name, id: $0.id) }
         let trashed = try await trash().map { (name: $0.entry.name, id: $0.id) }
@@ -14,7 +14,8 @@ extension Images {
         }.compactMap(\.self)
     }
 
-    /// Lines that name the users of this place's images, and their clones and migrations in other pools.
+    /// Lines that name the users of the images in this pool and namespace, and their clones and migrations in other
+    /// pools.
     public func usesElsewhere() async throws(RBDError) -> [String] {
         try await sideBySide(try await all()) { image async throws(RBDError) -> [String] in
             var lines: [String] = []
@@ -34,7 +35,7 @@ extension Images {
         }.flatMap(\.self)
     }
 
-    /// Lines that name the images of this place that have their data in another pool.
+    /// Lines that name the images of this pool and namespace that have their data in another pool.
     public func images(withDataIn other: PoolID) async throws(RBDError) -> [String] {
         try await all().filter { $0.header.dataPool == other }.map { "'\(shown($0.name))' keeps its data there" }
     }

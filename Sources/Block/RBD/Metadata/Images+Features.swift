@@ -60,7 +60,7 @@ extension Images {
         }
     }
 
-    /// Those of the features that are not as wanted.
+    /// The features whose state differs from the requested one.
     private func changes(
         _ features: Set<ImageFeature>, _ isOn: Bool, of info: ImageInfo
     ) async throws(RBDError) -> [ImageFeature] {
@@ -86,13 +86,13 @@ extension Images {
         return changed
     }
 
-    /// Clients of Ceph's that are silent now may have writes in transit, and no later owner would wait for them.
+    /// Unresponsive Ceph clients may have writes in transit, and no later owner would wait for them.
     private func shutOutSilent(of info: ImageInfo, _ lease: ChangeLease) async throws(RBDError) {
         let silent = try await openers(of: info).filter { $0.watcher == nil && $0.mayHaveWritten }
         try await shutOut(silent, of: info, for: lease)
     }
 
-    /// An owner would go on as if it were alone, so there must be none that still has the image open.
+    /// An owner would keep acting as the exclusive writer, so no owner may still have the image open.
     private func stepsWithoutLock(of info: ImageInfo) async throws(RBDError) -> [ObjectOperation] {
         let isSame = ObjectOperation.compareOmap(key: ImageNaming.owner, expected: info.header.owner?.encoded)
         guard let owner = info.header.owner, !owner.isShared else {

@@ -3,8 +3,8 @@ import RADOS
 import Wire
 
 /// Finds where an image can have data, with little work. An OSD that is asked about an object looks it up and answers.
-/// An OSD that lists objects reads through all objects of a group, including those of other images, at a hundredth of
-/// the cost for each.
+/// An OSD that lists objects reads through all objects of a PG, including those of other images, at a hundredth of the
+/// cost for each.
 extension Images {
     /// For images with at most this many objects, a listing is never worthwhile.
     static let askedObjects: UInt64 = 4096

@@ -8,7 +8,7 @@ extension Images {
     /// when the image is open somewhere, ENOENT when it does not exist. The remains of an interrupted creation or removal
     /// are removed, too.
     ///
-    /// 1. The header is marked as being removed, in a request that also checks that nobody watches it. A client that
+    /// 1. The header is marked as being removed, in a request that also checks that no client watches it. A client that
     ///    opens an image checks that there is no mark, in the request that creates its watch. So one of the two fails,
     ///    and an image in use never has the mark.
     /// 2. The data objects that exist are removed.
@@ -37,7 +37,7 @@ extension Images {
             let info = ImageInfo(name: name, id: claim.id, header: header)
             try await refuseGrouped(info)
             if !claim.isCreating { try refuseMoving(header, name) }
-            // Nobody has ever seen the snapshots of an image that was never complete.
+            // The snapshots of an incomplete image were never visible.
             if !claim.isCreating { try await refuseSnapshots(of: info, exceptScheduled: true) }
             if !claim.isCreating { try await awaitReturn(to: info) }
             try await mark(claim.id, name, ImageNaming.number(header.snapshotSequence))
@@ -81,8 +81,8 @@ extension Images {
             "image '\(shown(info.name))' is in a group: take it out with 'group image rm' first")
     }
 
-    /// Waits for a client that has just lost its connection, as all of a gateway do that restarts. If it comes back, the
-    /// image is in use, which the request that follows finds.
+    /// Waits for a client that has just lost its connection, as happens when its gateway restarts. If it reconnects,
+    /// the next request finds the image in use.
     func awaitReturn(to info: ImageInfo) async throws(RBDError) {
         for _ in 0..<2 * ImageLimits.returnSeconds {
             guard let owner = try await header(of: info.id, info.name)?.owner, owner.leftAt != 0,
@@ -124,8 +124,8 @@ extension Images {
         throw .contended(shown(name))
     }
 
-    /// Performs steps on an image's header, in a request that also checks that nobody watches it. Throws EBUSY, naming
-    /// the watchers. The watch `own` does not count.
+    /// Performs steps on an image's header, in a request that also checks that no client watches it. Throws EBUSY,
+    /// naming the watchers. The watch `own` does not count.
     func performUnwatched(
         _ steps: [ObjectOperation], _ info: ImageInfo, but own: UInt64? = nil
     ) async throws(RBDError) {
@@ -205,8 +205,8 @@ extension Images {
         }
     }
 
-    /// Processes all parts of the pool, several in parallel. While groups are being split or merged, some objects may
-    /// be processed twice.
+    /// Processes all parts of the pool, several in parallel. While PGs are being split or merged, some objects may be
+    /// processed twice.
     func forEachPart(
         _ name: Name, _ progress: Progress?,
         _ body: @escaping @Sendable (ClosedRange<UInt32>) async throws(RBDError) -> Void

@@ -11,7 +11,7 @@ extension Images {
     /// 2. The command waits for all clients that have the image open (`tellOpeners`). From here on, no write beyond the
     ///    end is started or in progress. If a client is alive and does not answer, the command fails (ETIMEDOUT, with
     ///    its name), and the image gets back its old size. If the image became smaller, clients whose watches have
-    ///    expired are shut out.
+    ///    expired are blocklisted.
     /// 3. Everything beyond the end is trimmed. This comes before growing as well, so that data which an interrupted
     ///    shrink has left never reappears.
     /// 4. A larger size is written to the header, and the command waits once more for all clients that have the image
@@ -26,7 +26,7 @@ extension Images {
         try SizeText.checkImageSize(size)
         let seen = try await info(name)
         try refuseShrink(seen, to: size, allowShrink)
-        // To make it smaller takes as long as there is data to remove, also if an earlier command did not complete it.
+        // Shrinking takes as long as there is data to remove, and so does finishing an interrupted shrink.
         let isQuick = size >= seen.header.size && !seen.header.isShrinking
         let lease = try await takeLease(on: seen, pausing: isQuick)
         do throws(RBDError) {

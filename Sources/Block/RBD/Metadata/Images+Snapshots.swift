@@ -31,7 +31,7 @@ extension Images {
         return try await makeSnapshot(snapshotName, of: name, progress: progress)
     }
 
-    /// The same by any name, and for a schedule.
+    /// The same with any name, and optionally for a schedule.
     @discardableResult
     func makeSnapshot(
         _ snapshotName: Name, of name: Name, by schedule: ScheduledMark? = nil, progress: Progress? = nil
@@ -130,9 +130,9 @@ extension Images {
     /// Removes a snapshot. Throws ENOENT when there is none with this name, EBUSY when it is protected. If clones need
     /// it, it is hidden, and removed together with the last of them.
     ///
-    /// The header says that the removal has started, then the monitors remove the snapshot, then the header forgets it.
-    /// So after a crash the repeated command continues, and a snapshot that may have lost data cannot be opened any
-    /// more. Clients that read it are cut off.
+    /// The header marks the snapshot as being removed, then the monitors remove it, then its entry is removed from the
+    /// header. So after a crash the repeated command continues, and a snapshot that may have lost data cannot be opened
+    /// any more. Clients that read it are cut off.
     public func removeSnapshot(_ snapshotName: Name, of name: Name) async throws(RBDError) {
         let info = try await info(name)
         try await removeSnapshot(try find(snapshotName, info), of: info)
@@ -156,7 +156,7 @@ extension Images {
         return snapshot
     }
 
-    /// Removes a snapshot. One that has clones goes out of sight, or is left alone where `evenIfCloned` is false.
+    /// Removes a snapshot. One that has clones is hidden instead, or left unchanged if `evenIfCloned` is false.
     func takeOut(
         _ snapshot: ImageSnapshot, _ info: ImageInfo, evenIfCloned: Bool = true
     ) async throws(RBDError) {
@@ -263,7 +263,7 @@ extension Images {
     /// repeated to complete it. The cost depends on the data that exists now and that existed then. Each object changes
     /// in one step.
     ///
-    /// A client that had the image open when its watch expired is permanently shut out, also from all other images,
+    /// A client that had the image open when its watch expired is permanently blocklisted, also from all other images,
     /// because it may only have been suspended, with writes in transit.
     @discardableResult
     public func rollBack(

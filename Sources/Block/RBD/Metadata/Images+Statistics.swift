@@ -6,7 +6,7 @@ import Wire
 /// How much images are used. Each client that has an image open counts its own operations, and reports them when it is
 /// asked through its watch. So nothing is counted twice, and OSDs have no work with this.
 extension Images {
-    /// One opening of an image.
+    /// One session of a client that has an image open.
     public struct Opening: Hashable, Sendable {
         /// The client instance, and the number of its watch.
         public var client: UInt64

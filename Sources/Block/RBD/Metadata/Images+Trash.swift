@@ -11,7 +11,7 @@ extension Images {
     /// Moves an image to the trash, where it must not be removed before `keptUntil` unless this is forced. Throws
     /// EBUSY, naming the clients, when the image is open somewhere.
     ///
-    /// 1. The header gets the mark, in a request that checks that nobody watches it.
+    /// 1. The header gets the mark, in a request that checks that no client watches it.
     /// 2. The trash gets its entry.
     /// 3. The image is removed from the directory: from here on, it is in the trash. Then `rbd_id.NAME` is removed.
     ///

@@ -35,7 +35,7 @@ public struct ImageMover: Sendable {
     private let images: Images
     private let copy: Copy
 
-    /// Moves images from or to the place of `images`.
+    /// Moves images from or to the pool and namespace of `images`.
     public init(_ images: Images, copy: @escaping Copy) { (self.images, self.copy) = (images, copy) }
 
     /// The two images, by the name of either. Throws EINVAL when the image is not being moved.
@@ -68,8 +68,8 @@ public struct ImageMover: Sendable {
 
     // MARK: Preparing
 
-    /// Makes the image that will take the place of `name`, and also get its name unless `other` is given. Throws EBUSY,
-    /// naming what prevents it: clones, or a group.
+    /// Makes the image that will replace `name`, and also get its name unless `other` is given. Throws EBUSY, naming
+    /// what prevents it: clones, or a group.
     public func prepare(
         _ name: Name, to other: Name? = nil, in target: Images, options: ImageOptions
     ) async throws(RBDError) {
@@ -244,7 +244,7 @@ public struct ImageMover: Sendable {
     /// Copies the snapshots that the new image does not have, each as the difference from the previous one.
     @discardableResult
     private func catchUp(_ old: Side, _ new: Side, _ progress: Progress? = nil) async throws(RBDError) -> UInt64 {
-        let (old, new) = (try await again(old), try await again(new))
+        let (old, new) = (try await reload(old), try await reload(new))
         let there = Set(new.info.header.snapshots.filter { !$0.isBeingRemoved }.map(\.name))
         let snapshots = old.info.header.snapshots.filter { !$0.isBeingRemoved && !$0.isOutOfSight && !$0.isOfCopy }
         var from = snapshots.last { there.contains($0.name) }
@@ -258,7 +258,7 @@ public struct ImageMover: Sendable {
         return copied
     }
 
-    private func again(_ image: Side) async throws(RBDError) -> Side {
+    private func reload(_ image: Side) async throws(RBDError) -> Side {
         guard let header = try await image.images.header(of: image.info.id, image.info.name) else {
             throw .notFound(image.images.shown(image.info.name))
         }
@@ -267,8 +267,8 @@ public struct ImageMover: Sendable {
 
     /// Removes the snapshots that were made for copying, except for the latest one that both images have.
     private func forgetSteps(_ old: Side, _ new: Side?, all: Bool = false) async throws(RBDError) {
-        var images = [try await again(old)]
-        if let new { images.append(try await again(new)) }
+        var images = [try await reload(old)]
+        if let new { images.append(try await reload(new)) }
         let last = images[0].info.header.snapshots.last { $0.isOfMove }?.name
         for image in images {
             for snapshot in image.info.header.snapshots where snapshot.isOfMove && (all || snapshot.name != last) {
@@ -296,7 +296,7 @@ public struct ImageMover: Sendable {
                 try await forgetSteps(old, new)
                 guard try await handOver(old, new) else { continue }
                 progress?(1, 2)
-                try await finish(try await again(old), new)
+                try await finish(try await reload(old), new)
                 progress?(1, 1)
                 return
             }
@@ -307,11 +307,10 @@ public struct ImageMover: Sendable {
         }
     }
 
-    /// Copies the last difference while nobody changes the image, and lets the new image take its place. False when
-    /// that took too long.
+    /// Copies the last difference while the image is held, and switches to the new image. False if that took too long.
     private func handOver(_ old: Side, _ new: Side) async throws(RBDError) -> Bool {
         let (images, name) = (old.images, old.info.name)
-        let seen = try await again(old)
+        let seen = try await reload(old)
         let lease = try await images.takeLease(on: seen.info)
         do throws(RBDError) {
             let hold = KeyValue(ImageNaming.hold, lease.value)
@@ -320,8 +319,8 @@ public struct ImageMover: Sendable {
                 of: seen.info, for: lease, nil, undone: "image '\(images.shown(name))' was not moved")
             try await images.shutOut(silent, of: seen.info, for: lease)
             try await catchUp(old, new)
-            let last = try await again(old)
-            try await copyHeader(last, to: try await again(new))
+            let last = try await reload(old)
+            try await copyHeader(last, to: try await reload(new))
             guard var move = last.info.header.move else { throw .contended(images.shown(name)) }
             let before = move.encoded
             move.state = .moved
@@ -382,7 +381,7 @@ public struct ImageMover: Sendable {
             ], on: ImageNaming.header(new.info.id), new.info.name)
     }
 
-    /// Removes the old image when nobody watches it any more, and then the new image's references to it.
+    /// Removes the old image when no client watches it any more, and then the new image's references to it.
     private func finish(_ old: Side?, _ new: Side) async throws(RBDError) {
         if let old {
             var waited = 0
@@ -403,9 +402,9 @@ public struct ImageMover: Sendable {
             try await SnapshotSchedules.follow(old, to: new)
             try await enter(new, as: old.info.id, in: old.images)
         }
-        var now = try await again(new)
+        var now = try await reload(new)
         if let move = now.info.header.move {
-            // This is also recorded at the new place, because the pool of the old image may be removed.
+            // This is also recorded at the new location, because the pool of the old image may be removed.
             if let first = now.info.header.origin?.split(separator: ".").last {
                 try await enter(now, as: String(first), in: now.images)
             }
@@ -454,7 +453,7 @@ public struct ImageMover: Sendable {
         _ = try? await image.images.tellWatchers(of: image.info)
     }
 
-    // MARK: Giving up
+    // MARK: Aborting
 
     /// Removes the new image. The old one is as it was before. Throws EINVAL when it was moved already.
     public func abort(_ name: Name, progress: Progress? = nil) async throws(RBDError) {
@@ -473,7 +472,7 @@ public struct ImageMover: Sendable {
     private func clear(_ place: ImagePlace, _ name: Name) async throws(RBDError) {
         let there: Images
         do throws(RADOSError) { there = try await images.images(in: place.pool, place.namespace) } catch {
-            // The image has gone with its pool.
+            // The image was removed with its pool.
             if error.errno == Errno.noEntry { return }
             throw RBDError(error, name.text)
         }
@@ -481,7 +480,7 @@ public struct ImageMover: Sendable {
     }
 
     private func undo(_ seen: Side, _ new: ImagePlace, _ name: Name) async throws(RBDError) {
-        let old = try await again(seen)
+        let old = try await reload(seen)
         // The move may not have got that far.
         if old.info.header.move != nil { try await setState(.aborting, of: old) }
         try await clear(new, name)

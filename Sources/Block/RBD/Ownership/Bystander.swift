@@ -2,7 +2,7 @@ import RADOS
 import Wire
 
 extension ObjectWatchEvent {
-    /// What somebody answers who watches the header of an image, and keeps the image from nobody.
+    /// The reply of a client that watches an image's header but does not own the image.
     public var answerOfBystander: Bytes {
         guard case .notification(_, _, let payload) = self, case .lockRequested? = CephNotice(payload) else {
             return .empty

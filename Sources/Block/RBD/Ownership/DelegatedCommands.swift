@@ -7,12 +7,14 @@ import Wire
 private final class DelegatedCommands: Sendable {
     private enum Progress { case running, ended(errno: Int32) }
 
-    /// The latest commands by their ids, the oldest first. A client repeats a command until it hears of its end.
+    /// The latest commands by their ids, the oldest first. A client repeats a command until it is notified of the
+    /// result.
     private let known = Mutex<[(id: Bytes, progress: Progress)]>([])
 
     private static let remembered = 256
 
-    /// Begins a command on the image with this id, unless it has begun before. Tells the watchers when it has ended.
+    /// Starts a command on the image with this id, unless it was started before. Notifies the watchers when it has
+    /// ended.
     func begin(_ command: DelegatedCommand, on id: String, in images: Images) {
         let before = known.withLock { known -> Progress? in
             if let entry = known.first(where: { $0.id == command.id }) { return entry.progress }
@@ -32,7 +34,7 @@ private final class DelegatedCommands: Sendable {
     private func run(_ command: DelegatedCommand, on id: String, in images: Images) async -> Int32 {
         var errno: Int32 = 0
         do throws(RBDError) { try await images.perform(command.kind, on: id) } catch { errno = error.errno }
-        // For these, librbd would try again without end.
+        // librbd would retry these errors forever.
         if errno == Errno.timedOut || errno == Errno.notSupported { errno = Errno.busy }
         known.withLock { [errno] known in
             if let index = known.firstIndex(where: { $0.id == command.id }) {
@@ -64,7 +66,7 @@ extension Images {
 }
 
 extension ImageSession {
-    /// From now on, this opening carries out librbd's commands while it owns the image. Must be called on the loop.
+    /// From now on, this session carries out librbd's commands while it owns the image. Must be called on the loop.
     package func takeCommands() {
         let commands = DelegatedCommands()
         onCommand = { [unowned self] command in commands.begin(command, on: info.id, in: images) }

@@ -6,7 +6,7 @@ import Wire
 public struct BarredClients: Hashable, Sendable {
     /// The gateway through which they use the image: its host, and its addresses.
     public var gateway: String
-    /// When this ends if they stay away; nil while they are connected.
+    /// When the bar ends if they stay disconnected; nil while they are connected.
     public var until: Timestamp?
 }
 

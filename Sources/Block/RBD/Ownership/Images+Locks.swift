@@ -2,9 +2,9 @@ import Protocol
 import RADOS
 import Wire
 
-/// A lock on an image: that of the opening that changes it, or an advisory one that somebody took by a command.
+/// A lock on an image: that of the owning session, or an advisory lock taken by a command.
 public struct ImageLock: Hashable, Sendable {
-    /// Its id: `auto NUMBER` for the opening that changes the image.
+    /// Its id: `auto NUMBER` for the owning session.
     public var id: String
     /// The client instance that holds it.
     public var client: UInt64
@@ -51,7 +51,7 @@ extension Images {
 
     /// Takes an advisory lock. With `exclusive-lock`, Ceph's clients cannot write while it exists; ours can. With a
     /// tag, it is shared with those that give the same tag. Throws EBUSY, naming the client that changes the image,
-    /// because a lock says that its holder is alone.
+    /// because a lock promises exclusive access.
     public func addLock(_ id: Name, sharing tag: Name?, on name: Name) async throws(RBDError) {
         let info = try await info(name)
         if let owner = info.header.owner, info.header.hasExclusiveLock {
@@ -85,7 +85,7 @@ extension Images {
     }
 
     /// Takes a lock away from its holder. If the holder was changing the image, it cannot do so any more when this
-    /// returns, unless it is silent. Clients that had lost the image to it may take it over again.
+    /// returns, unless it is unresponsive. Clients that had lost the image to it may take it over again.
     public func removeLock(_ id: Name, of client: UInt64, on name: Name) async throws(RBDError) {
         let info = try await info(name)
         let header = ImageNaming.header(info.id)
@@ -95,7 +95,7 @@ extension Images {
                 .removeOmap(keys: [ImageNaming.owner, ImageNaming.lock]),
                 .removeOmapRange(from: ImageNaming.displacedPrefix, to: ImageNaming.displacedEnd),
             ]
-            // It would go on writing.
+            // A Ceph client would otherwise keep writing.
             if owner.isOfCeph {
                 do { try await pool.blocklist(client, seconds: ImageLimits.exclusionSeconds) } catch {
                     throw RBDError(error, shown(name))

@@ -4,10 +4,10 @@ import Wire
 
 /// The loop in which gateways run schedules.
 extension Cluster {
-    /// Does what schedules want, in every pool and namespace that this client may change, until the task is cancelled: purges trash and
-    /// takes snapshots. `report` hears of what cannot be done.
+    /// Runs the trash purge and snapshot schedules in every pool and namespace that this client may change, until the
+    /// task is cancelled. `report` receives the failures.
     public func keepSchedules(report: @escaping @Sendable (String) -> Void) async {
-        // Each for itself: to remove a large image takes longer than snapshots can wait.
+        // Use separate loops, because removing a large image takes longer than snapshots can wait.
         async let purges: Void = eachMinute { pool in
             for images in try await places(in: pool) {
                 for failure in (try? await images.purgeIfDue()) ?? [] {
@@ -32,7 +32,8 @@ extension Cluster {
         await keepSchedules(report: report)
     }
 
-    /// Tells the monitors how far the schedules of a pool are. They warn when one fails, or when nobody runs it.
+    /// Reports the state of a pool's schedules to the monitors. They warn if a schedule fails, or if no gateway runs
+    /// it.
     package func reportSchedules(of pool: Name) async throws {
         var states: [ScheduleReport.State] = []
         for images in try await places(in: pool) {
@@ -44,10 +45,10 @@ extension Cluster {
             ScheduleReport.words, arguments: ["pool": pool.text], input: ScheduleReport(states).encoded)
     }
 
-    /// Calls `body` for every pool, again and again. One that may not be looked into is another's to work for.
+    /// Calls `body` for every pool once a minute. A pool that this client may not access is left to other gateways.
     private func eachMinute(_ body: @Sendable (Name) async throws -> Void) async {
         while true {
-            // Until the next full minute: the work of the last one must not make the next come later.
+            // Sleep until the next full minute, so that the duration of one round does not delay the next.
             let minute = UInt64(ImageLimits.scheduleLookSeconds)
             do { try await Task.sleep(for: .seconds(minute - UInt64(Images.systemTime().seconds) % minute)) } catch {
                 return

@@ -3,7 +3,7 @@ import RADOS
 import Storage
 import Wire
 
-/// Snapshots of groups that schedules make, and take away again. The group's header says of each for which moment it was made.
+/// Creates and prunes scheduled snapshots of groups. The group's header records the scheduled time of each.
 extension ImageGroups {
     /// The name of a group; nil when there is none of this id.
     func name(ofID id: String) async throws(RBDError) -> Name? {
@@ -25,7 +25,7 @@ extension ImageGroups {
             do throws(RBDError) { try await createSnapshot(own, of: name, for: moment) } catch {
                 if error.errno == Errno.quota {
                     // The limit of an image may be exactly what the schedule keeps. Then the oldest snapshot must go first.
-                    try await thin(ofID: id, run, beforeNext: true)
+                    try await prune(ofID: id, run, beforeNext: true)
                     do throws(RBDError) { try await createSnapshot(own, of: name, for: moment) } catch {
                         failure = error
                     }
@@ -34,11 +34,11 @@ extension ImageGroups {
                 }
             }
         }
-        try await thin(ofID: id, run)
+        try await prune(ofID: id, run)
         if let failure { throw failure }
     }
 
-    private func thin(ofID id: String, _ run: ScheduledRun, beforeNext: Bool = false) async throws(RBDError) {
+    private func prune(ofID id: String, _ run: ScheduledRun, beforeNext: Bool = false) async throws(RBDError) {
         let moment = run.mark.moment
         let superfluous = try await superfluousSnapshots(ofID: id, run.keep, at: moment, beforeNext: beforeNext)
         for snapshot in superfluous where snapshot.name != ImageSnapshot.name(for: moment) {
@@ -48,7 +48,8 @@ extension ImageGroups {
         }
     }
 
-    /// The snapshots of a group that a schedule has taken and would remove, whether somebody needs them or not.
+    /// The group's scheduled snapshots that the retention policy no longer keeps, including those that are still
+    /// needed.
     ///
     /// - Parameter beforeNext: true if a snapshot for `now` is about to be taken.
     func superfluousSnapshots(
@@ -73,13 +74,13 @@ extension ImageGroups {
             .map { whole[$0].snapshot }
     }
 
-    /// Why a snapshot of a group stays: somebody needs that of one of its images.
+    /// Why a group snapshot must stay: the snapshot of one of its images is still needed.
     func need(of snapshot: GroupSnapshot, ofID id: String) async throws(RBDError) -> SnapshotNeed? {
         let own = imageSnapshot(snapshot, ofID: id)
         for image in snapshot.images {
             let info: ImageInfo
             do { info = try await images.info(ofID: image) } catch {
-                // One that is gone needs nothing.
+                // Skip an image that no longer exists.
                 if error.errno == Errno.noEntry { continue }
                 throw error
             }

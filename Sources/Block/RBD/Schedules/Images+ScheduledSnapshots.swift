@@ -4,13 +4,14 @@ import RADOS
 import Storage
 import Wire
 
-/// Why a snapshot stays that a schedule would take away.
+/// Why a snapshot is kept although its schedule would prune it.
 public enum SnapshotNeed: String, CaseIterable, Sendable {
     case isProtected, hasClones, isRead
 }
 
 extension ImageSnapshot {
-    /// What the snapshot of a schedule is called that is for this moment: `auto-2026-12-22-1400`, in UTC. A run that is repeated finds it.
+    /// The name of the scheduled snapshot for this time, in UTC: `auto-2026-12-22-1400`. A repeated run finds it by
+    /// this name.
     static func name(for moment: UInt64) -> Name {
         var (clock, parts) = (time_t(clamping: moment), tm())
         gmtime_r(&clock, &parts)
@@ -20,11 +21,12 @@ extension ImageSnapshot {
     }
 }
 
-/// Snapshots that schedules make, and take away again.
+/// Creates and prunes scheduled snapshots.
 ///
-/// The header says of each for which moment it was made. What people have made is never taken away, nor what they have renamed.
+/// The header records the scheduled time of each. Snapshots that users have created or renamed are never pruned.
 extension Images {
-    /// Gives an image the snapshot of a run, unless it has it, and removes those of the same schedule that are neither kept nor needed.
+    /// Creates the snapshot of a run unless it exists, and prunes the schedule's snapshots that are neither retained
+    /// nor needed.
     func snapshotOnSchedule(_ name: Name, _ run: ScheduledRun) async throws(RBDError) {
         let info: ImageInfo
         do { info = try await self.info(name) } catch {
@@ -32,18 +34,18 @@ extension Images {
             if error.errno == Errno.noEntry { return }
             throw error
         }
-        // The snapshots of one that is being moved stay as they are.
+        // Leave the snapshots of an image alone while it is being moved.
         guard info.header.move == nil else { return }
         let own = ImageSnapshot.name(for: run.mark.moment)
         var failure: RBDError?
         let same = info.header.snapshots.first { $0.name == own }
-        // An earlier run could not make it, and was interrupted while it removed it.
+        // An earlier run failed to create the snapshot, and was interrupted while removing it.
         if let same, same.isBeingRemoved { try await takeOut(same, info) }
         if same?.isBeingRemoved ?? true {
             do throws(RBDError) { try await makeSnapshot(own, of: name, by: run.mark) } catch {
                 if error.errno == Errno.quota {
-                    // The limit may be just what the schedule keeps: the oldest goes first, then.
-                    try await thin(ofID: info.id, name, run, beforeNext: true)
+                    // The limit may be exactly what the schedule keeps. Then the oldest snapshot must go first.
+                    try await prune(ofID: info.id, name, run, beforeNext: true)
                     do throws(RBDError) { try await makeSnapshot(own, of: name, by: run.mark) } catch {
                         failure = error
                     }
@@ -52,11 +54,11 @@ extension Images {
                 }
             }
         }
-        try await thin(ofID: info.id, name, run)
+        try await prune(ofID: info.id, name, run)
         if let failure { throw failure }
     }
 
-    private func thin(
+    private func prune(
         ofID id: String, _ name: Name, _ run: ScheduledRun, beforeNext: Bool = false
     ) async throws(RBDError) {
         guard let header = try await header(of: id, name) else { return }
@@ -68,28 +70,29 @@ extension Images {
         guard await run.isCurrent() else { return }
         for snapshot in superfluous where needs[snapshot.id] == nil {
             do throws(RBDError) { try await takeOut(snapshot, info, evenIfCloned: false) } catch {
-                // Somebody changes it just now: the next run looks again.
+                // Another command is changing it. The next run tries again.
                 guard error.errno == Errno.busy else { throw error }
             }
         }
         _ = try? await tellWatchers(of: info)
     }
 
-    /// The snapshots of an image that a schedule has taken and would remove, whether somebody needs them or not.
+    /// The image's scheduled snapshots that the retention policy no longer keeps, including those that are still
+    /// needed.
     ///
     /// - Parameter beforeNext: true if a snapshot for `now` is about to be taken.
     func superfluousSnapshots(
         of info: ImageInfo, _ keep: Retention, by maker: Bytes, at now: UInt64, beforeNext: Bool = false
     ) async throws(RBDError) -> [ImageSnapshot] {
         let made = try await scheduledSnapshots(of: info).filter { $0.mark.maker == maker }
-        // What an interrupted removal has left is none any more.
+        // Partly removed snapshots do not count towards retention.
         let whole = made.filter { !$0.snapshot.isBeingRemoved }
         let superfluous = keep.superfluous(whole.map(\.mark.moment) + (beforeNext ? [now] : []), now: now)
         return made.filter(\.snapshot.isBeingRemoved).map(\.snapshot)
             + superfluous.filter { $0 < whole.count }.map { whole[$0].snapshot }
     }
 
-    /// The snapshots of an image that schedules have taken, and that nobody has renamed.
+    /// The image's scheduled snapshots that have not been renamed.
     func scheduledSnapshots(
         of info: ImageInfo
     ) async throws(RBDError) -> [(snapshot: ImageSnapshot, mark: ScheduledMark)] {
@@ -104,7 +107,8 @@ extension Images {
         }
     }
 
-    /// Removes them from an image that is being removed. Throws ENOTEMPTY if it still has snapshots then.
+    /// Removes the scheduled snapshots of an image that is being removed. Throws ENOTEMPTY if it still has snapshots
+    /// then.
     func removeScheduledSnapshots(ofID id: String, _ name: Name) async throws(RBDError) {
         guard let header = try await header(of: id, name) else { return }
         let info = ImageInfo(name: name, id: id, header: header)
@@ -114,7 +118,7 @@ extension Images {
         try await refuseSnapshots(of: info)
     }
 
-    /// Which of these snapshots somebody needs. That of clones is asked again in the request that begins a removal.
+    /// Which of these snapshots are still needed, and why. The request that starts a removal checks again for clones.
     func needs(
         of snapshots: [ImageSnapshot], in info: ImageInfo
     ) async throws(RBDError) -> [SnapID: SnapshotNeed] {
@@ -133,9 +137,9 @@ extension Images {
         return needs
     }
 
-    /// The snapshots that somebody has open; nil where one who does so does not say which.
+    /// The snapshots that clients have open; nil if a reader does not report which one.
     private func snapshotsBeingRead(of info: ImageInfo) async throws(RBDError) -> Set<SnapID>? {
-        // Who has the image itself open is named by its header.
+        // The header lists the clients that have the image itself open.
         let openers = Set(try await openers(of: info).compactMap(\.watcher?.cookie))
         let readers = try await watchers(of: info).filter { !openers.contains($0.cookie) }
         guard !readers.isEmpty else { return [] }

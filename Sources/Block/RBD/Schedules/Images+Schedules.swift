@@ -3,21 +3,21 @@ import RADOS
 import Storage
 import Wire
 
-/// A schedule as an object of the cluster has it, with how far it is worked off.
+/// A schedule as it is stored in an object, with its progress.
 struct StoredSchedule: Sendable {
     var schedule: Schedule
     var object: ObjectName
     var key: Bytes
-    /// What its value begins with; the record of runs follows.
+    /// The beginning of its value. The run record follows.
     var definition = Bytes.empty
     var record: RunRecord
     /// The value as it was read.
     var value: Bytes
 
-    /// How far it is, for the monitors.
+    /// Its progress, for the monitors.
     func state(_ kind: ScheduleReport.Kind, of name: String) -> ScheduleReport.State {
         let isRun = schedule.last(until: record.done) == record.done
-        // To empty a trash may take hours.
+        // Emptying the trash may take hours.
         let due = max(schedule.next(after: record.done), kind == .purge && record.worker != 0 ? record.heard : 0)
         return ScheduleReport.State(kind, of: name, done: isRun ? record.done : 0, due: due, problem: record.problem)
     }
@@ -31,11 +31,10 @@ struct StoredSchedule: Sendable {
     }
 }
 
-/// What a run has come to.
+/// The result of a run.
 struct RunResult: Sendable {
-    /// Why something could not be done.
     var failures: [RBDError] = []
-    /// Whether the run is done again for what failed.
+    /// Whether the run must be retried because of its failures.
     var isRepeated = false
 }
 
@@ -43,8 +42,8 @@ extension Images {
     /// The pool, and the namespace if there is one.
     var placeName: String { namespace.isEmpty ? pool.name.text : "\(pool.name)/\(namespace)" }
 
-    /// Does what is due by a schedule, unless another is at it (`RunRecord`), and returns why something could not be done. `work` gets the
-    /// moment that the run is for, and a time of day that the cluster has confirmed.
+    /// Executes a schedule's due run unless another client is doing so (`RunRecord`), and returns the failures. `work`
+    /// gets the run's scheduled time, and the current time as confirmed by the cluster.
     func workOff(
         _ stored: StoredSchedule, _ work: @escaping @Sendable (UInt64, Timestamp) async -> RunResult
     ) async throws(RBDError) -> [RBDError] {
@@ -61,7 +60,7 @@ extension Images {
         guard try await replace(&stored, with: record) else { return [] }
         let result = await withTaskGroup(of: RunResult?.self) { tasks in
             tasks.addTask { await work(moment, began) }
-            tasks.addTask { await Self.passTime() }
+            tasks.addTask { await Self.waitForHeartbeat() }
             while let event = await tasks.next() {
                 if let result = event {
                     tasks.cancelAll()
@@ -69,13 +68,13 @@ extension Images {
                 }
                 guard !Task.isCancelled else { continue }
                 record.work(on: moment, by: worker, at: UInt64(now().seconds))
-                // Should another have gone on, both come to the same.
+                // If another client has taken over the run, both produce the same result.
                 _ = try? await replace(&stored, with: record)
-                tasks.addTask { await Self.passTime() }
+                tasks.addTask { await Self.waitForHeartbeat() }
             }
             return RunResult()
         }
-        // Whoever stops in the middle leaves the rest to another.
+        // A cancelled run leaves the rest to another client.
         guard !Task.isCancelled else { return result.failures }
         record.end(
             at: UInt64(now().seconds), failing: result.isRepeated ? result.failures.first?.description ?? "" : nil)
@@ -83,12 +82,12 @@ extension Images {
         return result.failures
     }
 
-    private static func passTime() async -> RunResult? {
-        try? await Task.sleep(for: .seconds(ImageLimits.runWordSeconds))
+    private static func waitForHeartbeat() async -> RunResult? {
+        try? await Task.sleep(for: .seconds(ImageLimits.runHeartbeatSeconds))
         return nil
     }
 
-    /// False when the schedule was removed, or another has begun the run.
+    /// False when the schedule was removed, or another client has started the run.
     private func replace(_ stored: inout StoredSchedule, with record: RunRecord) async throws(RBDError) -> Bool {
         let value = stored.value(with: record)
         let steps: [ObjectOperation] = [

@@ -3,18 +3,19 @@ import Protocol
 import Wire
 
 /// Which of the snapshots that a schedule has made are kept: `24h,7d,4w,12m,2y` keeps the newest of each of the last 24
-/// hours, 7 days, 4 weeks, 12 months and 2 years that have one, in UTC. A number alone keeps so many of the newest.
+/// hours, 7 days, 4 weeks, 12 months and 2 years that have one, in UTC. A plain number keeps that many of the newest
+/// snapshots.
 ///
-/// Periods without a snapshot do not count, so an outage does not take the old ones away.
+/// Periods without a snapshot do not count, so an outage does not cause old snapshots to be pruned.
 public struct Retention: Hashable, Sendable, CustomStringConvertible {
-    /// Of what one snapshot each is kept.
+    /// The period for which one snapshot is kept.
     enum Period: UInt8, CaseIterable, Sendable {
         case snapshot = 0
         case hour, day, week, month, year
 
         fileprivate var letter: String { ["", "h", "d", "w", "m", "y"][Int(rawValue)] }
 
-        /// The number of the period in which a moment is. Weeks begin on Monday.
+        /// The number of the period that contains a time. Weeks begin on Monday.
         fileprivate func number(_ moment: UInt64, _ index: Int) -> UInt64 {
             switch self {
             case .snapshot: return UInt64(index)
@@ -36,13 +37,13 @@ public struct Retention: Hashable, Sendable, CustomStringConvertible {
 
     let rules: [Rule]
 
-    /// Snapshots of an image that are kept at most, beside those that somebody needs.
+    /// The most snapshots of an image that are kept, apart from those that are still needed.
     public var most: Int { rules.reduce(0) { $0 + Int($1.count) } }
 
     /// The level from which all gateways can read it.
     var level: FormatLevel { rules.contains { $0.period == .month || $0.period == .year } ? .third : .first }
 
-    /// What people write. Throws EINVAL.
+    /// Parses a policy as users write it. Throws EINVAL.
     public init(parsing text: String) throws(RBDError) {
         var rules: [Rule] = []
         for part in text.split(separator: ",", omittingEmptySubsequences: false) {
@@ -82,11 +83,11 @@ public struct Retention: Hashable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// As `init` reads it.
+    /// The form that `init(parsing:)` reads.
     public var description: String { rules.map { "\($0.count)\($0.period.letter)" }.joined(separator: ",") }
 
-    /// Which snapshots need not be kept, of those that were made for these moments, in any order. One for a moment after
-    /// `now` was made by a wrong clock, or `now` is wrong: it stays, and takes no other's place.
+    /// The indices of the snapshots that need not be kept, given their scheduled times in any order. A time after `now`
+    /// means that one of the clocks was wrong. Such a snapshot stays, and does not displace another.
     package func superfluous(_ moments: [UInt64], now: UInt64) -> [Int] {
         let past = moments.indices.filter { moments[$0] <= now }
         let newestFirst = past.sorted { (moments[$0], $0) > (moments[$1], $1) }

@@ -1,49 +1,49 @@
 import Protocol
 import Wire
 
-/// How far a schedule is worked off, and who is at it.
+/// The progress of a schedule, and the client that is executing its current run.
 ///
-/// All gateways look now and then, and one of them takes the run that is due. It says while it works that it lives: when it falls
-/// silent, another does the run again. So no run is left out, and whatever a schedule has done must come to the same when it is done
-/// twice. Of the runs that all have missed only the newest is made up for.
+/// All gateways poll the schedule, and one of them claims the due run. It sends heartbeats while it works. If they
+/// stop, another gateway repeats the run. So no run is skipped, and every run must be idempotent. If all gateways have
+/// missed several runs, only the newest is executed.
 package struct RunRecord: Hashable, Sendable {
-    /// Up to which moment everything is done, in seconds since 1970.
+    /// The time up to which all runs are done, in seconds since 1970.
     package var done: UInt64
-    /// The run that was begun after that, by its moment; 0 for none.
+    /// The scheduled time of the run that was started after that; 0 for none.
     package private(set) var moment: UInt64 = 0
-    /// The client that is at it; 0 once it has given up.
+    /// The client that executes that run; 0 once it has given up.
     package private(set) var worker: UInt64 = 0
-    /// When that was heard of last.
+    /// The time of its last heartbeat.
     package private(set) var heard: UInt64 = 0
     /// How often this run has failed, and the reason for the last failure. The reason may be from an earlier run.
     package private(set) var failures: UInt8 = 0
     package private(set) var problem = ""
 
-    /// Nothing is due until the first moment after this.
+    /// Nothing is due until the first scheduled time after `done`.
     package init(done: UInt64) { self.done = done }
 
-    /// The run that may be begun now, by its moment.
+    /// The scheduled time of the run that may start now.
     package func due(_ schedule: Schedule, at now: UInt64) -> UInt64? {
         let last = schedule.last(until: now)
-        // What is done further ahead was done by a clock that was wrong.
+        // A `done` time further in the future came from a wrong clock.
         guard last > done || done > now + schedule.interval else { return nil }
-        // Clocks differ, so who was just heard of may be ahead.
+        // Clocks differ, so the last heartbeat may be in the future.
         let silence = heard > now ? heard - now : now - heard
         if worker != 0 { return silence < ImageLimits.runSilenceSeconds ? nil : last }
-        // A run that has failed is not tried again at once. The next one is not kept waiting for that.
+        // A failed run is retried only after a pause, which does not delay the next run.
         return moment == last && silence < pause ? nil : last
     }
 
     /// 1, 2, 4 … minutes after a failure, up to half an hour.
     private var pause: UInt64 { failures == 0 ? 0 : 60 << UInt64(min(failures - 1, 5)) }
 
-    /// `worker` is at the run of this moment, now.
+    /// Records a heartbeat of `worker` for the run at this scheduled time.
     package mutating func work(on moment: UInt64, by worker: UInt64, at now: UInt64) {
         if moment != self.moment { failures = 0 }
         (self.moment, self.worker, heard) = (moment, worker, now)
     }
 
-    /// The run is over. With a reason why it is not complete it is begun again later.
+    /// Ends the run. If it failed with a `reason`, it is retried later.
     package mutating func end(at now: UInt64, failing reason: String?) {
         guard let reason else {
             self = RunRecord(done: moment)
@@ -53,9 +53,9 @@ package struct RunRecord: Hashable, Sendable {
         failures = failures == .max ? .max : failures + 1
     }
 
-    // MARK: What is stored
+    // MARK: Encoding
 
-    /// Earlier releases know the first number alone, and store nothing else.
+    /// Earlier releases read and store only the first number.
     package var encoded: Bytes {
         .encoding { writer in
             writer.writeU64(done)

@@ -1,11 +1,10 @@
 import Wire
 
-/// When something is done again and again: at moments that are so far apart, one of which was at a time of the first day of 1970,
-/// UTC.
+/// A periodic schedule. Its times are `interval` apart, counted from `start` on the first day of 1970, UTC.
 public struct Schedule: Hashable, Sendable {
-    /// Seconds between two of them.
+    /// Seconds between two runs.
     public let interval: UInt64
-    /// This time in seconds after midnight; nil if none was given, which means midnight.
+    /// The start time in seconds after midnight; nil if none was given, which means midnight.
     public let start: UInt64?
 
     private static let day: UInt64 = 86_400
@@ -74,13 +73,13 @@ public struct Schedule: Hashable, Sendable {
         return sum
     }
 
-    /// The last of its moments until now, in seconds since 1970.
+    /// The latest scheduled time up to `now`, in seconds since 1970.
     package func last(until now: UInt64) -> UInt64 {
         let start = start ?? 0
         return now < start ? 0 : (now - start) / interval * interval + start
     }
 
-    /// The first time after now at which a purge is due, in seconds since 1970.
+    /// The first time after now at which a run is due, in seconds since 1970.
     public func next(after now: UInt64) -> UInt64 { last(until: now) + interval }
 
     /// The interval in the form that `init` reads.

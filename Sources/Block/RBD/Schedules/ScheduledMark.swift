@@ -1,8 +1,8 @@
 import Wire
 
-/// What the header of an image says of a snapshot that a schedule has taken.
+/// The header entry for a snapshot that a schedule has taken.
 struct ScheduledMark: Hashable, Sendable {
-    /// The moment that the snapshot is for, in seconds since 1970.
+    /// The snapshot's scheduled time, in seconds since 1970.
     var moment: UInt64
     /// The schedule. Only the schedule that has taken a snapshot removes it: another one may keep less.
     var maker: Bytes
@@ -23,10 +23,10 @@ struct ScheduledMark: Hashable, Sendable {
     }
 }
 
-/// A run of a schedule, as it is done for each image.
+/// The parameters of a scheduled run, which are passed on for each image.
 struct ScheduledRun: Sendable {
     var mark: ScheduledMark
     var keep: Retention
-    /// False once the schedule was removed or changed: then nothing more may be removed by it.
+    /// False once the schedule was removed or changed. It must then prune nothing more.
     var isCurrent: @Sendable () async -> Bool
 }

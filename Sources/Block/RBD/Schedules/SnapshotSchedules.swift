@@ -3,11 +3,11 @@ import RADOS
 import Storage
 import Wire
 
-/// By which schedule something gets snapshots, and what is kept of them.
+/// A snapshot schedule with its subject and retention policy.
 public struct SnapshotSchedule: Hashable, Sendable {
     /// What a schedule is for.
     public enum Subject: Hashable, Sendable {
-        /// All images of a pool or namespace that have none of their own.
+        /// All images of a pool or namespace that have no schedule of their own.
         case place
         case image(Name)
         /// The images of a group, all at one moment.
@@ -17,27 +17,28 @@ public struct SnapshotSchedule: Hashable, Sendable {
     public var subject: Subject
     public var schedule: Schedule
     public var keep: Retention
-    /// The moment of the last run, in seconds since 1970; nil before the first.
+    /// The scheduled time of the last run, in seconds since 1970; nil before the first.
     public internal(set) var last: UInt64?
-    /// The moment of the run that is to come, or is not complete.
+    /// The scheduled time of the next or the incomplete run.
     public internal(set) var next: UInt64
-    /// Why the last try was not complete; empty where it was.
+    /// Why the last attempt failed; empty if it succeeded.
     public internal(set) var problem: String
 }
 
-/// The schedules by which the images of a pool or namespace get snapshots.
+/// The snapshot schedules of a pool or namespace.
 ///
-/// `nacre_schedules` has them: one for all images, and one for each image and group that has its own. The nearest counts: a schedule of
-/// a pool leaves out images that have one themselves, or through their group or namespace.
+/// They are stored in `nacre_schedules`: one for all images, and one for each image and group that has its own. The
+/// most specific one applies. A pool's schedule skips images that have a schedule of their own, or through their group
+/// or namespace.
 public struct SnapshotSchedules: Sendable {
     let images: Images
 
-    /// Those of the place in which these images are.
+    /// The schedules in the same pool and namespace as `images`.
     public init(_ images: Images) { self.images = images }
 
     private var groups: ImageGroups { ImageGroups(images, pool: images.poolID) }
 
-    /// What a schedule is for, by what does not change when it is renamed.
+    /// The subject of a schedule, identified by id so that it survives a rename.
     private enum Target: Hashable {
         case place
         case image(id: String)
@@ -67,7 +68,7 @@ public struct SnapshotSchedules: Sendable {
         }
     }
 
-    /// What marks the snapshots that a schedule has taken of an image.
+    /// The tag that identifies the image snapshots that a schedule has taken.
     private func maker(_ target: Target) -> Bytes {
         if case .image = target { return Bytes("image") }
         return Bytes("\(images.poolID)/\(images.namespace)")
@@ -110,9 +111,9 @@ public struct SnapshotSchedules: Sendable {
         }
     }
 
-    // MARK: What people ask for
+    // MARK: Commands
 
-    /// All of them: that for all images first.
+    /// All schedules, starting with the one for all images.
     public func list() async throws(RBDError) -> [SnapshotSchedule] {
         let now = UInt64(images.now().seconds)
         var found: [SnapshotSchedule] = []
@@ -128,7 +129,7 @@ public struct SnapshotSchedules: Sendable {
         return found
     }
 
-    /// How far they are, for the monitors.
+    /// The progress of the schedules, for the monitors.
     func states() async throws(RBDError) -> [ScheduleReport.State] {
         var states: [ScheduleReport.State] = []
         for entry in try await entries() {
@@ -144,7 +145,7 @@ public struct SnapshotSchedules: Sendable {
         return states
     }
 
-    /// Nil for what is no more.
+    /// Nil if the image or group no longer exists.
     private func subject(of target: Target) async throws(RBDError) -> SnapshotSchedule.Subject? {
         switch target {
         case .place: return .place
@@ -165,7 +166,7 @@ public struct SnapshotSchedules: Sendable {
         }
     }
 
-    /// How people call what a schedule is for.
+    /// The name of a schedule's subject, for messages.
     private func shown(_ subject: SnapshotSchedule.Subject) -> String {
         switch subject {
         case .place: "\(images.pool.name)"
@@ -173,7 +174,7 @@ public struct SnapshotSchedules: Sendable {
         }
     }
 
-    /// Has snapshots taken from the next moment on. Throws EEXIST where there is another schedule for the same.
+    /// Adds a schedule, which starts at its next scheduled time. Throws EEXIST if the subject has a different schedule.
     public func add(
         _ schedule: Schedule, keeping keep: Retention, for subject: SnapshotSchedule.Subject
     ) async throws(RBDError) {
@@ -201,7 +202,7 @@ public struct SnapshotSchedules: Sendable {
         )
     }
 
-    /// Ends a schedule; the snapshots stay that it has made. Throws ENOENT when there is none.
+    /// Removes a schedule, but not its snapshots. Throws ENOENT when there is none.
     public func remove(for subject: SnapshotSchedule.Subject) async throws(RBDError) {
         let key = try await target(subject).key
         guard try await entries().contains(where: { $0.stored.key == key }) else {
@@ -211,7 +212,7 @@ public struct SnapshotSchedules: Sendable {
         try await images.perform([.removeOmap(keys: [key])], on: ImageNaming.schedules, "")
     }
 
-    /// How many images a schedule gives snapshots.
+    /// How many images a schedule covers.
     public func imageCount(for subject: SnapshotSchedule.Subject) async throws(RBDError) -> Int {
         switch subject {
         case .image: return 1
@@ -223,7 +224,7 @@ public struct SnapshotSchedules: Sendable {
         }
     }
 
-    /// Snapshots that a schedule would take away and somebody needs.
+    /// Counts the snapshots that a schedule would prune but that are still needed, by reason.
     public func kept(by schedule: SnapshotSchedule) async throws(RBDError) -> [SnapshotNeed: Int] {
         var needs: [SnapshotNeed] = []
         switch schedule.subject {
@@ -249,8 +250,7 @@ public struct SnapshotSchedules: Sendable {
 
     // MARK: Runs
 
-    /// Takes the snapshots that are due, and takes away what is not kept any more, unless another is at it. Returns what could not be
-    /// done.
+    /// Takes the due snapshots and prunes old ones, unless another client is doing so. Returns the failures.
     public func workOff() async throws(RBDError) -> [RBDError] {
         var failures: [RBDError] = []
         for entry in try await entries() {
@@ -273,7 +273,7 @@ public struct SnapshotSchedules: Sendable {
             switch entry.target {
             case .group(let id): try await groups.snapshotOnSchedule(ofID: id, run)
             case .image(let id):
-                // One in the trash may come back.
+                // An image in the trash keeps its schedule, because it may be restored.
                 if let name = try await images.name(of: id) {
                     try await images.snapshotOnSchedule(name, run)
                 }
@@ -294,7 +294,7 @@ public struct SnapshotSchedules: Sendable {
         } catch { return RunResult(failures: [error], isRepeated: true) }
     }
 
-    /// Where the schedule for all images counts: here, and for a pool in its namespaces that have none.
+    /// Where the schedule for all images applies: here, and in a pool's namespaces that have no such schedule.
     private func places() async throws(RBDError) -> [SnapshotSchedules] {
         var places = [self]
         guard images.namespace.isEmpty else { return places }
@@ -308,7 +308,7 @@ public struct SnapshotSchedules: Sendable {
         return places
     }
 
-    /// The images here that have no schedule nearer to them.
+    /// The images here that have no more specific schedule.
     private func covered() async throws(RBDError) -> [Name] {
         var others: Set<String> = []
         for entry in try await entries() {
@@ -321,7 +321,7 @@ public struct SnapshotSchedules: Sendable {
         return try await images.identities().filter { !others.contains($0.id) }.map(\.name)
     }
 
-    /// An image goes on as another one, perhaps elsewhere: its schedule goes along.
+    /// Transfers the schedule of a moved image to the new image, which may be in another pool.
     static func follow(
         _ old: (images: Images, info: ImageInfo), to new: (images: Images, info: ImageInfo)
     ) async throws(RBDError) {

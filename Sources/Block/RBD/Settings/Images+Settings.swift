@@ -3,7 +3,7 @@ import RADOS
 import Storage
 import Wire
 
-/// Settings of images and pools. Clients that have an image open are told about a change, and follow it.
+/// Settings of images and pools. Clients that have an image open are notified of a change, and follow it.
 extension Images {
     /// The settings of an image itself, by name.
     public func settings(of name: Name) async throws(RBDError) -> [String: String] {
@@ -38,12 +38,12 @@ extension Images {
         return time
     }
 
-    /// Whether the pool's clones come by whole objects; nil if it does not say.
+    /// Whether the pool's clones copy whole objects; nil if this is not set.
     func clonesWholeObjects() async throws(RBDError) -> Bool? {
         try await poolSettings()[ImageSetting.clonesWholeObjects.name].flatMap(ImageSetting.isOn)
     }
 
-    /// Sets something for an image, or with nil no longer.
+    /// Changes a setting of an image, or removes it if `value` is nil.
     public func set(_ setting: String, to value: String?, of name: Name) async throws(RBDError) {
         try ImageSetting.check(setting, value)
         let key = ImageSetting.prefix + setting
@@ -63,7 +63,7 @@ extension Images {
         if let value { try await setPoolMetadata(key, to: value) } else { try await removePoolMetadata(key) }
     }
 
-    /// Tells clients that have an image open that its settings may have changed. A client that does not receive this
+    /// Notifies clients that have an image open that its settings may have changed. A client that does not receive this
     /// checks later by itself.
     public func tellOfSettings(_ name: Name) async throws(RBDError) {
         _ = try? await tellWatchers(of: try await info(name))

@@ -16,7 +16,6 @@ public struct DiffDecoder: Sendable {
     private var size: UInt64?
     private var hasChanges = false
 
-    /// A decoder for one diff.
     public init(_ form: DiffForm = .alone) { self.form = form }
 
     /// True once the end was read.
@@ -54,7 +53,7 @@ public struct DiffDecoder: Sendable {
         }
     }
 
-    /// Skips the data that comes next, and returns how many bytes of the stream that are.
+    /// Skips the data that comes next, and returns how many bytes of the stream that is.
     public mutating func passData() -> UInt64 {
         guard case .data(let left) = phase else { return 0 }
         phase = .records

@@ -13,7 +13,7 @@ public final class DiffExporter {
     static let grain = 64 << 10
 
     /// The changes of `image` since `from`, or all its data. `to` is the snapshot at which the image was opened.
-    /// `ranges` are the places where it can have data, see `Images.occupied`.
+    /// `ranges` are where it can have data, see `Images.occupied`.
     public init(
         of image: any ImageAccess, since from: ImageSnapshot? = nil, to: ImageSnapshot? = nil,
         in ranges: [Range<UInt64>]? = nil, wholeObjects: Bool = false

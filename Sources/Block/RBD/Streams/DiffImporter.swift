@@ -115,7 +115,7 @@ public final class DiffImporter {
 
     private func complete() async throws(RBDError) {
         try await writer?.finish()
-        // Nobody else writes to it before this.
+        // No other client writes to the image before this.
         if let to {
             try await images.createSnapshot(to, of: name)
             if isProtected { try await images.protectSnapshot(to, of: name, true) }

@@ -72,7 +72,6 @@ public struct DiffMerger: Sendable {
     /// The changes of the second diff are returned up to here.
     private var covered: UInt64 = 0
 
-    /// A merger of two diffs of which nothing has arrived.
     public init() {}
 
     /// More of the first diff has arrived.
@@ -100,7 +99,7 @@ public struct DiffMerger: Sendable {
     /// The next data of a change, up to `end`.
     private mutating func nextData(_ isFirst: Bool, _ end: UInt64) throws(WireError) -> Bytes? {
         var side = isFirst ? first : second
-        // So only one variable has it, and it is not copied.
+        // Keep only one reference, so that the buffers are not copied.
         if isFirst { first = Side() } else { second = Side() }
         defer { if isFirst { first = side } else { second = side } }
         guard let start = side.change?.range.lowerBound,
@@ -139,7 +138,7 @@ public struct DiffMerger: Sendable {
         }
         if let (range, isData) = second.change, range.lowerBound <= first.change?.range.lowerBound ?? .max {
             covered = range.upperBound
-            return say(range, isData, isFirst: false)
+            return emit(range, isData, isFirst: false)
         }
         guard let (range, isData) = first.change else {
             waiting.append(.end)
@@ -147,10 +146,10 @@ public struct DiffMerger: Sendable {
             return
         }
         let end = min(range.upperBound, second.change?.range.lowerBound ?? .max, size)
-        say(range.lowerBound..<end, isData, isFirst: true)
+        emit(range.lowerBound..<end, isData, isFirst: true)
     }
 
-    private mutating func say(_ range: Range<UInt64>, _ isData: Bool, isFirst: Bool) {
+    private mutating func emit(_ range: Range<UInt64>, _ isData: Bool, isFirst: Bool) {
         let length = range.upperBound - range.lowerBound
         if isData {
             waiting.append(.data(offset: range.lowerBound, length: length))

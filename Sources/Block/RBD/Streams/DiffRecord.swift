@@ -36,7 +36,7 @@ public enum DiffForm: Sendable {
     }
 }
 
-/// The limits of streams, in one place.
+/// The limits of streams.
 enum StreamLimits {
     /// Bytes of a snapshot's name. Those that an image can have are shorter.
     static let name = 4096
@@ -59,7 +59,7 @@ enum DiffTag {
 }
 
 extension DiffRecord {
-    /// The encoded record. The format of a diff that stands alone has no place for the protection of a snapshot, so
+    /// The encoded record. The format of a diff that stands alone has no field for the protection of a snapshot, so
     /// that is encoded as nothing.
     public func encoded(_ form: DiffForm) -> Bytes {
         if case .bytes(let bytes) = self { return bytes }

@@ -80,7 +80,6 @@ public struct ExportDecoder: Sendable {
 
     private var phase = Phase.banner
 
-    /// A decoder for one export.
     public init() {}
 
     /// The next record; nil when more of the stream must arrive first. Throws an error that says what is wrong with the

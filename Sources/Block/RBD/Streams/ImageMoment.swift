@@ -41,8 +41,8 @@ extension Images {
     }
 
     /// Lets `body` copy an image as it is at one moment. `body` gets the name of a snapshot that exists for this time.
-    /// If none can be made, it gets nil, and copies the image while that may change. `report` is told the reason if
-    /// somebody may be writing.
+    /// If none can be made, it gets nil, and copies the image while that may change. `report` receives the reason if a
+    /// client may be writing.
     public static func atOneMoment<Result>(
         _ name: Name, in pool: RADOSPool, report: (String) -> Void, _ body: (Name?) async throws -> Result
     ) async throws -> Result {
@@ -51,7 +51,7 @@ extension Images {
         let watch: ObjectWatch
         do { watch = try await pool.watch(info.headerObject) { $0.answerOfBystander } } catch {
             guard images.maySkip(error.errno) else { throw RBDError(error, images.shown(name)) }
-            try await images.tell(report, info, error.description)
+            try await images.warnOfWriters(report, info, error.description)
             return try await body(nil)
         }
         do {
@@ -73,7 +73,7 @@ extension Images {
             try await makeSnapshot(name, of: info.name)
         } catch {
             guard maySkip(error.errno) else { throw error }
-            try await tell(report, info, error.description)
+            try await warnOfWriters(report, info, error.description)
             return try await body(nil)
         }
         // This also runs when this task was cancelled.
@@ -102,7 +102,7 @@ extension Images {
         ].contains(errno)
     }
 
-    private func tell(_ report: (String) -> Void, _ info: ImageInfo, _ why: String) async throws(RBDError) {
+    private func warnOfWriters(_ report: (String) -> Void, _ info: ImageInfo, _ why: String) async throws(RBDError) {
         let users = try await openers(of: info).compactMap(\.watcher)
         guard let user = users.first else { return }
         report(

@@ -9,7 +9,6 @@ public struct StreamInput: Sendable {
     /// How many bytes were consumed: the position of a record in the stream, for messages.
     public private(set) var position: UInt64 = 0
 
-    /// A stream of which nothing has arrived.
     public init() {}
 
     /// Adds a piece that has arrived.

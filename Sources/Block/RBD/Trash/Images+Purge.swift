@@ -39,7 +39,7 @@ extension Images {
         }
     }
 
-    /// Has this trash purged by a schedule from now on, if it is not already.
+    /// Adds a purge schedule for this trash, unless it exists.
     public func addPurgeSchedule(_ schedule: Schedule) async throws(RBDError) {
         let steps: [ObjectOperation] = [
             .create(exclusive: false), .compareOmap(key: schedule.purgeKey, expected: nil),
@@ -48,7 +48,7 @@ extension Images {
         _ = try await performGuarded(steps, on: ImageNaming.trash, "")
     }
 
-    /// Ends a schedule, or all. Throws ENOENT when there is none.
+    /// Removes one purge schedule, or all if `schedule` is nil. Throws ENOENT when there is none.
     public func removePurgeSchedules(_ schedule: Schedule?) async throws(RBDError) {
         let chosen = try await storedPurgeSchedules().map(\.schedule).filter { schedule == nil || $0 == schedule }
         guard !chosen.isEmpty else {
@@ -69,14 +69,14 @@ extension Images {
         }
     }
 
-    /// Removes what need not be kept any more, if a schedule says so and nobody else is at it, and returns why some images cannot be
+    /// Removes expired images if a schedule is due and no other client is running it. Returns why some images cannot be
     /// removed.
     public func purgeIfDue() async throws(RBDError) -> [RBDError] {
         var failures: [RBDError] = []
         for schedule in try await storedPurgeSchedules() {
             failures += try await workOff(schedule) { _, now in
                 do throws(RBDError) {
-                    // One that was restored and given up again meanwhile is kept.
+                    // An image that was restored and trashed again in the meantime is kept.
                     let expired = try await trash().filter { $0.entry.keptUntil <= now }
                     return RunResult(failures: await purge(expired, isForced: false))
                 } catch { return RunResult(failures: [error], isRepeated: true) }
@@ -86,7 +86,7 @@ extension Images {
     }
 }
 
-/// The schedules of a trash are in the keys of its map, with how far they are worked off as values.
+/// Purge schedules are stored as omap keys of the trash object. The values record their progress.
 extension Schedule {
     fileprivate static let purgePrefix = Bytes("nacre_purge_")
     fileprivate var purgeKey: Bytes { Bytes("nacre_purge_\(interval)_\(start.map { "\($0)" } ?? "")") }
