@@ -7,21 +7,21 @@ import Wire
 
 import RBD
 
-/// What all images of a pool take, with one listing.
+/// Computing the usage of all images in a pool from one listing.
 @Suite struct CensusTests {
     private func used(_ bench: ImageBench, _ info: ImageInfo, _ census: ObjectCensus?) async throws -> [UInt64] {
         let moments = info.header.snapshots + [nil]
         return try await bench.images.usage(of: info, at: moments, census: census).map(\.used)
     }
 
-    @Test func manyImagesAreCountedWithFewRequests() async throws {
+    @Test func usageOfManyImagesNeedsFewRequests() async throws {
         let bench = ImageBench()
         for number in 0..<6 { try await bench.images.create(Name("e\(number)"), size: ByteCount(8 << 30)) }
         let info = try await bench.images.create("x", size: ByteCount(8 << 30))
         try await bench.putData(info, [0, 7, 2000])
         try await bench.images.createSnapshot("s", of: "x")
         let seen = try await bench.images.info("x")
-        // One object is there at the snapshot alone.
+        // One object exists only in the snapshot.
         let object = ImageNaming.dataObject(prefix: Array(info.header.objectPrefix.utf8), number: 7)
         _ = try await bench.pool.perform([.remove], on: object, in: SnapshotScope(context: seen.header.context))
         let infos = await bench.images.infos(try await bench.images.list()).compactMap { try? $0.get() }

@@ -6,8 +6,8 @@ import Wire
 
 import RBD
 
-/// Open images over the objects of a pool in memory, and commands on the same pool. Images do something only within `use`, so
-/// one thing happens after the other.
+/// Open images and commands that share a pool in memory. Images make progress only inside `use`, so everything runs
+/// sequentially.
 final class CloneBench: @unchecked Sendable {
     let bench = ImageBench(groups: 1)
     let cluster: MemoryCluster
@@ -15,9 +15,9 @@ final class CloneBench: @unchecked Sendable {
     private var open: [OpenClone] = []
     var images: Images { bench.images }
 
-    /// Writes that bring blocks of a parent while another image of the same object does, too.
+    /// The number of writes that copied up parent blocks while another client did so for the same object.
     var races = 0
-    /// Such writes under way, by token and owner.
+    /// The copy-up writes in progress, by token and owner.
     fileprivate var fillings: [(owner: Int, token: UInt64, object: ObjectName)] = []
     /// Requests, by the layer they went to: -1 for the image itself.
     var requests: [Int] = []
@@ -51,7 +51,7 @@ final class CloneBench: @unchecked Sendable {
         return handle
     }
 
-    /// Lets images do something, and what they have begun end.
+    /// Runs `body`, then completes all requests that it started.
     @discardableResult
     func use<Result>(_ body: () throws -> Result) rethrows -> Result {
         cluster.objects = bench.pool.objects
@@ -62,12 +62,12 @@ final class CloneBench: @unchecked Sendable {
         return try body()
     }
 
-    /// All open images look at their headers.
-    func tell() {
+    /// Makes all open images reread their headers.
+    func refreshHeaders() {
         use { for handle in open where !handle.isClosed { handle.image.renew() } }
     }
 
-    /// Who has an image open that was moved goes on with the new one.
+    /// Switches the clients of a moved image to the new image.
     func follow() async throws {
         for handle in open {
             guard let place = handle.place, !handle.isClosed else { continue }
@@ -79,7 +79,7 @@ final class CloneBench: @unchecked Sendable {
         }
     }
 
-    /// What an image, or a snapshot of it, reads as.
+    /// The content of an image or of one of its snapshots.
     func content(_ name: Name, at snapshot: Name? = nil) async throws -> [UInt8]? {
         let handle = try await open(name, at: snapshot)
         let content = handle.content
@@ -169,7 +169,7 @@ final class OpenClone: ImageObjects, @unchecked Sendable {
 
     func moved(to place: ImagePlace) { self.place = place }
 
-    /// Opens the image that this one was moved to.
+    /// Switches to the image that this one was moved to.
     func become(_ info: ImageInfo) {
         next = info
         image.close()
@@ -193,14 +193,14 @@ final class OpenClone: ImageObjects, @unchecked Sendable {
         return answer
     }
 
-    /// How an operation ends when nothing else happens.
+    /// Runs one operation to completion and returns its outcome.
     func ended(_ operation: ImageOperation) -> ImageOutcome {
         let answer = Answer(0)
         bench.use { image.begin(operation, reply: answer) }
         return answer.outcome!
     }
 
-    /// Everything that it reads as.
+    /// The whole content of the image.
     var content: [UInt8]? {
         let answer = bench.use { read(0, Int(image.size)) }
         return answer.bytes

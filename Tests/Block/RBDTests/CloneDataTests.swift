@@ -7,17 +7,18 @@ import Wire
 
 import RBD
 
-/// What clones read as, against arrays of bytes.
+/// Compares the content of clones with byte arrays.
 @Suite struct CloneDataTests {
     private static let size = 30 * 4096 + 77
 
     private func noise(_ bench: CloneBench, _ count: Int) -> [UInt8] {
-        // No zeros: what is lost or comes from elsewhere shows.
+        // Avoid zeros, so that lost or misplaced data is detected.
         (0..<count).map { _ in UInt8(1 + bench.random(255)) }
     }
 
-    /// An image with some data, and a pile of clones of it with objects of other sizes; what the last reads as.
-    private func pile(_ bench: CloneBench, depth: Int, _ layouts: [ImageLayout]) async throws -> [UInt8] {
+    /// Creates an image with data and a chain of clones with different object sizes. Returns the content of the last
+    /// clone.
+    private func cloneChain(_ bench: CloneBench, depth: Int, _ layouts: [ImageLayout]) async throws -> [UInt8] {
         var model = [UInt8](repeating: 0, count: Self.size)
         try await bench.images.create(
             "0", size: ByteCount(UInt64(Self.size)), options: ImageOptions(layout: layouts[0]))
@@ -41,21 +42,21 @@ import RBD
         return model
     }
 
-    /// Two gateways write into the same blocks of a clone at once, each its own bytes. Also where one of them, having the image
-    /// for itself, remembers what it has.
+    /// Two gateways write different bytes to the same blocks of a clone at once. Also covers a single exclusive writer,
+    /// which caches the clone's own blocks.
     @Test(.whenOptimised) func randomRequestsAgreeWithAFlatArray() async throws {
         var races = 0
         for seed in testSeeds(6) { races += try await requests(seed) }
         #expect(races > 0, "nobody brought a block that another was bringing")
     }
 
-    /// Random requests on clones; how often two brought the same block.
+    /// Sends random requests to clones. Returns the number of copy-up races.
     private func requests(_ seed: UInt64) async throws -> Int {
         var races = 0
         for depth in 1...3 {
             for isAlone in [false, true] {
                 let bench = CloneBench(seed: seed)
-                var model = try await pile(bench, depth: depth, (0..<3).map { _ in try bench.randomLayout() })
+                var model = try await cloneChain(bench, depth: depth, (0..<3).map { _ in try bench.randomLayout() })
                 let comment: Comment = "seed \(seed), depth \(depth), alone: \(isAlone)"
                 var handles = [try await bench.open(Name("\(depth)"))]
                 if isAlone {
@@ -66,13 +67,13 @@ import RBD
                 for _ in 0..<8 {
                     var expected: [(OpenClone.Answer, [UInt8])] = []
                     var changes: [OpenClone.Answer] = []
-                    // Close to each other, so that they meet in a block.
+                    // Keep the requests close together, so that they share blocks.
                     let stripes = Self.size / 700 / 2 - 5
                     let near = bench.random(stripes)
                     bench.use {
                         for _ in 0..<4 + bench.random(12) {
                             let who = bench.random(handles.count)
-                            // Stripes of 700 bytes belong to them in turn.
+                            // Stripes of 700 bytes alternate between the clients.
                             let stripe = (near + bench.random(5)) * handles.count + who
                             let start = stripe * 700 + bench.random(600)
                             let range = start..<start + 1 + bench.random(stripe * 700 + 700 - start)
@@ -92,7 +93,7 @@ import RBD
                     }
                     for (answer, bytes) in expected { #expect(answer.bytes == bytes, comment) }
                     for answer in changes { #expect(answer.outcome == .done, comment) }
-                    // Long ones, over whole objects, alone.
+                    // Long requests span whole objects and run alone.
                     let (start, who) = (bench.random(Self.size), bench.random(handles.count))
                     let range = start..<start + 1 + bench.random(min(Self.size - start, 70_000))
                     let isDiscard = bench.random(3) == 0
@@ -112,10 +113,10 @@ import RBD
         return races
     }
 
-    /// What users pay for the first write into a clone, and for reading one that is deep.
-    @Test func fewRequestsDoIt() async throws {
+    /// Counts the requests for the first write to a clone, and for reads from a deep clone.
+    @Test func cloneIONeedsFewRequests() async throws {
         let bench = CloneBench(seed: 1)
-        let model = try await pile(bench, depth: 1, [ImageLayout()])
+        let model = try await cloneChain(bench, depth: 1, [ImageLayout()])
         let clone = try await bench.open("1")
         func requests(_ body: () -> OpenClone.Answer) -> [Int] {
             bench.requests = []
@@ -133,7 +134,7 @@ import RBD
         #expect(clone.content?.count == model.count)
 
         let deep = CloneBench(seed: 1)
-        let expected = try await pile(deep, depth: 16, [ImageLayout()])
+        let expected = try await cloneChain(deep, depth: 16, [ImageLayout()])
         let last = try await deep.open("16")
         last.image.isAlone()
         let isEqual = last.content == expected
@@ -145,10 +146,10 @@ import RBD
         }
     }
 
-    /// Who only reads a deep clone need not ask each time what it has of its own, until another may write to it.
-    @Test func readersRememberWhileNobodyWrites() async throws {
+    /// A reader of a deep clone caches the clone's own blocks until another client may write to it.
+    @Test func readerCachesOwnBlocksWhileThereIsNoWriter() async throws {
         let bench = CloneBench(seed: 2)
-        let expected = try await pile(bench, depth: 16, [ImageLayout(order: 13)])
+        let expected = try await cloneChain(bench, depth: 16, [ImageLayout(order: 13)])
         let reader = try await bench.open("16")
         reader.image.asks(as: ImageOwner(client: 1, name: "reader", seat: ""))
         let isEqual = reader.content == expected
@@ -161,19 +162,19 @@ import RBD
             }
             return bench.requests.count
         }
-        // The header was asked meanwhile who else may write.
+        // By now the reader has checked the header for other writers.
         _ = requests()
         #expect(reader.image.mayRemember && requests() <= 30)
         let writer = try await bench.open("16")
-        bench.tell()
+        bench.refreshHeaders()
         #expect(!reader.image.mayRemember && requests() > 30)
         writer.close()
-        bench.tell()
+        bench.refreshHeaders()
         #expect(reader.image.mayRemember && requests() > 30 && requests() <= 30)
     }
 
-    /// A part of an object that a clone has is data of its own, what shows through is its parent's.
-    @Test func depthsAreTold() async throws {
+    /// Blocks that the clone owns are reported at its depth, and the others at the parent's.
+    @Test func extentsReportTheirDepth() async throws {
         let bench = CloneBench(seed: 1)
         try await bench.images.create("0", size: ByteCount(1 << 16), options: ImageOptions(order: 14))
         let parent = try await bench.open("0")
@@ -192,8 +193,8 @@ import RBD
         #expect(ask(.depth) == [[4096, 2], [4096, 1], [8192, 0], [4096, 1], [45_056, 0]])
         #expect(ask(.hasData) == [[8192, 1], [57_344, 0]])
     }
-    /// What is backed up of a clone is what was written to it, not each object that it was written to.
-    @Test func changesAreToldByBlocks() async throws {
+    /// A diff of a clone contains only the written blocks, not the whole objects.
+    @Test func cloneDiffReportsBlocks() async throws {
         let bench = CloneBench(seed: 1)
         try await bench.images.create("0", size: ByteCount(1 << 16), options: ImageOptions(order: 15))
         let parent = try await bench.open("0")
@@ -203,7 +204,7 @@ import RBD
         let clone = try await bench.open("1")
         _ = bench.use { clone.write(0, [UInt8](repeating: 2, count: 8192)) }
         try await bench.images.createSnapshot("s", of: "1")
-        bench.tell()
+        bench.refreshHeaders()
         let snapshot = try #require(try await bench.images.info("1").header.snapshots.first)
         func changes() async throws -> [Range<UInt64>] { try await clone.diff(since: snapshot).ranges }
         #expect(try await changes() == [])
@@ -213,8 +214,8 @@ import RBD
         let written: [Range<UInt64>] = [4096..<8192, 16_384..<20_480, 40_960..<49_152]
         #expect(try await changes() == written)
         try await bench.images.flatten("1")
-        bench.tell()
-        // What the image had before is no news; of the rest it is not known where it comes from.
+        bench.refreshHeaders()
+        // Blocks that the image already owned are unchanged. The origin of the others is unknown.
         #expect(try await changes() == [4096..<32_768, 32_768..<65_536])
     }
 }

@@ -8,13 +8,13 @@ import Wire
 
 import RBD
 
-/// Clones with snapshots that are resized, rolled back and flattened, against arrays of bytes.
+/// Resizes, rolls back and flattens clones with snapshots, and compares them with byte arrays.
 @Suite struct CloneHistoryTests {
     private func noise(_ bench: CloneBench, _ count: Int) -> [UInt8] {
         (0..<count).map { _ in UInt8(1 + bench.random(255)) }
     }
 
-    /// A parent with data in most places, and a clone `c` of it, or of another clone, with what all read as.
+    /// Creates a mostly full parent, and a clone `c` of it or of an intermediate clone. Returns the content of `c`.
     private func clone(
         _ bench: CloneBench, _ size: Int, _ layout: ImageLayout, isDeep: Bool = false
     ) async throws -> [UInt8] {
@@ -27,7 +27,7 @@ import RBD
         bench.use { _ = parent.discard(hole, 20_000) }
         model.replaceSubrange(hole..<hole + 20_000, with: repeatElement(0, count: 20_000))
         try await bench.images.createSnapshot("s", of: "p")
-        bench.tell()
+        bench.refreshHeaders()
         bench.use { _ = parent.write(0, [UInt8](repeating: 99, count: size)) }
         if isDeep {
             try await bench.images.clone("s", of: "p", to: "q", in: bench.images)
@@ -51,18 +51,18 @@ import RBD
     }
 
     /// A snapshot of the clone.
-    private struct Moment {
+    private struct SnapshotModel {
         var bytes: [UInt8]
-        /// The parent shows.
+        /// True if the snapshot has a parent.
         var isShown: Bool
-        /// The blocks that were written to since; nil when something else has changed the image.
+        /// The blocks written since the snapshot; nil if anything else has changed the image.
         var written: Set<UInt64>?
     }
 
-    /// Diffs from a snapshot, or from nothing, to a later one or the end make of the one what the other is, and while an image is only
-    /// written to they tell of no other blocks. True when that was so.
+    /// Checks that a diff turns its start (a snapshot or nothing) into its end (a later snapshot or the head). If there
+    /// were only writes, it must list only written blocks. Returns true if this was checked on a non-empty diff.
     private func checkDiff(
-        _ bench: CloneBench, _ handle: OpenClone, _ moments: [Name: Moment], _ model: [UInt8], _ comment: Comment
+        _ bench: CloneBench, _ handle: OpenClone, _ models: [Name: SnapshotModel], _ model: [UInt8], _ comment: Comment
     ) async throws -> Bool {
         let snapshots = try await bench.images.info("c").header.snapshots
         let from = bench.random(snapshots.count + 1) - 1
@@ -73,27 +73,27 @@ import RBD
         let diff = try await image.diff(since: since)
         if end != nil { image.close() }
         let isRight =
-            diff.applied(to: since.map { moments[$0.name]!.bytes } ?? []) == (end.map { moments[$0]!.bytes } ?? model)
+            diff.applied(to: since.map { models[$0.name]!.bytes } ?? []) == (end.map { models[$0]!.bytes } ?? model)
         try #require(isRight, "\(comment), from \(since?.name.text ?? "nothing") to \(end?.text ?? "the end")")
-        guard let written = since.flatMap({ moments[$0.name]!.written }) else { return false }
-        let told = Set(diff.ranges.flatMap { $0.lowerBound / 4096...($0.upperBound - 1) / 4096 })
-        #expect(told.isSubset(of: written), "\(comment), from \(since!.name) to \(end?.text ?? "the end")")
-        return !told.isEmpty
+        guard let written = since.flatMap({ models[$0.name]!.written }) else { return false }
+        let reported = Set(diff.ranges.flatMap { $0.lowerBound / 4096...($0.upperBound - 1) / 4096 })
+        #expect(reported.isSubset(of: written), "\(comment), from \(since!.name) to \(end?.text ?? "the end")")
+        return !reported.isEmpty
     }
 
-    /// Random commands on a clone; which rare things have happened.
+    /// Runs random commands on a clone. Returns the rare events that occurred.
     private func history(_ seed: UInt64) async throws -> Set<String> {
         let bench = CloneBench(seed: seed)
         var model = try await clone(
             bench, 100_000 + bench.random(9000), try bench.randomLayout(), isDeep: seed % 3 == 0)
-        var snapshots: [Name: Moment] = [:]
-        /// Who writes alone remembers what the image has of its own, whatever commands do to it.
+        var snapshots: [Name: SnapshotModel] = [:]
+        /// An exclusive writer caches the image's own blocks, whatever commands do to the image.
         func open() async throws -> OpenClone {
             let handle = try await bench.open("c")
             if seed % 2 == 0 { handle.image.isAlone() }
             return handle
         }
-        // Where no parent shows an object that appears has changed as a whole.
+        // Outside the parent overlap, a new object counts as changed in full.
         var showsAll = true
         func forget() {
             showsAll = false
@@ -122,9 +122,9 @@ import RBD
             case 5, 6:
                 let name = Name("\(round)")
                 try await bench.images.createSnapshot(name, of: "c")
-                snapshots[name] = Moment(bytes: model, isShown: !isFlat, written: showsAll ? [] : nil)
+                snapshots[name] = SnapshotModel(bytes: model, isShown: !isFlat, written: showsAll ? [] : nil)
             case 7, 8:
-                // Mostly large, or the parent would soon be out of sight.
+                // Prefer large sizes, or the parent overlap would soon shrink to nothing.
                 let size = bench.random(4) == 0 ? 1 + bench.random(110_000) : 60_000 + bench.random(50_000)
                 if size < model.count, !isFlat { seen.insert("shrunk") }
                 try await bench.images.resize("c", to: ByteCount(UInt64(size)), allowShrink: true)
@@ -148,7 +148,7 @@ import RBD
                 try await bench.images.removeSnapshot(name, of: "c")
                 snapshots[name] = nil
             }
-            bench.tell()
+            bench.refreshHeaders()
             let isEqual = handle.content == model
             try #require(isEqual, comment)
             if try await checkDiff(bench, handle, snapshots, model, comment) { seen.insert("a small diff") }
@@ -160,28 +160,28 @@ import RBD
         return seen
     }
 
-    /// Two gateways write while the image is flattened: one has looked at the header just now, the other only when it was told.
-    /// And the command may die there: what the image reads as does not change, and it completes when it is repeated.
-    @Test(.whenOptimised, arguments: [false, true]) func aFlattenGoesBesideWrites(dies: Bool) async throws {
-        var (next, isDone, beside) = (0, false, 0)
+    /// Two gateways write during a flatten. One has just read the header; the other rereads it only when notified. The
+    /// command may also crash there: the content stays the same, and a retry completes it.
+    @Test(.whenOptimised, arguments: [false, true]) func flattenPreservesConcurrentWrites(dies: Bool) async throws {
+        var (next, isDone, overlaps) = (0, false, 0)
         while !isDone {
             let request = next
             next += 1
             let bench = CloneBench(seed: UInt64(request + 1))
-            // One object, so that the command does nothing else while the others write.
+            // Use one object, so that the command is idle while the gateways write.
             let model = Mutex(try await clone(bench, 50_000, ImageLayout(order: 16)))
             let handles = [try await bench.open("c"), try await bench.open("c")]
-            let wasTold = Mutex(false)
+            let wasNotified = Mutex(false)
             var objects = bench.bench.pool.objects
             objects.answer = { _, payload in
-                wasTold.withLock { $0 = true }
+                wasNotified.withLock { $0 = true }
                 return payload
             }
             bench.bench.pool.objects = objects
             let write: @Sendable () -> Void = {
                 let (early, late) = (handles[0], handles[1])
                 bench.use { early.image.renew() }
-                if wasTold.withLock({ $0 }) { bench.use { late.image.renew() } }
+                if wasNotified.withLock({ $0 }) { bench.use { late.image.renew() } }
                 for handle in [early, late, early] {
                     let start = bench.random(49_000)
                     let data = (0..<900).map { UInt8(1 + $0 % 255) }
@@ -201,13 +201,13 @@ import RBD
             let isFlat = (try? await bench.images.flatten("c")) != nil
             isDone = dies ? isFlat : bench.bench.pool.requests <= request
             bench.bench.pool.begin()
-            if !isDone { beside += 1 }
+            if !isDone { overlaps += 1 }
             write()
             if !isFlat {
-                bench.bench.forgetLeases()
+                bench.bench.expireLeases()
                 do { try await bench.images.flatten("c") } catch { #expect(error.errno == 22, "\(error)") }
             }
-            bench.tell()
+            bench.refreshHeaders()
             write()
             let info = try await bench.images.info("c")
             #expect(info.header.parent == nil && info.header.parents.isEmpty, "before request \(request)")
@@ -215,13 +215,13 @@ import RBD
             let isEqual = try await bench.content("c") == model.withLock { $0 }
             #expect(isEqual, "before request \(request)")
         }
-        #expect(beside > 15)
+        #expect(overlaps > 15)
     }
 }
 
 extension ImageBench {
-    /// The time of the watches of commands that died is over; images stay open.
-    func forgetLeases() {
+    /// Expires the watches of crashed commands. Images stay open.
+    func expireLeases() {
         var objects = pool.objects
         for id in objects.objects.keys { objects.objects[id]?.watchers.removeAll { $0.cookie < 1 << 40 } }
         pool.objects = objects

@@ -7,7 +7,7 @@ import Wire
 
 import RBD
 
-/// Parents and children: who knows whom, who may go, and what commands that die leave.
+/// Parents and children: their references, removal, and what crashed commands leave behind.
 @Suite struct CloneTests {
     private func errno(_ body: () async throws -> Void) async -> Int32 {
         do { try await body() } catch { return (error as? RBDError)?.errno ?? -1 }
@@ -26,7 +26,7 @@ import RBD
         return try await bench.images.locations(ofChildrenOf: info, areAll: true).map(\.description).sorted()
     }
 
-    @Test func parentsAndChildrenKnowEachOther() async throws {
+    @Test func parentAndChildReferenceEachOther() async throws {
         let bench = ImageBench()
         try await parent(bench)
         let info = try await bench.images.clone("s", of: "p", to: "c", in: bench.images)
@@ -40,12 +40,12 @@ import RBD
         let location = try await bench.images.location(of: try #require(info.header.parent))
         #expect(location.description == "rbd/p@s" && !location.isOutOfSight)
 
-        // A parent's header as RBD has it: pool, namespace, id, snapshot, overlap.
+        // The parent entry in RBD's format: pool, namespace, id, snapshot, overlap.
         let header = bench.pool.objects.object("rbd_header.\(info.id)")?.omap
         #expect(header?[Bytes("parent")]?.array.prefix(14) == [2, 2, 49, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0])
     }
 
-    @Test func cloneGoesOverPoolsAndNamespaces() async throws {
+    @Test func cloneWorksAcrossPoolsAndNamespaces() async throws {
         let bench = ImageBench()
         let other = MemoryPool(name: "fast/ns", id: PoolID(2), namespace: "ns")
         bench.pool.meet(other)
@@ -62,7 +62,7 @@ import RBD
         #expect(other.objects.names.filter { $0.hasPrefix("rbd_data") }.count == 2)
     }
 
-    @Test func aSnapshotWithClonesGoesWithTheLastOfThem() async throws {
+    @Test func removedSnapshotIsKeptUntilLastCloneIsGone() async throws {
         let bench = ImageBench()
         try await parent(bench)
         try await bench.images.protectSnapshot("s", of: "p", true)
@@ -94,7 +94,7 @@ import RBD
         try await bench.expectNothing("all removed")
     }
 
-    /// A clone whose own snapshots still show the parent stays its child after it was flattened.
+    /// A flattened clone stays a child as long as its own snapshots refer to the parent.
     @Test func snapshotsKeepTheirParent() async throws {
         let bench = ImageBench()
         try await parent(bench)
@@ -110,8 +110,8 @@ import RBD
         #expect(try await children(bench) == [])
     }
 
-    /// Whoever copies an image looks everywhere while one of its snapshots shows a parent.
-    @Test func copiesLookForWhatSnapshotsShow() async throws {
+    /// A copy must search the whole image if one of its snapshots has a parent.
+    @Test func snapshotWithParentCountsAsFullyOccupied() async throws {
         let bench = ImageBench()
         let size = ByteCount(32 << 20)
         try await bench.images.create("p", size: size, options: ImageOptions(order: 12))
@@ -125,7 +125,8 @@ import RBD
 
     // MARK: Interruptions
 
-    /// Runs `body` with the pool stopping before request 0, 1, 2 … until it runs through; returns how many it took.
+    /// Runs `interrupt` with the pool stopping before request 0, 1, 2 … until it completes. Returns the number of
+    /// requests.
     private func forEveryStop(
         prepare: (ImageBench) async throws -> Void, interrupt: (ImageBench) async throws -> Void,
         then check: (ImageBench, String) async throws -> Void
@@ -138,15 +139,15 @@ import RBD
             bench.pool.begin(stopsBefore: stop)
             let ended = (try? await interrupt(bench)) != nil
             bench.pool.begin()
-            // The time of its watches is over.
-            bench.forgetWatchers()
+            // Expire the command's watches.
+            bench.expireWatches()
             try await check(bench, "stopped before request \(stop)")
             if ended { return stop }
             stop += 1
         }
     }
 
-    /// Removes everything, parents first where that can be.
+    /// Removes everything, parents first where possible.
     private func clear(_ bench: ImageBench, _ comment: String) async throws {
         try await bench.images.purgeSnapshots(of: "p")
         try? await bench.images.purgeSnapshots(of: "c")
@@ -156,7 +157,7 @@ import RBD
         #expect(bench.pool.snapshots.removed.description.isEmpty == false, "\(comment)")
     }
 
-    @Test func anInterruptedCloneIsCompletedOrRemoved() async throws {
+    @Test func interruptedCloneIsCompletedOrRemoved() async throws {
         for repeats in [true, false] {
             let stops = try await forEveryStop(
                 prepare: { _ in },
@@ -176,7 +177,7 @@ import RBD
         }
     }
 
-    @Test func anInterruptedRemovalOfACloneIsCompleted() async throws {
+    @Test func interruptedCloneRemovalIsCompleted() async throws {
         _ = try await forEveryStop(
             prepare: {
                 try await $0.images.clone("s", of: "p", to: "c", in: $0.images)
@@ -185,8 +186,9 @@ import RBD
             interrupt: { try await $0.images.remove("c") }, then: { try await clear($0, $1) })
     }
 
-    /// Someone clones a snapshot before any request of its removal: the clone has its parent, or there is none.
-    @Test func aSnapshotIsClonedOrRemoved() async throws {
+    /// A clone is made before each request of the snapshot's removal. The clone either has its parent or does not
+    /// exist.
+    @Test func cloneRacingSnapshotRemovalKeepsParentOrFails() async throws {
         var outcomes: Set<Bool> = []
         for request in 0..<9 {
             let bench = ImageBench()
@@ -205,8 +207,8 @@ import RBD
         }
         #expect(outcomes == [true, false])
     }
-    /// The other way round: whoever clones is told by name what has gone.
-    @Test func aSnapshotThatIsRemovedMeanwhileIsNamed() async throws {
+    /// The reverse race: the clone command's error names the removed snapshot.
+    @Test func cloneErrorNamesConcurrentlyRemovedSnapshot() async throws {
         var named = 0
         for request in 0..<12 {
             let bench = ImageBench()

@@ -6,9 +6,9 @@ import Wire
 
 import RBD
 
-/// Images whose data is in another pool than what describes them.
+/// Images whose data and metadata are in different pools.
 @Suite struct DataPoolTests {
-    /// Two pools of a cluster; `fast` takes data.
+    /// Two pools of a cluster. `fast` is the data pool.
     private struct World {
         let bench = ImageBench()
         let fast = MemoryPool(name: "fast", id: PoolID(2))
@@ -26,21 +26,21 @@ import RBD
             return info
         }
 
-        /// Data objects: of images at home, and elsewhere.
+        /// The number of data objects in the metadata pool and in the data pool.
         var data: [Int] {
             [bench.pool, fast].map { pool in pool.objects.names.count { $0.hasPrefix("rbd_data") } }
         }
     }
 
-    /// As RBD has it: a feature, a key, and the number of the home pool in the names of objects.
-    @Test func headersAreThoseOfFormat2() async throws {
+    /// As in RBD: a feature bit, a key, and the id of the metadata pool in object names.
+    @Test func headerMatchesFormat2() async throws {
         let world = World()
         let info = try await world.create("x")
         #expect(info.header.objectPrefix == "rbd_data.1.\(info.id)" && info.header.features == 128 | 32)
         let header = world.bench.pool.objects.object("rbd_header.\(info.id)")
         #expect(header?.omap[Bytes("data_pool_id")] == Bytes([2, 0, 0, 0, 0, 0, 0, 0]))
         #expect(try await world.images.info("x").header.dataPool == PoolID(2))
-        // Its own pool is no other.
+        // The image's own pool does not count as a data pool.
         let plain = try await world.images.create(
             "y", size: ByteCount(5), options: ImageOptions(layout: ImageLayout(), dataPool: "rbd"))
         #expect(plain.header.dataPool == nil && plain.header.features == 32)
@@ -52,7 +52,7 @@ import RBD
         #expect(try await world.images.list() == ["x", "y"])
     }
 
-    @Test func commandsFindTheData() async throws {
+    @Test func commandsUseDataPool() async throws {
         let world = World()
         _ = try await world.create("x")
         func used() async throws -> UInt64 {
@@ -77,8 +77,8 @@ import RBD
         try await world.bench.expectNothing("both are gone")
     }
 
-    /// With the pool its data has gone; what describes it can be removed all the same.
-    @Test func anImageWithoutItsPoolIsRemoved() async throws {
+    /// The data is gone with its pool, but the metadata can still be removed.
+    @Test func imageWithMissingDataPoolCanBeRemoved() async throws {
         let world = World()
         let id = try await world.create("x").id
         try await world.images.createSnapshot("s", of: "x")

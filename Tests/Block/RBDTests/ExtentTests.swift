@@ -6,7 +6,7 @@ import Wire
 
 import RBD
 
-/// What an image says of its parts: where data is, and what has changed.
+/// Extent queries: where an image has data, and what has changed.
 @Suite struct ExtentTests {
     private func ask(
         _ rig: ImageRig, _ offset: UInt64, _ length: UInt64, isOne: Bool = false, _ question: ImageQuery = .hasData
@@ -21,7 +21,7 @@ import RBD
     private func has(_ length: UInt64) -> ImageExtent { ImageExtent(length: length, isSo: true) }
     private func hole(_ length: UInt64) -> ImageExtent { ImageExtent(length: length, isSo: false) }
 
-    @Test func holesBetweenAndInsideObjectsAreToldApart() {
+    @Test func holesBetweenAndInsideObjectsAreReported() {
         let rig = ImageRig(seed: 1, size: 10 << 16, order: 16)
         _ = rig.write(65_536 + 8192, [UInt8](repeating: 1, count: 4096))
         _ = rig.write(3 * 65_536, [UInt8](repeating: 1, count: 2 * 65_536))
@@ -35,7 +35,7 @@ import RBD
         #expect(ask(rig, 9 << 16, 1 + 1 << 16) == nil, "past the end")
     }
 
-    @Test func aReadLeavesOutWhatIsNotThere() {
+    @Test func readReturnsHolesAsZeroParts() {
         let rig = ImageRig(seed: 1, size: 10 << 16, order: 16)
         _ = rig.write(65_536, [1, 2, 3])
         rig.cluster.settle()
@@ -44,8 +44,8 @@ import RBD
         #expect(rig.answers[read] == .parts([.zeroes(536), .data(Bytes([1, 2, 3])), .zeroes(199_461)]))
     }
 
-    /// Who wants the first extent only must not pay for a look at the whole image.
-    @Test func theFirstExtentAsksNoMoreThanItTakes() {
+    /// A query for the first extent must not scan the whole image.
+    @Test func firstExtentQueryStopsEarly() {
         let rig = ImageRig(seed: 1, size: 1000 << 12, order: 12)
         _ = rig.write(0, [UInt8](repeating: 1, count: 4096))
         _ = rig.write(100 << 12, [UInt8](repeating: 1, count: 4096))
@@ -67,7 +67,7 @@ import RBD
         #expect(long?.first == hole(99 << 12) && (long?.count ?? 0) >= 2, "\(long ?? [])")
     }
 
-    @Test func aQuestionHoldsUpNobody() {
+    @Test func extentQueryDoesNotDelayWrites() {
         let rig = ImageRig(seed: 1, size: 1 << 30, order: 12)
         rig.isHolding = true
         let reply = rig.next()
@@ -78,14 +78,14 @@ import RBD
         #expect(rig.held.count == asked + 1, "a write behind what was asked so far goes at once")
     }
 
-    @Test func oneAnswerHasItsLimit() {
+    @Test func extentReplyCoversLimitedObjectCount() {
         let rig = ImageRig(seed: 1, size: 1 << 40, order: 12)
         let extents = ask(rig, 100, (1 << 40) - 100)
         #expect(extents == [hole(ImageLimits.mappedObjects << 12 - 100)])
     }
 
-    /// An image in many pieces is told of a part at a time, and the cluster is asked for little more than that part.
-    @Test func manyPiecesEndAnAnswer() {
+    /// A fragmented image is reported one part at a time, and little more than that part is queried.
+    @Test func fragmentedImageEndsReplyEarly() {
         let object = UInt64(1) << 22
         let rig = ImageRig(seed: 1, size: 1000 * object, order: 22)
         let pieces = (0..<UInt64(512)).map { piece in piece * 8192..<piece * 8192 + 4096 }
@@ -108,13 +108,13 @@ import RBD
         #expect(extents.reduce(0) { $0 + $1.length } == asked * object)
     }
 
-    /// Of a snapshot that is removed meanwhile the versions go: what is left of them tells of no change.
-    @Test func changesSinceASnapshotThatIsGoneAreNotKnown() {
+    /// Removing a snapshot removes its object versions, and the remaining ones would show no change.
+    @Test func diffSinceRemovedSnapshotFails() {
         let rig = ImageRig(seed: 1, size: 4 << 12, order: 12)
         rig.isHolding = true
         let reply = rig.next()
         rig.image.ask(.hasChanged(since: SnapID(3)), offset: 0, length: 4096, isOne: false, reply: reply)
-        // An OSD refuses then what is asked at it.
+        // OSDs reject requests at a removed snapshot.
         #expect(rig.held.map { $0.scope } == [SnapshotScope(snap: SnapID(3))])
         let stale: Int32 = 116
         for request in rig.held {
@@ -123,8 +123,8 @@ import RBD
         #expect(rig.answers[reply.number] == .failed(errno: stale))
     }
 
-    /// An OSD of an older release does not know the question, and says so.
-    @Test func whatCannotBeAskedMayBeData() {
+    /// An OSD of an older release rejects the query as unsupported.
+    @Test func unsupportedExtentQueryCountsAsData() {
         let rig = ImageRig(seed: 1, size: 4 << 12, order: 12)
         _ = rig.write(4096, [1])
         rig.cluster.settle()

@@ -5,7 +5,7 @@ import Wire
 
 import RBD
 
-/// Copies and imports: an image is there with all its content, or not at all.
+/// Copies and imports: an image exists with all its content, or not at all.
 @Suite struct FillingTests {
     /// Makes an image with data and a snapshot.
     private func fill(_ bench: ImageBench) async throws {
@@ -22,7 +22,7 @@ import RBD
 
     private func dataObjects(_ bench: ImageBench) -> Int { bench.objects.count { $0.hasPrefix("rbd_data") } }
 
-    @Test func anImageIsThereWithAllItsContentOrNotAtAll() async throws {
+    @Test func interruptedImportIsAtomic() async throws {
         for isCreatedAgain in [false, true] {
             var (stop, isComplete) = (0, false)
             while !isComplete {
@@ -30,8 +30,8 @@ import RBD
                 bench.pool.begin(stopsBefore: stop)
                 isComplete = (try? await fill(bench)) != nil
                 bench.pool.begin()
-                // The client that died counts for a while.
-                bench.forgetWatchers()
+                // Expire the watch of the crashed client.
+                bench.expireWatches()
                 let comment = "stopped before request \(stop)"
                 if isComplete {
                     #expect(try await bench.images.info("x").header.snapshots.map(\.name) == ["s"], "\(comment)")
@@ -53,7 +53,7 @@ import RBD
         }
     }
 
-    @Test func whatFailsLeavesNothing() async throws {
+    @Test func failedImportLeavesNothing() async throws {
         let bench = ImageBench()
         let failure = await #expect(throws: RBDError.self) {
             try await bench.images.create("x", size: ByteCount(1 << 30)) { () async throws(RBDError) in
@@ -66,7 +66,7 @@ import RBD
         try await bench.expectNothing("after a failure")
     }
 
-    @Test func anImageThatIsBeingFilledIsLeftAlone() async throws {
+    @Test func imageBeingFilledRejectsOtherCommands() async throws {
         let images = ImageBench().images
         var refusals: [Int32] = []
         try await images.create("x", size: ByteCount(1 << 30)) { () async throws(RBDError) in
@@ -77,7 +77,7 @@ import RBD
         #expect(try await images.info("x").header.size == ByteCount(1 << 30))
     }
 
-    /// How others fare who make, remove or open the image.
+    /// The errors that other clients get when they create, remove or open the image.
     private static func refusals(_ images: Images) async -> [Int32] {
         var refusals: [Int32] = []
         do throws(RBDError) { try await images.create("x", size: ByteCount(1)) } catch { refusals.append(error.errno) }

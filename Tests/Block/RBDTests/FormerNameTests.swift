@@ -7,7 +7,7 @@ import Wire
 
 import RBD
 
-/// Images that get another name while clients use them, who may connect anew by the name that they know.
+/// Images that are renamed while in use. Their clients may reconnect under the old name.
 @Suite struct FormerNameTests {
     /// The images of a pool at a time that the test sets.
     private func images(_ pool: MemoryPool, _ time: Clock) -> Images {
@@ -22,7 +22,7 @@ import RBD
         return 0
     }
 
-    @Test func aNameIsKeptForWhoMayComeBack() async throws {
+    @Test func formerNameIsReservedForOpenClients() async throws {
         let (pool, time) = (MemoryPool(), Clock())
         let images = images(pool, time)
         let info = try await images.create("x", size: ByteCount(1 << 30))
@@ -36,15 +36,15 @@ import RBD
         #expect(error?.description.contains("test") == true, "who uses it is named")
         try await images.create("z", size: ByteCount(5))
         #expect(await errno { try await images.rename("z", to: "x") } == 16)
-        // Once more, as after a crash, and back.
+        // Repeat the rename, as after a crash, then rename it back.
         try await images.rename("x", to: "y")
         try await images.rename("y", to: "x")
         #expect(try await images.info("x").id == info.id)
         #expect(try await images.formerNames(of: info).isEmpty)
     }
 
-    /// Its gateway has gone without a word.
-    @Test func whoHasGoneKeepsItsNameForTenMinutes() async throws {
+    /// The client's gateway has disappeared without closing the image.
+    @Test func formerNameIsReservedForTenMinutesAfterDisconnect() async throws {
         let (pool, time) = (MemoryPool(), Clock())
         let images = images(pool, time)
         let info = try await images.create("x", size: ByteCount(1 << 30))
@@ -56,7 +56,7 @@ import RBD
         #expect(await errno { try await images.create("x", size: ByteCount(5)) } == 16)
         time.seconds.withLock { $0 += 599 }
         #expect(await errno { try await images.create("x", size: ByteCount(5)) } == 16)
-        // It comes back by that name, and leaves.
+        // The client reconnects under the old name, then closes the image.
         _ = try await images.watch("y", cookie: 2000)
         try await images.note(2000, asUserOf: "x")
         time.seconds.withLock { $0 += 600 }
@@ -66,7 +66,7 @@ import RBD
         #expect(try await images.info("y").id == info.id)
     }
 
-    @Test func aNameGoesWithItsImage() async throws {
+    @Test func formerNameIsFreedWithItsImage() async throws {
         let (pool, time) = (MemoryPool(), Clock())
         let images = images(pool, time)
         for isTrashed in [false, true] {
@@ -87,8 +87,8 @@ import RBD
         }
     }
 
-    /// The command dies before any of its requests, and is given once more.
-    @Test func aRenameThatIsRepeatedKeepsTheNameToo() async throws {
+    /// The command crashes before each of its requests, and is retried.
+    @Test func retriedRenameReservesFormerName() async throws {
         var (stop, isDone) = (0, false)
         while !isDone {
             let (pool, time) = (MemoryPool(), Clock())
@@ -111,8 +111,8 @@ import RBD
         #expect(stop > 8)
     }
 
-    /// An earlier release has cleared the name and given it to another image, which has got a new name since.
-    @Test func removingAnImageFreesNoNameThatIsKeptForAnother() async throws {
+    /// An earlier release freed the name and gave it to another image, which has since been renamed.
+    @Test func removalKeepsNameReservedForAnotherImage() async throws {
         let (pool, time) = (MemoryPool(), Clock())
         let images = images(pool, time)
         _ = try await images.create("x", size: ByteCount(1 << 30))
@@ -132,8 +132,7 @@ import RBD
         #expect(await errno { try await images.create("x", size: ByteCount(5)) } == 16)
     }
 
-    /// Nobody uses it: the name is free at once.
-    @Test func aNameThatNobodyUsesIsFree() async throws {
+    @Test func formerNameOfUnusedImageIsFreeAtOnce() async throws {
         let bench = ImageBench()
         try await bench.images.create("x", size: ByteCount(1 << 30))
         try await bench.images.rename("x", to: "y")

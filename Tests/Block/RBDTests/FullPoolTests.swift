@@ -6,9 +6,9 @@ import Wire
 
 import RBD
 
-/// A pool that takes no more data: what frees space, and what those who use images need, goes on there.
+/// In a full pool, commands that free space or that clients depend on still work.
 @Suite struct FullPoolTests {
-    /// Two images, one with a snapshot that has a clone and one that has none, and then no room.
+    /// Fills a pool with two images. One has a cloned snapshot and a protected one.
     private func fullBench() async throws -> ImageBench {
         let bench = ImageBench()
         let info = try await bench.images.create("x", size: ByteCount(1 << 30))
@@ -21,10 +21,10 @@ import RBD
         return bench
     }
 
-    @Test func imagesAreRemoved() async throws {
+    @Test func imagesCanBeRemoved() async throws {
         let bench = try await fullBench()
         let images = bench.images
-        // Goes out of sight, since a clone shows it.
+        // The snapshot is only hidden, because it has a clone.
         try await images.removeSnapshot("one", of: "x")
         try await images.protectSnapshot("two", of: "x", false)
         try await images.renameSnapshot("two", of: "x", to: "three")
@@ -41,12 +41,12 @@ import RBD
         #expect(bench.objects == ["rbd_trash"])
     }
 
-    @Test func imagesAreLockedAndSet() async throws {
+    @Test func locksMetadataAndGroupsStillWork() async throws {
         let bench = try await fullBench()
         let images = bench.images
         try await images.addLock("mine", sharing: "a", on: "x")
         try await MemoryPool.$client.withValue(2) { try await images.addLock("yours", sharing: "a", on: "x") }
-        // What is left of the lock is written again.
+        // This rewrites the remaining lock holders.
         try await images.removeLock("mine", of: 1, on: "x")
         #expect(try await images.locks(of: "x").map(\.id) == ["yours"])
         try await images.setMetadata("conf_rbd_qos_iops_limit", to: "5", of: "x")
@@ -57,8 +57,8 @@ import RBD
         try await groups.remove("g")
     }
 
-    /// Nothing is left of what is refused.
-    @Test func nothingIsBegunThatNeedsRoom() async throws {
+    /// A rejected command leaves nothing behind.
+    @Test func commandsThatNeedSpaceAreRejected() async throws {
         let bench = try await fullBench()
         let (before, snapshots) = (bench.pool.objects.objects, bench.pool.snapshots.removed.count)
         for body in [

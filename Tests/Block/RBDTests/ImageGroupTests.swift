@@ -12,7 +12,7 @@ import RBD
 @Suite struct ImageGroupTests {
     private func groups(_ bench: ImageBench) -> ImageGroups { ImageGroups(bench.images, pool: PoolID(1)) }
 
-    /// Two images in a group, with other data each.
+    /// Creates a group of two images with different data.
     private func prepare(_ bench: ImageBench) async throws {
         try await groups(bench).create("g")
         for (name, number) in [("a", 1), ("b", 2)] as [(Name, UInt64)] {
@@ -35,7 +35,7 @@ import RBD
         #expect(try await groups.list() == ["h", "i"])
         try await bench.images.rename("a", to: "c")
         #expect(try await groups.images(of: "i") == ["b", "c"])
-        // It must not go while a group has it.
+        // An image cannot be removed while it is in a group.
         #expect(await #expect(throws: RBDError.self) { try await bench.images.remove("b") }?.errno == 31)
         let until = Timestamp(seconds: 0, nanoseconds: 0)
         #expect(
@@ -49,7 +49,7 @@ import RBD
         #expect(try await groups.list() == ["h"])
     }
 
-    @Test func aSnapshotIsOfAllImagesOrNone() async throws {
+    @Test func interruptedGroupSnapshotIsAtomic() async throws {
         var stop = 0
         while true {
             let bench = ImageBench(groups: 1)
@@ -57,7 +57,7 @@ import RBD
             bench.pool.begin(stopsBefore: stop)
             let ended = (try? await groups(bench).createSnapshot("one", of: "g")) != nil
             bench.pool.begin()
-            bench.forgetWatchers()
+            bench.expireWatches()
             let comment = "stopped before request \(stop)"
             let complete = try await groups(bench).snapshots(of: "g").filter(\.isComplete)
             var counts: [Int] = []
@@ -65,7 +65,7 @@ import RBD
             if !complete.isEmpty { #expect(counts == [1, 1], "\(comment)") }
             if complete.isEmpty {
                 try await groups(bench).createSnapshot("one", of: "g")
-                bench.forgetWatchers()
+                bench.expireWatches()
             }
             for name in ["a", "b"] as [Name] {
                 let info = try await bench.images.info(name)
@@ -81,7 +81,7 @@ import RBD
         #expect(stop > 20)
     }
 
-    @Test func anImageInTheTrashLosesItsSnapshotToo() async throws {
+    @Test func groupSnapshotRemovalIncludesTrashedImage() async throws {
         let bench = ImageBench()
         try await prepare(bench)
         try await groups(bench).createSnapshot("one", of: "g")
@@ -94,8 +94,8 @@ import RBD
         #expect(try await bench.images.trash().isEmpty)
     }
 
-    /// One who has an image open does not answer: no image has the snapshot, and none is held.
-    @Test func whoDoesNotAnswerLeavesNoSnapshot() async throws {
+    /// One client does not answer. No image gets the snapshot, and no hold remains.
+    @Test func unresponsiveClientAbortsGroupSnapshot() async throws {
         let bench = ImageBench()
         try await prepare(bench)
         _ = try await bench.images.watch("b", cookie: 1000)
@@ -110,7 +110,7 @@ import RBD
         }
     }
 
-    @Test func aRollbackTouchesNothingWhileOneIsOpen() async throws {
+    @Test func rollbackChangesNothingWhileAnImageIsOpen() async throws {
         let bench = ImageBench()
         try await prepare(bench)
         try await groups(bench).createSnapshot("one", of: "g")
@@ -119,12 +119,12 @@ import RBD
         let error = await #expect(throws: RBDError.self) { try await groups(bench).rollBack("g", to: "one") }
         #expect(error?.errno == 16)
         #expect(try await bench.images.info("a").header.size == ByteCount(1 << 31))
-        bench.forgetWatchers()
+        bench.expireWatches()
         try await groups(bench).rollBack("g", to: "one")
         #expect(try await bench.images.info("a").header.size == ByteCount(1 << 30))
     }
 
-    @Test func aRollbackLeavesImagesAloneThatLeftTheGroup() async throws {
+    @Test func rollbackFailsIfAnImageLeftGroup() async throws {
         let bench = ImageBench()
         try await prepare(bench)
         try await groups(bench).createSnapshot("one", of: "g")
@@ -140,7 +140,7 @@ import RBD
         #expect(try await bench.images.info("b").header.size == ByteCount(1 << 30))
     }
 
-    @Test func aRollbackTouchesNothingWhereAnImageLacksTheSnapshot() async throws {
+    @Test func rollbackChangesNothingIfAnImageLacksSnapshot() async throws {
         let bench = ImageBench()
         try await prepare(bench)
         try await groups(bench).createSnapshot("one", of: "g")
@@ -156,8 +156,8 @@ import RBD
         #expect(try await bench.images.info("a").header.size == ByteCount(1 << 31))
     }
 
-    /// An image is taken out and removed, and the first of both is interrupted: the group can still have snapshots.
-    @Test func whatIsHalfTakenOutAndGoneIsForgotten() async throws {
+    /// Taking an image out of the group is interrupted, then the image is removed. Group snapshots still work.
+    @Test func removedImageWithStaleMembershipIsIgnored() async throws {
         var stop = 0
         while true {
             let bench = ImageBench()
@@ -173,7 +173,7 @@ import RBD
         #expect(stop > 4)
     }
 
-    // MARK: Holding back
+    // MARK: Holds
 
     private func change(_ rig: ImageRig, _ steps: [ObjectOperation], notification: UInt64) {
         rig.perform(steps, on: "rbd_header.1")
@@ -193,8 +193,8 @@ import RBD
             ], notification: 70)
     }
 
-    /// What was begun before ends, and is answered for; what comes later waits for the end of the hold, and reads do not.
-    @Test func anImageThatIsHeldBeginsNoChanges() {
+    /// Earlier writes finish before the hold is acknowledged. Later writes wait until it ends; reads do not.
+    @Test func heldImageStartsNoWrites() {
         let rig = ImageRig(seed: 1, size: 1 << 20, order: 12)
         rig.isHolding = true
         let older = rig.write(0, [1])
@@ -219,8 +219,8 @@ import RBD
         #expect(rig.cluster.objects.acknowledged == [70, 71])
     }
 
-    /// The rest of a long write goes on under the hold, and must not be missing from the snapshot.
-    @Test func whatWasBegunBeforeAHoldIsInItsSnapshots() {
+    /// The rest of a long write continues during the hold, and must be in the snapshot.
+    @Test func writeStartedBeforeHoldIsInSnapshot() {
         let rig = ImageRig(seed: 1, size: 1 << 20, order: 12)
         rig.isHolding = true
         let older = rig.write(0, [UInt8](repeating: 1, count: 1 << 20))
@@ -243,8 +243,8 @@ import RBD
         #expect(rig.answers[older] == .done)
     }
 
-    /// The header goes while it holds the image: nobody tells of the end any more.
-    @Test func whatIsHeldFailsWithTheImage() {
+    /// The header is removed during the hold, so no notification ends the hold.
+    @Test func heldWritesFailWhenImageIsRemoved() {
         let rig = ImageRig(seed: 1, size: 1 << 20, order: 12)
         hold(rig)
         rig.cluster.settle()
@@ -257,8 +257,8 @@ import RBD
         #expect(rig.answers[write] == .failed(errno: 2) && rig.image.outstanding == 0)
     }
 
-    /// The holder has died: the image goes on, and is not held by the same again.
-    @Test func aHoldEnds() {
+    /// The holder has crashed. The image resumes, and ignores that holder from then on.
+    @Test func expiredHoldReleasesWrites() {
         let rig = ImageRig(seed: 1, size: 1 << 20, order: 12)
         hold(rig)
         rig.cluster.settle()

@@ -20,7 +20,7 @@ final class ImageRig: ImageObjects {
     /// Requests that wait, when `isHolding`.
     var held: [(steps: [ObjectOperation], object: ObjectName, scope: SnapshotScope, token: UInt64)] = []
     var isHolding = false
-    /// Others wait their turn.
+    /// Simulates other requests waiting for capacity.
     var isCrowded = false
     var now: UInt64 = 0
 
@@ -124,7 +124,7 @@ final class ImageRig: ImageObjects {
         #expect(rig.cluster.objects.names.filter { $0.hasPrefix("rbd_data") } == ["rbd_data.1.0000000000000001"])
     }
 
-    @Test func rangesAreCheckedAgainstTheSizeOfTheMoment() {
+    @Test func rangesAreCheckedAgainstCurrentSize() {
         let rig = ImageRig(seed: 1, size: 1000, order: 12)
         let cases: [(Int, ImageOutcome)] = [
             (rig.read(990, 11), .failed(errno: 22)), (rig.read(UInt64.max, 2), .failed(errno: 22)),
@@ -144,8 +144,8 @@ final class ImageRig: ImageObjects {
         #expect(rig.answers[later] == .done && rig.events == ["size 2000"])
     }
 
-    /// Who makes the image smaller trims it when that is answered: nothing is written there any more.
-    @Test func aSmallerSizeIsAnsweredWhenNothingIsWrittenBeyondIt() {
+    /// A shrink trims the image once it is acknowledged, so no write beyond the new end may be in flight.
+    @Test func shrinkIsAcknowledgedAfterOlderWritesFinish() {
         let rig = ImageRig(seed: 1, size: 1 << 20, order: 12)
         rig.isHolding = true
         let older = rig.write(1 << 19, [1])
@@ -159,7 +159,7 @@ final class ImageRig: ImageObjects {
         rig.image.received(OperationReply(number: 1, outcome: .done(errno: 0)), token: held[0].token)
         rig.cluster.settle()
         #expect(rig.answers[older] == .done && rig.cluster.objects.acknowledged == [70])
-        // A greater one need not wait.
+        // Growing need not wait.
         rig.isHolding = true
         _ = rig.write(0, [1])
         rig.isHolding = false
@@ -196,9 +196,9 @@ final class ImageRig: ImageObjects {
         #expect(rig.cluster.objects.names.filter { $0.hasPrefix("rbd_data") }.count == 3)
     }
 
-    /// A trim of more objects than go at once does not reach an object after a later write to it; a write elsewhere need
-    /// not wait.
-    @Test func whatIsYetToComeOfALongRequestIsNotOvertaken() {
+    /// A trim that exceeds the in-flight limit must not reach an object after a later write to it. Writes elsewhere
+    /// need not wait.
+    @Test func laterWriteDoesNotOvertakeLongTrim() {
         let rig = ImageRig(seed: 1, size: 1 << 20, order: 12)
         rig.isHolding = true
         let trim = rig.next()
@@ -218,8 +218,8 @@ final class ImageRig: ImageObjects {
         #expect(rig.image.outstanding == 0)
     }
 
-    /// A few bytes ask for terabytes of zeros: they leave room for the writes of others, and end all the same.
-    @Test(arguments: [true, false]) func whatClearsMuchLeavesRoom(keepsSpace: Bool) {
+    /// A small request can zero terabytes. It leaves capacity for other writes, and still finishes.
+    @Test(arguments: [true, false]) func largeZeroingLeavesCapacityForOthers(keepsSpace: Bool) {
         let (objects, object) = (UInt64(100), UInt64(1) << 22)
         let rig = ImageRig(seed: 1, size: 16 * objects * object, order: 22)
         rig.isHolding = true
@@ -244,7 +244,7 @@ final class ImageRig: ImageObjects {
         #expect(answers.allSatisfy { rig.answers[$0] == .done })
     }
 
-    @Test func aPoolThatIsGoneIsNoHole() {
+    @Test func removedPoolGivesErrorsInsteadOfHoles() {
         let rig = ImageRig(seed: 1, size: 1 << 20, order: 12)
         rig.cluster.changeMap { $0.pools = [:] }
         rig.cluster.settle()
@@ -254,9 +254,10 @@ final class ImageRig: ImageObjects {
         for number in [read, write, long, trim.number] { #expect(rig.answers[number] == .failed(errno: 5)) }
     }
 
-    @Test func theWatchIsSeenRenewedAndGivenUp() {
+    @Test func watchIsRegisteredRenewedAndRemoved() {
         let rig = ImageRig(seed: 1, size: 1 << 20, order: 12)
-        // As the opening leaves it. Who has closed the image is not shut out by a rollback: it may have others open.
+        // Opening leaves this record. A rollback must not blocklist a client that has closed the image, because it may
+        // have others open.
         let opener = KeyValue(ImageNaming.openerKey(9), ImageNaming.number(7))
         rig.perform([.setOmap(entries: [opener])], on: "rbd_header.1")
         rig.image.renew()
@@ -271,8 +272,8 @@ final class ImageRig: ImageObjects {
         #expect(rig.events == ["closed"])
     }
 
-    /// A renewal reads the header only when something has changed it, of whichever version of the program.
-    @Test func anIdleImageDoesNotReadItsHeader() {
+    /// A renewal reads the header only if it was changed, by any release.
+    @Test func idleImageDoesNotReadHeader() {
         let rig = ImageRig(seed: 1, size: 1 << 20, order: 12)
         for _ in 0..<2 {
             rig.image.renew()
@@ -288,8 +289,8 @@ final class ImageRig: ImageObjects {
         #expect(rig.events == ["size 4096"] && rig.cluster.executed.count == executed + 4)
     }
 
-    /// Requests to groups that do not serve fill what may be in flight; who looks for watches still finds this one.
-    @Test func theWatchIsRenewedWhileDataWaits() {
+    /// Requests to inactive PGs fill the in-flight limit. The watch must still be renewed.
+    @Test func watchIsRenewedWhileDataRequestsWait() {
         let rig = ImageRig(seed: 1, size: 1 << 20, order: 12)
         let groups = rig.cluster.newest.pools[PoolID(1)]!.groupCount
         let serving = Pool.stableModulo(MemoryMap.hash(of: ObjectName("rbd_header.1")), groups)
@@ -305,8 +306,8 @@ final class ImageRig: ImageObjects {
         #expect(rig.cluster.objects.object("rbd_header.1")?.watchers.map(\.cookie) == [9])
     }
 
-    /// A pool that does not answer has no urgent place left either, for the one who closes an image.
-    @Test func theWatchIsGivenUpWhenThePoolAnswersAgain() {
+    /// An unresponsive pool has no urgent capacity left either when the image is closed.
+    @Test func watchIsRemovedWhenPoolRecovers() {
         let rig = ImageRig(seed: 1, size: 1 << 20, order: 12)
         rig.image.renew()
         rig.cluster.settle()
@@ -326,9 +327,9 @@ final class ImageRig: ImageObjects {
         #expect(rig.cluster.objects.object("rbd_header.1")?.watchers == [])
     }
 
-    /// Who closes an image does not wait for ever. What names this run as one that has it open goes all the same: a resize
-    /// would have the run shut out.
-    @Test func theWatchIsGivenUpAlsoWhenNobodyWaitsForThat() {
+    /// Closing does not wait forever. The opener record must still be removed, or a resize would blocklist this client
+    /// instance.
+    @Test func watchIsRemovedAfterAbandonedClose() {
         let rig = ImageRig(seed: 1, size: 1 << 20, order: 12)
         let opener = KeyValue(ImageNaming.openerKey(9), ImageNaming.number(7))
         rig.perform([.setOmap(entries: [opener])], on: "rbd_header.1")
@@ -345,7 +346,7 @@ final class ImageRig: ImageObjects {
         #expect(rig.cluster.objects.object("rbd_header.1")?.watchers == [])
     }
 
-    @Test(arguments: [true, false]) func aRemovedImageFailsFromThenOn(isMarked: Bool) {
+    @Test(arguments: [true, false]) func removedImageFailsLaterRequests(isMarked: Bool) {
         let rig = ImageRig(seed: 1, size: 1 << 20, order: 12)
         if isMarked {
             rig.perform([.setOmap(entries: [KeyValue(ImageNaming.removing, Bytes("1"))])], on: "rbd_header.1")
@@ -364,8 +365,8 @@ final class ImageRig: ImageObjects {
         #expect(watchers.isEmpty, "a watch is left")
     }
 
-    /// A gateway that was away for longer than its watch counts does not write into a rollback that began meanwhile.
-    @Test func anImageThatIsBeingRolledBackFailsFromThenOn() {
+    /// A gateway whose watch expired must not write into a rollback that has started since.
+    @Test func rollbackInProgressFailsLaterRequests() {
         let rig = ImageRig(seed: 1, size: 1 << 20, order: 12)
         let mark = KeyValue(ImageNaming.rollingBack, ImageNaming.number(1))
         rig.perform([.setOmap(entries: [mark])], on: "rbd_header.1")
@@ -375,8 +376,8 @@ final class ImageRig: ImageObjects {
         #expect(rig.answers[write] == .failed(errno: 2) && rig.events == ["removed"])
     }
 
-    /// What a long request has not submitted by then, and what waits behind it, does not go into the rollback either.
-    @Test func aLongRequestEndsWhenItsImageIsBeingRolledBack() {
+    /// A rollback also stops the unsubmitted parts of a long request, and the requests queued behind it.
+    @Test func rollbackAbortsLongRequest() {
         let rig = ImageRig(seed: 1, size: 1 << 20, order: 12)
         _ = rig.write(0, [UInt8](repeating: 5, count: 200 * 4096))
         rig.cluster.settle()
@@ -400,8 +401,8 @@ final class ImageRig: ImageObjects {
         #expect(rig.image.outstanding == 0)
     }
 
-    /// A gateway that comes back when the rollback has ended finds no mark any more, and ends all the same.
-    @Test func anImageThatWasRolledBackFailsFromThenOn() async throws {
+    /// A gateway that returns after the rollback finds no mark, but must still stop.
+    @Test func completedRollbackFailsStaleClient() async throws {
         let bench = ImageBench()
         let id = try await bench.images.create("x", size: ByteCount(1 << 20), options: ImageOptions(order: 12)).id
         try await bench.images.createSnapshot("one", of: "x")
@@ -430,8 +431,8 @@ final class ImageRig: ImageObjects {
         }
     }
 
-    /// Random requests, several at a time and overlapping, against an array of bytes. As requests are done in the order of
-    /// their calls, the array changes at the call.
+    /// Compares random, concurrent, overlapping requests with a byte array. Requests execute in call order, so the
+    /// array is updated at the call.
     @Test(.whenOptimised, arguments: testSeeds(6)) func randomRequestsAgreeWithAFlatArray(seed: UInt64) {
         for disturbs in [false, true] {
             let size = 400 * 4096 + 77
@@ -457,7 +458,7 @@ final class ImageRig: ImageObjects {
                         reply: rig.next())
                     model.replaceSubrange(range, with: repeatElement(0, count: length))
                 default:
-                    // A read that is sent again may see what was written after it: compared only where none is.
+                    // A resent read may see later writes, so compare reads only if nothing is resent.
                     if !disturbs { expected[rig.read(UInt64(offset), length)] = Array(model[range]) }
                 }
                 for _ in 0..<rig.cluster.generator.next() % 12 { _ = rig.cluster.step() }

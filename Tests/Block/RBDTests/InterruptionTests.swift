@@ -8,9 +8,10 @@ import Wire
 
 import RBD
 
-/// Commands that die before any of their requests, or meet another command there.
+/// Commands that crash, or race with another command, before each of their requests.
 @Suite struct InterruptionTests {
-    /// Runs `body` with the pool stopping before request 0, 1, 2 … until it runs through; returns how many it took.
+    /// Runs `interrupt` with the pool stopping before request 0, 1, 2 … until it completes. Returns the number of
+    /// requests.
     private func forEveryStop(
         prepare: (ImageBench) async throws -> Void, interrupt: (ImageBench) async throws -> Void,
         then check: (ImageBench, String) async throws -> Void
@@ -28,7 +29,7 @@ import RBD
         }
     }
 
-    @Test func createRepeatedCompletesACreate() async throws {
+    @Test func retryCompletesInterruptedCreate() async throws {
         let stops = try await forEveryStop(
             prepare: { _ in },
             interrupt: { try await $0.images.create("x", size: ByteCount(111)) },
@@ -49,7 +50,7 @@ import RBD
             })
     }
 
-    @Test func removeRepeatedCompletesARemoval() async throws {
+    @Test func retryCompletesInterruptedRemoval() async throws {
         let stops = try await forEveryStop(
             prepare: { bench in
                 let info = try await bench.images.create("x", size: ByteCount(1 << 30))
@@ -63,8 +64,8 @@ import RBD
         #expect(stops >= 12)
     }
 
-    /// A removal that is refused has changed nothing, wherever it stops.
-    @Test func anInterruptedRemovalOfAnImageInUseLeavesItOpen() async throws {
+    /// A rejected removal changes nothing, wherever it stops.
+    @Test func interruptedRemovalLeavesOpenImageIntact() async throws {
         let stops = try await forEveryStop(
             prepare: { bench in
                 _ = try await bench.images.create("x", size: ByteCount(1 << 30))
@@ -81,8 +82,8 @@ import RBD
         #expect(stops >= 4)
     }
 
-    /// Someone opens the image before any request of its removal: either has it, and never both.
-    @Test func anImageIsOpenedOrRemoved() async throws {
+    /// A client opens the image before each request of its removal. Exactly one of them succeeds.
+    @Test func openAndRemovalExcludeEachOther() async throws {
         var outcomes: Set<Bool> = []
         for request in 0..<8 {
             let bench = ImageBench()
@@ -101,9 +102,9 @@ import RBD
         #expect(outcomes == [true, false])
     }
 
-    /// Someone opens the image before any request of a rollback, which dies after it: an image that is open never has
-    /// the mark, by which its clients would take themselves for dead.
-    @Test func anImageThatIsOpenIsNotMarkedAsRolledBack() async throws {
+    /// A client opens the image before each request of a rollback, which then crashes. An open image must never have
+    /// the rollback mark, because its clients would stop.
+    @Test func openImageNeverGetsRollbackMark() async throws {
         var outcomes: Set<Bool> = []
         for request in 0..<10 {
             let bench = ImageBench()
@@ -111,7 +112,7 @@ import RBD
             try await bench.images.createSnapshot("one", of: "x")
             let isOpen = Mutex(false)
             bench.pool.interpose(before: request) {
-                // Not one that the command draws for its own watch.
+                // This cookie differs from the one that the command draws for its own watch.
                 let opened = (try? await bench.images.watch("x", cookie: 1000)) != nil
                 isOpen.withLock { $0 = opened }
                 bench.pool.begin(stopsBefore: 1)
@@ -125,9 +126,9 @@ import RBD
         #expect(outcomes == [true, false])
     }
 
-    /// What hinders the opening comes before any of its requests: no watch is left that would keep others waiting, and
-    /// no name for which a rollback would shut the client out.
-    @Test func aFailedOpeningLeavesNoWatch() async throws {
+    /// Opening is made to fail before each of its requests. It must leave no watch that delays others, and no opener
+    /// record that would make a rollback blocklist the client.
+    @Test func failedOpenLeavesNoWatch() async throws {
         var failures = 0
         for request in 0..<8 {
             let bench = ImageBench()
@@ -161,7 +162,7 @@ import RBD
             })
     }
 
-    @Test func resizeRepeatedLeavesNothingBeyondTheEnd() async throws {
+    @Test func retriedShrinkLeavesNothingBeyondEnd() async throws {
         _ = try await forEveryStop(
             prepare: { bench in
                 let info = try await bench.images.create("x", size: ByteCount(1 << 30))
@@ -169,7 +170,7 @@ import RBD
             },
             interrupt: { try await $0.images.resize("x", to: ByteCount(5 << 22), allowShrink: true) },
             then: { bench, comment in
-                bench.forgetWatchers()
+                bench.expireWatches()
                 try await bench.images.resize("x", to: ByteCount(5 << 22), allowShrink: true)
                 #expect(bench.objects.filter { $0.contains("rbd_data") }.count == 1, "\(comment)")
                 #expect(try await bench.images.info("x").header.size == ByteCount(5 << 22), "\(comment)")
@@ -184,16 +185,15 @@ import RBD
             },
             interrupt: { try await $0.images.resize("x", to: ByteCount(5 << 22), allowShrink: true) },
             then: { bench, comment in
-                bench.forgetWatchers()
+                bench.expireWatches()
                 guard try await bench.images.info("x").header.size == ByteCount(5 << 22) else { return }
                 try await bench.images.resize("x", to: ByteCount(1 << 30))
                 #expect(bench.objects.filter { $0.contains("rbd_data") }.count == 1, "\(comment)")
             })
     }
 
-    /// A client that has the image open answers late, or not before the command has died: until then all that it may have
-    /// written is there.
-    @Test func nothingIsTrimmedBeforeAllWhoMayWriteKnowTheSize() async throws {
+    /// A client answers late, or only after the command has crashed. Until then, all its data must remain.
+    @Test func shrinkTrimsOnlyAfterAllWritersAcknowledge() async throws {
         let isAware = Mutex(false)
         let left = Mutex(Set<Int>())
         let stops = try await forEveryStop(
@@ -222,8 +222,8 @@ import RBD
         #expect(stops > 14 && left.withLock { $0.isSuperset(of: [4, 1]) })
     }
 
-    /// One that lives and does not answer: the image has its old size again, and all its data.
-    @Test func aResizeThatIsNotAnsweredIsUndone() async throws {
+    /// A live client does not answer. The image keeps its old size and all its data.
+    @Test func unacknowledgedResizeIsUndone() async throws {
         let bench = ImageBench()
         let info = try await bench.images.create("x", size: ByteCount(1 << 30))
         try await bench.putData(info, [0, 5, 9, 30])
@@ -240,30 +240,30 @@ import RBD
         }
     }
 
-    /// A gateway slept until its watch had run out. What it had on its way does not come behind the trim, and it learns that
-    /// it is not one of those who have the image open any more. Growing takes nothing from it.
-    @Test func whoSleepsWhileAnImageIsMadeSmallerIsShutOut() async throws {
+    /// A gateway was suspended until its watch expired. A shrink blocklists it, so that its writes in flight cannot
+    /// arrive after the trim. Growing does not blocklist it.
+    @Test func shrinkBlocklistsSuspendedClient() async throws {
         for size in [ByteCount(5 << 22), ByteCount(1 << 31)] {
             let bench = ImageBench()
             let info = try await bench.images.create("x", size: ByteCount(1 << 30))
             _ = try await bench.images.watch("x", cookie: 1000)
-            bench.forgetWatchers()
+            bench.expireWatches()
             try await MemoryPool.$client.withValue(2) {
                 _ = try await bench.images.resize("x", to: size, allowShrink: true)
             }
-            let isShutOut = (try? await bench.putData(info, [30])) == nil
-            #expect(isShutOut == (size < info.header.size))
+            let isBlocklisted = (try? await bench.putData(info, [30])) == nil
+            #expect(isBlocklisted == (size < info.header.size))
         }
     }
 
-    /// The command that made an image smaller died, and the next makes it larger again: who slept all the time takes the image
-    /// for what it was, and would go on with what was trimmed.
-    @Test func whoSleepsThroughAnInterruptedShrinkIsShutOut() async throws {
+    /// A shrink crashes, and the next command grows the image again. A client that was suspended throughout would miss
+    /// the trim and carry on.
+    @Test func resizeAfterInterruptedShrinkBlocklistsSuspendedClient() async throws {
         let stops = try await forEveryStop(
             prepare: { bench in
                 try await bench.images.create("x", size: ByteCount(1 << 30))
                 _ = try await bench.images.watch("x", cookie: 1000)
-                bench.forgetWatchers()
+                bench.expireWatches()
             },
             interrupt: { bench in
                 try await MemoryPool.$client.withValue(2) {
@@ -271,23 +271,23 @@ import RBD
                 }
             },
             then: { bench, comment in
-                bench.forgetWatchers()
+                bench.expireWatches()
                 let grown = try await MemoryPool.$client.withValue(3) { () async throws -> ImageInfo? in
                     guard try await bench.images.info("x").header.size == ByteCount(5 << 22) else { return nil }
                     return try await bench.images.resize("x", to: ByteCount(1 << 30))
                 }
                 guard let grown else { return }
-                let isShutOut = (try? await bench.putData(grown, [30])) == nil
-                #expect(isShutOut, "\(comment)")
+                let isBlocklisted = (try? await bench.putData(grown, [30])) == nil
+                #expect(isBlocklisted, "\(comment)")
                 let header = bench.pool.objects.object("rbd_header.\(grown.id)")
                 #expect(header?.omap[ImageNaming.shrinking] == nil, "\(comment)")
             })
         #expect(stops > 10)
     }
 
-    /// Another client grows the image, and writes into what it got, before any request of a resize: what it wrote stays,
-    /// unless the image ends before it then.
-    @Test func twoResizesAtOnceLoseNothing() async throws {
+    /// Before each request of a resize, another client grows the image and writes to the new space. The data stays,
+    /// unless it lies beyond the final size.
+    @Test func concurrentResizesLoseNoData() async throws {
         let (small, large, object) = (ByteCount(5 << 22), ByteCount(30 << 22), 20 as UInt64)
         for target in [large, small] {
             for request in 0..<24 {
@@ -309,8 +309,8 @@ import RBD
         }
     }
 
-    /// A command that resizes is known to others while it lives, and is done with when its watch has run out.
-    @Test func aResizeIsRefusedWhileAnotherLives() async throws {
+    /// A resize excludes other commands until its watch expires.
+    @Test func resizeIsRejectedWhileAnotherHoldsLease() async throws {
         let bench = ImageBench()
         let info = try await bench.images.create("x", size: ByteCount(30 << 22))
         try await bench.putData(info, [1, 20])
@@ -327,16 +327,16 @@ import RBD
                 error.errno == 16
                     && error.description.hasPrefix("another command is changing image 'rbd/x', test: wait"))
         }
-        bench.forgetWatchers()
+        bench.expireWatches()
         try await bench.images.resize("x", to: ByteCount(40 << 22))
         #expect(bench.objects == ["rbd_data.\(info.id).0000000000000001", "rbd_header.\(info.id)", "rbd_id.x"])
         #expect(bench.pool.objects.object("rbd_header.\(info.id)")?.watchers == [])
         #expect(bench.pool.objects.object("rbd_header.\(info.id)")?.omap[ImageNaming.changing] == nil)
     }
 
-    /// A command was killed on this host: nobody waits for the end of its watch, and what it had on its way is refused. One that
-    /// answers lives, as in another container.
-    @Test(arguments: [false, true]) func aKilledCommandIsNotWaitedFor(answers: Bool) async throws {
+    /// A command on this host was killed. The next one blocklists it instead of waiting for its watch to expire. If it
+    /// answers, it is alive, for example in another container.
+    @Test(arguments: [false, true]) func killedCommandIsNotWaitedFor(answers: Bool) async throws {
         for next in ["resize", "rm", "rollback", "trash"] {
             let bench = ImageBench()
             let info = try await bench.images.create("x", size: ByteCount(30 << 22))
@@ -361,19 +361,19 @@ import RBD
                     return .success(())
                 } catch { return .failure(error) }
             }
-            let isShutOut = (try? await bench.images.info("x")) == nil
+            let isBlocklisted = (try? await bench.images.info("x")) == nil
             if answers {
                 #expect(throws: RBDError.self, "\(next)") { try result.get() }
             } else {
                 #expect(throws: Never.self, "\(next)") { try result.get() }
             }
-            #expect(isShutOut != answers, "\(next)")
+            #expect(isBlocklisted != answers, "\(next)")
         }
     }
 
-    /// The version before names a holder by the cookie of its watch alone: it counts as long as it lives, and no client
-    /// is shut out when it does not.
-    @Test func aLeaseOfTheVersionBeforeCounts() async throws {
+    /// The previous release identifies a lease holder only by its watch cookie. The lease is valid while the watch is,
+    /// and no client is blocklisted when it expires.
+    @Test func leaseOfPreviousReleaseIsHonoured() async throws {
         let bench = ImageBench()
         let info = try await bench.images.create("x", size: ByteCount(5 << 22))
         let steps: [ObjectOperation] = [
@@ -385,21 +385,21 @@ import RBD
             try await bench.images.resize("x", to: ByteCount(40 << 22))
         }
         #expect(error?.errno == 16)
-        bench.forgetWatchers()
+        bench.expireWatches()
         try await bench.images.resize("x", to: ByteCount(40 << 22))
-        let isShutOut = await MemoryPool.$client.withValue(2) { (try? await bench.images.info("x")) == nil }
-        #expect(!isShutOut)
+        let isBlocklisted = await MemoryPool.$client.withValue(2) { (try? await bench.images.info("x")) == nil }
+        #expect(!isBlocklisted)
     }
 
-    /// A resize is stopped for longer than its watch counts, and another takes its lease: none of its workers goes on,
-    /// but for the one request that each had begun.
-    @Test(arguments: [2, 6]) func aResizeThatWasStoppedRemovesNothingMore(moment: Int) async throws {
+    /// A resize is suspended until its watch expires, and another command takes its lease. Each worker finishes at most
+    /// the request that it had started.
+    @Test(arguments: [2, 6]) func resizeThatLostItsLeaseStopsTrimming(moment: Int) async throws {
         let bench = ImageBench()
         let info = try await bench.images.create("x", size: ByteCount(1 << 30))
         try await bench.putData(info, Array(0..<40))
         let (pool, header) = (bench.pool, ImageNaming.header(info.id))
         let looks = Mutex(0)
-        // Every worker looks at the clock before each change, so there it is stopped.
+        // Each worker reads the clock before each change, so suspend it there.
         let images = Images(
             pool: pool, drawID: { 99 },
             now: {
@@ -427,8 +427,8 @@ import RBD
         }
     }
 
-    /// Every request takes as long as it is until a renewal is due: between two of them the resize goes on.
-    @Test func aResizeGoesOnWhenRenewalsAreSlow() async throws {
+    /// Each request takes a whole renewal period. The resize must still progress between renewals.
+    @Test func resizeProgressesWhenRenewalsAreSlow() async throws {
         let bench = ImageBench(groups: 1)
         let info = try await bench.images.create("x", size: ByteCount(1 << 30))
         try await bench.putData(info, [0, 5, 9])
@@ -441,16 +441,16 @@ import RBD
         #expect(bench.objects.filter { $0.contains("rbd_data") }.count == 1)
     }
 
-    /// The watch of a resize runs out before any of its requests once it has the lease, and another client makes the
-    /// image larger and writes: what the first had on its way, and what it still asks, does nothing.
-    @Test func whatADeadResizeHadBegunIsRefused() async throws {
+    /// The watch of a resize expires before each request after it has the lease. Another client then grows the image
+    /// and writes. All remaining requests of the first resize have no effect.
+    @Test func requestsOfExpiredResizeAreRejected() async throws {
         let large = ByteCount(1 << 30)
         for request in 4..<12 {
             let bench = ImageBench(groups: 1)
             let info = try await bench.images.create("x", size: large)
             try await bench.putData(info, Array(0..<40))
             bench.pool.interpose(before: request) {
-                bench.forgetWatchers()
+                bench.expireWatches()
                 await MemoryPool.$client.withValue(2) {
                     _ = try? await bench.images.resize("x", to: large)
                     try? await bench.putData(info, Array(0..<40))
@@ -464,8 +464,8 @@ import RBD
         }
     }
 
-    /// The workers of a command end with its task, and the lease with them.
-    @Test func aCancelledResizeRemovesNothing() async throws {
+    /// Cancelling a command's task stops its workers and releases the lease.
+    @Test func cancelledResizeRemovesNothing() async throws {
         let bench = ImageBench()
         let info = try await bench.images.create("x", size: ByteCount(1 << 30))
         try await bench.putData(info, [1, 2, 3])
@@ -481,7 +481,7 @@ import RBD
         #expect(bench.pool.objects.object("rbd_header.\(info.id)")?.omap[ImageNaming.changing] == nil)
     }
 
-    /// A second creator comes before any request of the first: one of them makes the image, the other is told.
+    /// A second create runs before each request of the first. One succeeds and the other fails.
     @Test func oneOfTwoCreatorsSucceeds() async throws {
         for request in 0..<6 {
             let bench = ImageBench()
@@ -496,7 +496,7 @@ import RBD
         }
     }
 
-    /// A removal comes before any request of a creation, and the other way round: what remains is whole or can be removed.
+    /// A removal runs before each request of a create, and vice versa. The image is either complete or removable.
     @Test func creatingAndRemovingAtOnceLeavesNothingBroken() async throws {
         for request in 0..<12 {
             for createsFirst in [true, false] {
@@ -522,7 +522,7 @@ import RBD
                 if (try? await bench.images.info("x")) != nil {
                     try await bench.expectOnly("x", size: 5, comment)
                 } else {
-                    // Not there: a creation must succeed, after a removal at most.
+                    // The image does not exist. A create must succeed, after at most one removal.
                     try? await bench.images.remove("x")
                     try await bench.images.create("x", size: ByteCount(9))
                     try await bench.expectOnly("x", size: 9, comment)

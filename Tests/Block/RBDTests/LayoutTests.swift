@@ -8,7 +8,7 @@ import RBD
 
 /// Which object holds which bytes.
 @Suite struct LayoutTests {
-    /// How Ceph's documentation puts it, byte by byte.
+    /// The formula from Ceph's documentation, byte by byte.
     private func documented(_ position: UInt64, _ layout: ImageLayout) -> (object: UInt64, offset: UInt64) {
         let (unit, count, object) = (layout.stripeUnit, layout.stripeCount, layout.objectSize)
         let stripesPerObject = object / unit
@@ -28,13 +28,13 @@ import RBD
             stripeCount: 1 + generator.next() % 9)
     }
 
-    @Test func bytesStandWhereCephHasThem() throws {
+    @Test func byteMappingMatchesCeph() throws {
         for seed in testSeeds(50) {
             var generator = SeededGenerator(seed: seed)
             let layout = try draw(&generator)
             let comment: Comment = "seed \(seed): \(layout)"
             for _ in 0..<200 {
-                // As often near the edges of units as anywhere.
+                // Half of the positions are near the edge of a unit.
                 let somewhere = generator.next() % (1 << 50)
                 let position =
                     generator.next() % 2 == 0 ? somewhere : (somewhere / 4096 + 1) * 4096 - generator.next() % 2
@@ -49,7 +49,7 @@ import RBD
         }
     }
 
-    /// All bytes of a range are in the parts that its objects have of it, each once.
+    /// The objects' parts of a range cover each of its bytes exactly once.
     @Test func rangesAreDividedAmongObjects() throws {
         for seed in testSeeds(50) {
             var generator = SeededGenerator(seed: seed)
@@ -75,7 +75,7 @@ import RBD
         }
     }
 
-    @Test func whatCannotBeIsRefused() throws {
+    @Test func invalidLayoutsAreRejected() throws {
         for (unit, count) in [(512, 2), (12_288, 2), (8 << 20, 2), (0, 2), (65_536, 0), (65_536, 4097)]
             as [(UInt64, UInt64)]
         {
@@ -94,7 +94,7 @@ import RBD
         #expect(striped.bytes(of: .max, before: 1 << 62) == 0 && ImageLayout().objectCount(1) == 1)
     }
 
-    /// Random requests on an image, against an array; and each object holds what Ceph's formula gives it.
+    /// Compares random requests with an array, and checks that each object holds what Ceph's formula says.
     @Test func stripedImagesAgreeWithAFlatArray() throws {
         for seed in testSeeds(12) {
             var generator = SeededGenerator(seed: seed)
@@ -155,8 +155,8 @@ import RBD
         }
     }
 
-    /// What earlier releases know no feature for they refuse.
-    @Test func theHeaderIsThatOfRBD() async throws {
+    /// The feature bit makes earlier releases reject a striped image.
+    @Test func stripedHeaderMatchesRBD() async throws {
         let bench = ImageBench()
         let layout = try ImageLayout(order: 22, stripeUnit: 65_536, stripeCount: 16)
         let info = try await bench.images.create("x", size: ByteCount(1 << 30), options: ImageOptions(layout: layout))

@@ -8,7 +8,7 @@ import Wire
 
 import RBD
 
-/// Commands that change an image while others do, or while its client's gateway restarts.
+/// Commands that race with other commands, or with the restart of a client's gateway.
 @Suite struct MeetingCommandTests {
     private let never = Timestamp(seconds: 0, nanoseconds: 0)
 
@@ -17,7 +17,7 @@ import RBD
         return 0
     }
 
-    /// The client of an image lost its connection at this time.
+    /// Records that the image's client lost its connection at this time.
     private func disconnect(_ info: ImageInfo, at time: UInt64, in pool: MemoryPool) async throws {
         var owner = ImageOwner(client: 700, name: "a client", seat: "host")
         owner.leftAt = time
@@ -25,7 +25,7 @@ import RBD
             [.setOmap(entries: [KeyValue(ImageNaming.owner, owner.encoded)])], on: ImageNaming.header(info.id))
     }
 
-    /// Images whose time stands at 1000 seconds, and a client that comes back while a command waits.
+    /// Images whose clock stays at 1000 seconds. A client reconnects while a command waits.
     private func images(_ pool: MemoryPool, returning name: Name? = nil) -> Images {
         let (next, waited) = (Counter(), Counter())
         let plain = Images(pool: pool, drawID: { next.next() }, now: { Timestamp(seconds: 1000, nanoseconds: 0) })
@@ -37,7 +37,7 @@ import RBD
             })
     }
 
-    @Test func imagesOfAGatewayThatRestartsAreInUse() async throws {
+    @Test func imageOfRestartingGatewayIsInUse() async throws {
         for command in 0..<3 {
             let pool = MemoryPool()
             let images = images(pool, returning: "x")
@@ -58,7 +58,7 @@ import RBD
         }
     }
 
-    @Test func noImageOfAGroupIsRolledBackIfAClientComesBack() async throws {
+    @Test func groupRollbackFailsIfClientReconnects() async throws {
         for (used, other) in [("a", "b"), ("b", "a")] as [(Name, Name)] {
             let pool = MemoryPool()
             let images = images(pool, returning: used)
@@ -76,7 +76,7 @@ import RBD
         }
     }
 
-    @Test func whoDoesNotComeBackKeepsNoImage() async throws {
+    @Test func clientThatNeverReconnectsDoesNotBlockRemoval() async throws {
         let pool = MemoryPool()
         let images = images(pool)
         for time in [995, 400] as [UInt64] {
@@ -86,7 +86,7 @@ import RBD
         }
     }
 
-    @Test func aNameIsKeptForTheClientsOfAGatewayThatRestarts() async throws {
+    @Test func formerNameIsReservedDuringGatewayRestart() async throws {
         let pool = MemoryPool()
         let images = images(pool)
         let info = try await images.create("x", size: ByteCount(1 << 30))
@@ -94,14 +94,14 @@ import RBD
         try await images.rename("x", to: "y")
         #expect(try await images.image(formerlyCalled: "x")?.info.id == info.id)
         #expect(await errno { try await images.create("x", size: ByteCount(5)) } == 16)
-        // Its gateway is back, and so is it, under the name that it knows.
+        // The gateway is back, and the client reconnects under the old name.
         _ = try await images.watch("y", cookie: 2000)
         try await images.note(2000, asUserOf: "x")
         #expect(try await images.formerNames(of: info) == [2000: ["x"]])
     }
 
-    /// Somebody restores the image before any request of the command that moves it to the trash.
-    @Test func anImageIsInTheTrashOrNot() async throws {
+    /// A restore runs before each request of the command that moves the image to the trash.
+    @Test func restoreRacingTrashMoveLeavesConsistentState() async throws {
         var (before, isDone) = (0, false)
         while !isDone {
             let pool = MemoryPool(groups: 1)
@@ -110,7 +110,7 @@ import RBD
             let hasMet = Mutex(false)
             pool.interpose(before: before) {
                 hasMet.withLock { $0 = true }
-                // The command seems to be dead.
+                // Make the command appear dead.
                 var objects = pool.objects
                 for id in objects.objects.keys { objects.objects[id]?.watchers = [] }
                 pool.objects = objects
@@ -136,7 +136,7 @@ import RBD
     }
 
     /// A group is removed before any request of the command that adds an image to it.
-    @Test func anImageIsNotInAGroupThatIsGone() async throws {
+    @Test func addRacingGroupRemovalLeavesNoMembership() async throws {
         var (before, isDone) = (0, false)
         while !isDone {
             let pool = MemoryPool(groups: 1)
@@ -162,8 +162,8 @@ import RBD
         #expect(before > 5)
     }
 
-    /// Two commands make the same snapshot of a group: who reports success has made it.
-    @Test func aSnapshotOfAGroupThatWasReportedIsThere() async throws {
+    /// Two commands create the same group snapshot. If one reports success, the snapshot exists.
+    @Test func concurrentGroupSnapshotsSucceedAtMostOnce() async throws {
         var (before, isDone) = (0, false)
         while !isDone {
             let pool = MemoryPool(groups: 1)

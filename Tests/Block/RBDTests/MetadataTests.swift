@@ -7,12 +7,12 @@ import Wire
 
 import RBD
 
-/// A pool in memory and its images; ids count from 1 so that runs repeat.
+/// A pool in memory and its images. Ids count from 1, so that tests are reproducible.
 struct ImageBench {
     let pool: MemoryPool
     let images: Images
 
-    /// With one group, commands that go through the objects ask one thing after the other.
+    /// With one PG, commands that iterate over objects send their requests sequentially.
     init(groups: UInt32 = 4) {
         let next = Counter()
         pool = MemoryPool(groups: groups)
@@ -20,15 +20,15 @@ struct ImageBench {
             pool: pool, drawID: { next.next() }, now: { Timestamp(seconds: 1, nanoseconds: 2) }, pause: { _ in })
     }
 
-    /// Objects but for the directory, which stays when it is empty.
+    /// All objects except the directory, which stays even when empty.
     var objects: [String] { pool.objects.names.filter { $0 != "rbd_directory" } }
 
     var directory: [String] {
         (pool.objects.object("rbd_directory")?.omap.keys.map { String($0) } ?? []).sorted()
     }
 
-    /// The time of every watch is over, as after a client that died.
-    func forgetWatchers() {
+    /// Expires all watches, as after a client crash.
+    func expireWatches() {
         var objects = pool.objects
         for id in objects.objects.keys { objects.objects[id]?.watchers = [] }
         pool.objects = objects
@@ -43,7 +43,7 @@ struct ImageBench {
         }
     }
 
-    /// Exactly one image of this name and size, and nothing besides.
+    /// Expects exactly one image with this name and size, and no other objects.
     func expectOnly(_ name: Name, size: UInt64, _ comment: String) async throws {
         let info = try await images.info(name)
         #expect(info.header.size.rawValue == size, "\(comment)")
@@ -69,7 +69,7 @@ final class Counter: Sendable {
 }
 
 @Suite struct MetadataTests {
-    @Test func layoutIsThatOfFormat2() async throws {
+    @Test func layoutMatchesFormat2() async throws {
         let bench = ImageBench()
         try await bench.images.create("demo", size: ByteCount(10 << 30), options: ImageOptions(order: 23))
         let id = "0000000000000001"
@@ -126,14 +126,14 @@ final class Counter: Sendable {
         try await bench.expectNothing("after the removal")
     }
 
-    @Test func aWatcherThatComesWhileTheRemovalBeginsIsSeen() async throws {
+    @Test func watcherRacingRemovalIsDetected() async throws {
         for request in 0..<8 {
             let bench = ImageBench()
             let info = try await bench.images.create("x", size: ByteCount(1 << 30))
             try await bench.putData(info, [0])
             let opened = Mutex(false)
             bench.pool.interpose(before: request) {
-                // As an image is opened.
+                // The same steps as when an image is opened.
                 let steps: [ObjectOperation] = [
                     .assertExists, .compareOmap(key: ImageNaming.removing, expected: nil),
                     .watch(cookie: 1, timeoutMilliseconds: 1000),

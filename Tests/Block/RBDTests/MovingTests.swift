@@ -9,7 +9,7 @@ import Wire
 
 import RBD
 
-/// Images that are moved while a client writes to them, and commands that die half-way.
+/// Images that are moved while a client writes to them, and commands that crash midway.
 @Suite struct MovingTests {
     /// An image `old` with a snapshot, a client that has it open, and what it has written.
     private final class World: @unchecked Sendable {
@@ -19,8 +19,8 @@ import RBD
         private(set) var model: [UInt8]
         private var handle: OpenClone!
         private var pending: [OpenClone.Answer] = []
-        /// Who has the image open has been told that its header has changed.
-        let wasTold = Mutex(false)
+        /// True if the client has been notified of a header change.
+        let wasNotified = Mutex(false)
         /// Writes that waited for the new image.
         var waited = 0
 
@@ -53,17 +53,17 @@ import RBD
             bench.use { _ = handle.write(0, model) }
             first = model
             try await images.createSnapshot("first", of: "old")
-            bench.tell()
+            bench.refreshHeaders()
             var objects = bench.bench.pool.objects
             objects.answer = { [weak self] _, payload in
-                self?.wasTold.withLock { $0 = true }
+                self?.wasNotified.withLock { $0 = true }
                 return payload
             }
             bench.bench.pool.objects = objects
         }
         private(set) var first: [UInt8] = []
 
-        /// The client writes and reads. Who was told of a change has looked before it answered.
+        /// Makes the client write. A notified client rereads the header before it acknowledges.
         func write() {
             look()
             let start = bench.random(19_000)
@@ -74,7 +74,7 @@ import RBD
         }
 
         private func look() {
-            if wasTold.withLock({ told in
+            if wasNotified.withLock({ told in
                 defer { told = false }
                 return told
             }) {
@@ -82,19 +82,19 @@ import RBD
             }
         }
 
-        /// Who moved the image has died: what waited for it goes on.
+        /// Releases the hold of a crashed move, so that waiting requests continue.
         func takeBack() async throws {
-            bench.bench.forgetLeases()
+            bench.bench.expireLeases()
             for id in ["old", "new"] as [Name] {
                 guard let info = try? await images.info(id) else { continue }
                 _ = try await bench.bench.pool.perform(
                     [.assertExists, .removeOmap(keys: [ImageNaming.hold])], on: info.headerObject)
             }
-            bench.tell()
+            bench.refreshHeaders()
             try await bench.follow()
         }
 
-        /// All that was answered is in the image to which the name leads.
+        /// Checks that the image that the name resolves to has all acknowledged writes.
         func check(_ name: Name, _ comment: Comment) async throws {
             #expect(pending.allSatisfy { $0.outcome == .done }, comment)
             let isSeen = handle.content == model
@@ -109,7 +109,7 @@ import RBD
         /// The client reads the beginning.
         func read() -> OpenClone.Answer { bench.use { handle.read(0, 100) } }
 
-        /// Where the client is told that the image has changed since a snapshot.
+        /// The ranges that the client sees as changed since a snapshot.
         func changes(since snap: SnapID) -> ImageOutcome? {
             let answer = OpenClone.Answer(0)
             bench.use {
@@ -125,9 +125,9 @@ import RBD
             #expect(info.header.snapshots.map(\.name) == ["first"], comment)
             #expect(try await images.metadata(of: "new").map(\.value) == ["500"], comment)
             #expect(bench.bench.objects.filter { $0.contains("rbd_header") }.count == 1, comment)
-            // The old name may be kept for clients that know it.
+            // The old name may be reserved for clients that still use it.
             #expect(bench.bench.objects.allSatisfy { $0.contains(info.id) || $0.hasPrefix("rbd_id.") }, comment)
-            // Clients that know it by what it was at first find it.
+            // Clients can find the image by its original id.
             let first = info.header.origin?.split(separator: ".").last ?? ""
             let place = bench.bench.pool.objects.object("rbd_directory")?.omap[Bytes("nacre_moved_\(first)")]
             #expect(place?.array.suffix(info.id.utf8.count) == Array(info.id.utf8)[...], comment)
@@ -139,7 +139,7 @@ import RBD
         }
     }
 
-    @Test(.whenOptimised) func clientsGoOnThroughAllOfIt() async throws {
+    @Test(.whenOptimised) func clientKeepsWritingThroughoutMove() async throws {
         var (request, isDone, waited) = (0, false, 0)
         while !isDone {
             let world = try await World(seed: UInt64(request + 1))
@@ -158,9 +158,9 @@ import RBD
         #expect(request > 100 && waited > 5)
     }
 
-    /// The command dies before any of its requests. The image has all that was written, by both names as far as they are there, and
-    /// the commands repeated complete.
-    @Test(.whenOptimised) func whereverACommandDiesThereIsOneImage() async throws {
+    /// The command crashes before each of its requests. Each name that still exists leads to all written data, and
+    /// retrying the commands completes the move.
+    @Test(.whenOptimised) func interruptedMoveLeavesOneConsistentImage() async throws {
         var (request, isDone) = (0, false)
         while !isDone {
             let world = try await World(seed: UInt64(request + 1))
@@ -185,7 +185,7 @@ import RBD
         #expect(request > 100)
     }
 
-    @Test func aMovedImageMayGetItsFormerNameBack() async throws {
+    @Test func movedImageCanGetFormerNameBack() async throws {
         let world = try await World(seed: 3)
         try await move(world)
         #expect(try await world.images.image(formerlyCalled: "old") != nil, "its client may come back by it")
@@ -198,7 +198,7 @@ import RBD
     }
 
     private func move(_ world: World) async throws {
-        // What an earlier try has done is refused, and done by then.
+        // Steps that an earlier attempt completed are rejected; ignore those errors.
         try await ignoring([2, 16]) { try await world.prepare() }
         try await ignoring([22]) { try await world.mover.execute("new") }
         try await world.mover.commit("new")
@@ -210,7 +210,7 @@ import RBD
         }
     }
 
-    @Test func anImageThatIsNotMovedIsAsItWas() async throws {
+    @Test func abortedMoveLeavesImageUnchanged() async throws {
         var (request, isDone) = (0, false)
         while !isDone {
             let world = try await World(seed: UInt64(request + 1))
@@ -233,8 +233,8 @@ import RBD
         #expect(request > 10)
     }
 
-    /// What a client has on its way whose watch has run out would arrive behind the copy, and be answered and lost.
-    @Test func whoIsSilentIsShutOutBeforeAnythingIsCopied() async throws {
+    /// Otherwise, writes of a client whose watch expired could arrive after the copy, and be acknowledged but lost.
+    @Test func silentClientIsBlocklistedBeforeCopy() async throws {
         let world = try await World(seed: 1)
         try await world.prepare()
         let pool = world.bench.bench.pool
@@ -255,23 +255,23 @@ import RBD
         #expect(wereShutOut.withLock { !$0.isEmpty && $0.allSatisfy { $0 } })
     }
 
-    /// Another may write to the new image before this client hears that there is one.
-    @Test func nobodyReadsAnImageThatMayHaveBeenMoved() async throws {
+    /// Another client may write to the new image before this client learns of it.
+    @Test func readsWaitWhileMoveHoldsImage() async throws {
         let world = try await World(seed: 1)
         try await world.prepare()
         let header = try await world.images.info("old").headerObject
         let hold = KeyValue(ImageNaming.hold, Bytes("me"))
         _ = try await world.bench.bench.pool.perform([.setOmap(entries: [hold])], on: header)
-        world.bench.tell()
+        world.bench.refreshHeaders()
         let read = world.read()
         #expect(read.outcome == nil)
         try await world.takeBack()
         #expect(read.bytes == Array(world.model[..<100]))
     }
 
-    /// A snapshot has another number in the new image. Who asks by the one that he knows must not hear of too few changes, which
-    /// objects that know that number as another's would tell him.
-    @Test func whoKnowsSnapshotsOfTheOldImageIsToldEnough() async throws {
+    /// Snapshots get new ids in the new image. There, an old id may refer to another snapshot, so a diff since it could
+    /// miss changes.
+    @Test func diffSinceOldSnapshotIDReportsEverything() async throws {
         let world = try await World(seed: 1)
         let first = try #require(try await world.images.info("old").header.snapshots.first)
         try await world.prepare()
@@ -282,8 +282,8 @@ import RBD
         #expect(world.changes(since: first.id) == .extents([ImageExtent(length: 20_000, isSo: true)]))
     }
 
-    /// For another layout an image need not get another name.
-    @Test(.whenOptimised) func anImageKeepsItsName() async throws {
+    /// An image can change its layout without a new name.
+    @Test(.whenOptimised) func moveCanKeepImageName() async throws {
         var (request, isDone) = (0, false)
         while !isDone {
             let world = try await World(seed: UInt64(request + 1))
@@ -305,8 +305,8 @@ import RBD
         #expect(request > 50)
     }
 
-    /// What an image is does not change while it is moved, and what hinders a move is named.
-    @Test func whatHindersIsNamed() async throws {
+    /// Commands cannot change an image while it is moved, and errors name what blocks a move.
+    @Test func conflictsWithMoveAreReported() async throws {
         let world = try await World(seed: 1)
         let images = world.images!
         func refusal(_ body: () async throws -> Void) async -> String {

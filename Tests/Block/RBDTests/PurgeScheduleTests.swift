@@ -7,7 +7,7 @@ import Wire
 
 import RBD
 
-/// The trash is purged when its schedules say so, by one of all who look.
+/// One of the gateways purges the trash when a schedule is due.
 @Suite struct PurgeScheduleTests {
     @Test(
         arguments: [
@@ -27,18 +27,18 @@ import RBD
     }
 
     @Test(arguments: ["", "0", "0d", "x", "53w", "-1d", "1.5h", "+5", "367d", "99999999999999999999"])
-    func whatIsNoIntervalIsRefused(_ text: String) {
+    func invalidIntervalIsRejected(_ text: String) {
         let error = #expect(throws: RBDError.self) { try Schedule(interval: text) }
         #expect(error?.errno == 22)
     }
 
     @Test(arguments: ["", "14", "24:00", "1:0", "12:60", "12:00:00:00", "12:00+", "12:00+25", "noon", "12:00 "])
-    func whatIsNoTimeIsRefused(_ text: String) {
+    func invalidStartTimeIsRejected(_ text: String) {
         let error = #expect(throws: RBDError.self) { try Schedule(interval: "1d", start: text) }
         #expect(error?.errno == 22)
     }
 
-    @Test func oneOfAllPurgesWhenItIsDue() async throws {
+    @Test func oneGatewayPurgesWhenDue() async throws {
         let time = Mutex<UInt32>(1_000_000)
         let pool = MemoryPool()
         let gateways = (0..<2).map { _ in
@@ -58,7 +58,7 @@ import RBD
         #expect(try await images.purgeSchedules().map(\.intervalText) == ["1h", "1d"])
         func left() async throws -> [Name] { try await images.trash().map(\.entry.name).sorted() }
 
-        // Not before its next moment.
+        // Nothing is purged before the next scheduled time.
         _ = try await images.purgeIfDue()
         #expect(try await left() == ["new", "old"])
         time.withLock { $0 = UInt32(hourly.next(after: 1_000_000)) }

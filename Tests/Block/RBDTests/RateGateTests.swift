@@ -3,15 +3,16 @@ import Testing
 
 import RBD
 
-/// Limits in virtual time.
+/// Rate limits in virtual time.
 @Suite struct RateGateTests {
-    /// What passes when a client always has `depth` requests waiting, each of which takes `service` nanoseconds.
+    /// Returns the requests that pass when a client keeps `depth` requests outstanding. Each takes `service`
+    /// nanoseconds.
     private func run(
         _ gate: inout RateGate<Int>, seconds: Double, from start: UInt64 = 0, depth: Int, length: UInt64,
         isRead: (Int) -> Bool = { _ in true }, service: UInt64 = 100_000
     ) -> [Int] {
         var (now, passed, number) = (start, [Int](), 0)
-        /// When requests that have passed are answered, and others come in their place.
+        /// The times at which admitted requests complete and new ones replace them.
         var answers = [UInt64](repeating: start, count: depth)
         let end = start + UInt64(seconds * 1e9)
         while now < end {
@@ -32,7 +33,7 @@ import RBD
         return passed
     }
 
-    @Test(arguments: [1, 10, 333, 2000] as [UInt64], [1, 32]) func operationsKeepToTheirLimit(limit: UInt64, depth: Int)
+    @Test(arguments: [1, 10, 333, 2000] as [UInt64], [1, 32]) func operationRateMatchesLimit(limit: UInt64, depth: Int)
     {
         var gate = RateGate<Int>(RateLimits([.operations: .init(limit: limit)]), now: 0)
         let passed = run(&gate, seconds: 20, depth: depth, length: 4096)
@@ -41,14 +42,14 @@ import RBD
     }
 
     @Test(arguments: [(512, 5), (4096, 5), (1 << 20, 60), (32 << 20, 120)] as [(UInt64, Double)])
-    func bytesKeepToTheirLimit(length: UInt64, seconds: Double) {
+    func byteRateMatchesLimit(length: UInt64, seconds: Double) {
         var gate = RateGate<Int>(RateLimits([.bytes: .init(limit: 10 << 20)]), now: 0)
         let passed = run(&gate, seconds: seconds, depth: 8, length: length)
         let rate = Double(passed.count) * Double(length) / seconds
         #expect(abs(rate / Double(10 << 20) - 1) < 0.06, "\(rate) a second")
     }
 
-    @Test func readsAreNotHeldUpByWrites() {
+    @Test func writeLimitDoesNotDelayReads() {
         var gate = RateGate<Int>(RateLimits([.writes: .init(limit: 5)]), now: 0)
         let admitted = [1, 2, 3].map { gate.admit($0, isRead: false, length: 1, now: 0) }
         #expect(admitted == [true, false, false])
@@ -60,7 +61,7 @@ import RBD
         #expect(early == nil && time > 0 && time < 110_000_000 && second == 2 && third == nil)
     }
 
-    @Test func aBurstLastsAsLongAsItMay() {
+    @Test func burstLastsForConfiguredTime() {
         let rate = RateLimits.Rate(limit: 100, burst: 1000, burstSeconds: 3)
         var gate = RateGate<Int>(RateLimits([.operations: rate]), now: 0)
         let burst = run(&gate, seconds: 3, depth: 16, length: 1).count
@@ -69,7 +70,7 @@ import RBD
         #expect(abs(later - 1000) < 100, "\(later) in the next 10 s")
     }
 
-    @Test func whoWaitsGoesOnUnderOtherLimits() {
+    @Test func waitingRequestsContinueAfterLimitChange() {
         var gate = RateGate<Int>(RateLimits([.operations: .init(limit: 1)]), now: 0)
         for number in 0..<600 { _ = gate.admit(number, isRead: number % 2 == 0, length: 1, now: 0) }
         gate.change(to: RateLimits([:]), now: 1)

@@ -7,7 +7,7 @@ import Wire
 
 import RBD
 
-/// Images that get other names, go into the trash and come back, with a crash or another command before any request.
+/// Renaming, trashing and restoring images, with a crash or another command before each request.
 @Suite struct RenameTests {
     private func forEveryStop(
         _ interrupt: (ImageBench) async throws -> Void, then check: (ImageBench, ImageInfo, String) async throws -> Void
@@ -20,14 +20,14 @@ import RBD
             bench.pool.begin(stopsBefore: stop)
             let ended = (try? await interrupt(bench)) != nil
             bench.pool.begin()
-            bench.forgetWatchers()
+            bench.expireWatches()
             try await check(bench, info, "stopped before request \(stop)")
             if ended { return stop }
             stop += 1
         }
     }
 
-    /// The names under which an image can be had.
+    /// The names that resolve to an image.
     private func names(_ bench: ImageBench, of id: String) async -> [Name] {
         var found: [Name] = []
         for name: Name in ["x", "y", "z"] where await (try? bench.images.info(name))?.id == id {
@@ -36,7 +36,7 @@ import RBD
         return found
     }
 
-    @Test func anImageHasOneNameAtAnyTime() async throws {
+    @Test func interruptedRenameLeavesExactlyOneName() async throws {
         let seen = Mutex(Set<Name>())
         let stops = try await forEveryStop {
             try await $0.images.rename("x", to: "y")
@@ -45,7 +45,7 @@ import RBD
             let listed = try await bench.images.list()
             #expect(names.count == 1 && names == listed, "\(comment): \(names)")
             seen.withLock { _ = $0.insert(names[0]) }
-            // What is repeated completes, and what is left of the old name can be given to another image.
+            // A retry completes the rename, and another image can then take the old name.
             try? await bench.images.rename("x", to: "y")
             #expect(await self.names(bench, of: info.id) == ["y"], "\(comment)")
             #expect(bench.directory == ["id_\(info.id)", "name_y"], "\(comment)")
@@ -56,18 +56,18 @@ import RBD
         #expect(stops >= 10 && seen.withLock { $0 } == ["x", "y"])
     }
 
-    @Test func anInterruptedRenamingIsUndoneOrGoesElsewhere() async throws {
+    @Test func interruptedRenameAllowsOtherCommands() async throws {
         _ = try await forEveryStop {
             try await $0.images.rename("x", to: "y")
         } then: { bench, info, comment in
             let name = await names(bench, of: info.id)[0]
-            // A new image of the name that it does not have leaves its header and data alone.
+            // Creating an image under the other name leaves this image's header and data intact.
             let other: Name = name == "x" ? "y" : "x"
             let new = try await bench.images.create(other, size: ByteCount(5))
             #expect(try await bench.images.info(name) == info.named(name), "\(comment)")
             try await bench.images.remove(other)
             #expect(new.id != info.id)
-            bench.forgetWatchers()
+            bench.expireWatches()
             try await bench.images.rename(name, to: "z")
             #expect(await names(bench, of: info.id) == ["z"], "\(comment)")
             try await bench.images.remove("z")
@@ -77,7 +77,7 @@ import RBD
         }
     }
 
-    @Test func anOpenImageIsRenamed() async throws {
+    @Test func openImageCanBeRenamed() async throws {
         let bench = ImageBench()
         let info = try await bench.images.create("x", size: ByteCount(1 << 30))
         _ = try await bench.images.watch("x", cookie: 1000)
@@ -86,7 +86,7 @@ import RBD
         #expect(try await bench.images.watchers(of: info).map(\.cookie) == [1000])
     }
 
-    @Test func aTakenNameIsRefused() async throws {
+    @Test func renameToExistingNameIsRejected() async throws {
         let bench = ImageBench()
         let info = try await bench.images.create("x", size: ByteCount(1 << 30))
         let other = try await bench.images.create("y", size: ByteCount(5))
@@ -98,8 +98,8 @@ import RBD
         #expect(await #expect(throws: RBDError.self) { try await bench.images.rename("x", to: "x") }?.errno == 17)
     }
 
-    /// Another command comes before any request: nothing is lost, and no image has two names.
-    @Test func othersBesideARenaming() async throws {
+    /// Another command runs before each request. No data is lost, and no image has two names.
+    @Test func commandsRacingRenameLoseNothing() async throws {
         for request in 0..<16 {
             for other in 0..<3 {
                 let bench = ImageBench()
@@ -127,8 +127,8 @@ import RBD
         }
     }
 
-    /// The image gets another name before any request of a command that takes it away by the old one: it stays.
-    @Test func aRenamingBesideARemoval() async throws {
+    /// The image is renamed before each request of a command that removes it by its old name. It must survive.
+    @Test func renamedImageSurvivesRacingRemoval() async throws {
         for request in 0..<12 {
             for isTrashed in [false, true] {
                 let bench = ImageBench()
@@ -159,7 +159,7 @@ import RBD
 
     // MARK: The trash
 
-    @Test func anImageIsInTheTrashOrHasItsName() async throws {
+    @Test func interruptedTrashMoveIsAtomic() async throws {
         let stops = try await forEveryStop {
             try await $0.images.moveToTrash("x", keptUntil: Timestamp(seconds: 9, nanoseconds: 0))
         } then: { bench, info, comment in
@@ -178,7 +178,7 @@ import RBD
         #expect(stops >= 7)
     }
 
-    @Test func restoringRepeatedCompletes() async throws {
+    @Test func retryCompletesInterruptedRestore() async throws {
         for name: Name in ["x", "y"] {
             var stop = 0
             while true {
@@ -188,9 +188,9 @@ import RBD
                 bench.pool.begin(stopsBefore: stop)
                 let ended = (try? await bench.images.restore(info.id, as: "x")) != nil
                 bench.pool.begin()
-                bench.forgetWatchers()
+                bench.expireWatches()
                 if !ended {
-                    // Removed or restored under another name, it is that and nothing else.
+                    // After the retry, the image has only the requested name and is not in the trash.
                     try await bench.images.restore(info.id, as: name)
                     #expect(await names(bench, of: info.id) == [name], "\(name), stopped before \(stop)")
                     #expect(try await bench.images.trash().isEmpty, "\(name), stopped before \(stop)")
@@ -203,7 +203,7 @@ import RBD
         }
     }
 
-    @Test func whatIsOpenStaysOutOfTheTrash() async throws {
+    @Test func openImageCannotBeTrashed() async throws {
         let bench = ImageBench()
         let info = try await bench.images.create("x", size: ByteCount(1 << 30))
         _ = try await bench.images.watch("x", cookie: 1000)
@@ -214,7 +214,7 @@ import RBD
         #expect(await names(bench, of: info.id) == ["x"])
     }
 
-    @Test func aRemovalFromTheTrashIsRepeated() async throws {
+    @Test func retryCompletesInterruptedTrashRemoval() async throws {
         var stop = 0
         while true {
             let bench = ImageBench()
@@ -235,7 +235,7 @@ import RBD
 }
 
 extension ImageInfo {
-    /// The same by another name.
+    /// A copy with another name.
     func named(_ name: Name) -> ImageInfo {
         var info = self
         info.name = name

@@ -2,7 +2,7 @@ import ClientTestSupport
 import RBD
 import Testing
 
-/// What a schedule keeps of its snapshots.
+/// Which snapshots a schedule retains.
 @Suite struct RetentionTests {
     @Test(arguments: ["24h,7d,4w", "1h", "48", "12, 7d", "4w,24h", "24h,7d,4w,12m,1y"]) func rulesAreReadAndWritten(
         _ text: String
@@ -13,12 +13,12 @@ import Testing
     @Test(arguments: [
         "", "h", "0h", "-1h", "24h,", "24h,12h", "3s", "1.5h", "many", "700h,100d", "99999999999999999999",
     ])
-    func whatKeepsNothingIsRefused(_ text: String) {
+    func invalidRetentionIsRejected(_ text: String) {
         let error = #expect(throws: RBDError.self) { try Retention(parsing: text) }
         #expect(error?.errno == 22)
     }
 
-    /// The newest of each period that has one, for the last of these periods.
+    /// Keeps the newest snapshot in each of the most recent periods that have one.
     private func model(_ moments: [UInt64], _ rules: [(count: Int, seconds: UInt64)]) -> Set<Int> {
         var kept: Set<Int> = []
         for (count, seconds) in rules {
@@ -30,14 +30,14 @@ import Testing
         return kept
     }
 
-    @Test(arguments: testSeeds(40)) func theNewestOfEachPeriodIsKept(seed: UInt64) throws {
+    @Test(arguments: testSeeds(40)) func newestSnapshotOfEachPeriodIsKept(seed: UInt64) throws {
         var random = SeededGenerator(seed: seed)
         let units: [(String, UInt64)] = [("h", 3600), ("d", 86_400), ("w", 604_800)]
         let rules = units.shuffled(using: &random).prefix(Int.random(in: 1...3, using: &random)).map {
             (count: Int.random(in: 1...9, using: &random), unit: $0)
         }
         let keep = try Retention(parsing: rules.map { "\($0.count)\($0.unit.0)" }.joined(separator: ","))
-        // Some hours are missing, and now and then weeks.
+        // Skip some hours, and occasionally weeks.
         var (moment, all, left) = (UInt64(1_700_000_000), [UInt64](), [UInt64]())
         for _ in 0..<400 {
             moment += 1800 * UInt64.random(in: 1...4, using: &random)
@@ -45,20 +45,20 @@ import Testing
             all.append(moment)
             left.append(moment)
             for index in keep.superfluous(left, now: moment).reversed() { left.remove(at: index) }
-            // Taken away one by one they are the same as when nothing was taken away before.
+            // Pruning after each snapshot gives the same result as pruning once at the end.
             let wanted = model(all, rules.map { ($0.count, $0.unit.1) }).sorted().map { all[$0] }
             try #require(left == wanted && left.last == moment && left.count <= keep.most, "seed \(seed), \(keep)")
         }
     }
 
-    @Test func monthsAndYearsAreThoseOfTheCalendar() throws {
+    @Test func monthsAndYearsFollowCalendar() throws {
         // The last second of 2027, the first of 2028, the last of that February, and the first of March.
         let moments: [UInt64] = [1_830_297_599, 1_830_297_600, 1_835_481_599, 1_835_481_600]
         #expect(try Retention(parsing: "2m").superfluous(moments, now: .max) == [0, 1])
         #expect(try Retention(parsing: "2y").superfluous(moments, now: .max) == [1, 2])
     }
 
-    @Test func periodsCountOnceInAnyOrderAndNotBeforeTheirTime() throws {
+    @Test func periodsCountOnceInAnyOrderAndFutureIsIgnored() throws {
         let (keep, day) = (try Retention(parsing: "3d"), UInt64(86_400))
         let moments = [day, 2 * day, 3 * day, 2 * day + 1, 3 * day + 1, 2 * day + 2, 9 * day]
         #expect(keep.superfluous(moments, now: 3 * day + 1) == [1, 2, 3])

@@ -3,13 +3,13 @@ import RBD
 import Testing
 import Wire
 
-/// Who does the runs of a schedule, when gateways die, sleep and fail.
+/// Which gateway executes a scheduled run when gateways crash, stall and fail.
 @Suite struct RunRecordTests {
     private struct Gateway {
-        /// Seconds by which its clock is wrong.
+        /// Its clock error in seconds.
         var error: Int
         var isAlive = true
-        /// The run that it is at, until when, and the record as it has left it.
+        /// Its current run, when that ends, and the record as it last wrote it.
         var work: (moment: UInt64, end: UInt64, record: RunRecord)?
     }
 
@@ -30,7 +30,7 @@ import Wire
                     continue
                 }
                 if let (moment, end, record) = gateways[index].work {
-                    // Somebody else goes on only when this one was silent.
+                    // Another gateway takes over only after this one has been silent.
                     try #require(stored == record, "seed \(seed): two are at \(moment)")
                     let hasFailed = now >= end && random.oneIn(5)
                     if now >= end {
@@ -46,7 +46,7 @@ import Wire
                     gateways[index].work = (moment, now + UInt64.random(in: 0...200, using: &random), stored)
                 }
             }
-            // What is due is begun within minutes, as long as somebody is there.
+            // A due run starts within minutes, as long as gateways are alive.
             let isLate = gateways.allSatisfy { $0.isAlive && $0.work == nil } && stored.done < schedule.last(until: now)
             waited = isLate && stored.failures == 0 ? waited + 10 : 0
             try #require(waited <= ImageLimits.runSilenceSeconds + 130, "seed \(seed): nobody does what is due")
@@ -56,7 +56,7 @@ import Wire
         #expect(done.count > 10 && done == Array(Set(done)).sorted(), "seed \(seed): \(done)")
     }
 
-    @Test func aRunThatFailsWaitsLongerEachTimeAndHoldsUpNoOther() throws {
+    @Test func failedRunBacksOffWithoutDelayingNextRun() throws {
         let schedule = try Schedule(interval: "1h")
         var record = RunRecord(done: 0)
         var (now, pauses) = (UInt64(7200), [UInt64]())
@@ -71,8 +71,8 @@ import Wire
         #expect(record.due(schedule, at: 10_800) == 10_800)
     }
 
-    /// A clock that was years ahead does not end a schedule.
-    @Test func whatWasDoneInTheFutureDoesNotCount() throws {
+    /// A clock that was years ahead does not stop a schedule.
+    @Test func runRecordedInFutureIsIgnored() throws {
         let schedule = try Schedule(interval: "1h")
         #expect(RunRecord(done: 1 << 40).due(schedule, at: 7201) == 7200)
         #expect(RunRecord(done: 10_800).due(schedule, at: 10_790) == nil)

@@ -6,7 +6,7 @@ import Wire
 
 import RBD
 
-/// What is kept with images and pools.
+/// Metadata and settings of images and pools.
 @Suite struct SettingsTests {
     @Test func metadataIsKept() async throws {
         let bench = ImageBench()
@@ -26,7 +26,7 @@ import RBD
         #expect(try await bench.images.info("x").header.size == ByteCount(1 << 30))
     }
 
-    @Test func anImagesLimitGoesBeforeItsPools() async throws {
+    @Test func imageLimitOverridesPoolLimit() async throws {
         let bench = ImageBench()
         try await bench.images.create("x", size: ByteCount(1 << 30))
         try await bench.images.setForPool("rbd_qos_iops_limit", to: "100")
@@ -45,12 +45,12 @@ import RBD
     @Test(arguments: [
         ("rbd_qos_iop_limit", "5", "nearest is 'rbd_qos_iops_limit'"), ("rbd_qos_iops_limit", "fast", "'fast'"),
         ("rbd_qos_iops_limit", "-5", "'-5'"), ("conf_rbd_cache", "1", "no setting"), ("rbd_Cache é", "1", "no setting"),
-    ]) func whatIsNoSettingIsRefused(name: String, value: String, part: String) {
+    ]) func invalidSettingIsRejected(name: String, value: String, part: String) {
         let error = #expect(throws: RBDError.self) { try ImageSetting.check(name, value) }
         #expect(error?.errno == 22 && error?.description.contains(part) == true, "\(error?.description ?? "")")
     }
 
-    @Test func removedImagesGoToTheTrashWhereThatIsSet() async throws {
+    @Test func removalUsesTrashWhenConfigured() async throws {
         let bench = ImageBench()
         let images = bench.images
         try await images.create("x", size: ByteCount(1 << 30))
@@ -68,7 +68,7 @@ import RBD
         #expect(throws: RBDError.self) { try ImageSetting.check("rbd_move_to_trash_on_remove", "perhaps") }
     }
 
-    @Test func othersOfRBDAreTaken() throws {
+    @Test func otherRBDSettingsAreAccepted() throws {
         #expect(try !ImageSetting.check("rbd_cache", "false"))
         #expect(try ImageSetting.check("rbd_qos_write_bps_burst", "1G"))
     }
@@ -110,15 +110,15 @@ import RBD
         try await images.removeFromTrash(info.id)
         try await namespaces.remove("a", inside: inside)
         #expect(try await namespaces.list() == [])
-        // Who had begun before finds it closed, until it is made again.
+        // A client that opened the namespace earlier finds it closed until it is created again.
         #expect(await #expect(throws: RBDError.self) { try await images.create("x", size: ByteCount(5)) }?.errno == 2)
         try await namespaces.create("a", inside: inside)
         try await images.create("x", size: ByteCount(5))
         #expect(try await images.list() == ["x"])
     }
 
-    /// An image is made before any request of the removal: either is there, and the image can be found.
-    @Test func aNamespaceIsNotRemovedUnderAnImage() async throws {
+    /// An image is created before each request of the namespace's removal. Only one of them succeeds.
+    @Test func namespaceRemovalRacingCreateLosesNoImage() async throws {
         for request in 0..<8 {
             let (pool, inside) = (MemoryPool(), MemoryPool())
             try await Namespaces(pool: pool).create("a", inside: inside)

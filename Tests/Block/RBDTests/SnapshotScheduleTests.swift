@@ -8,7 +8,7 @@ import Wire
 
 import RBD
 
-/// Snapshots that are taken by schedules, and taken away again.
+/// Creating and pruning snapshots by schedule.
 @Suite struct SnapshotScheduleTests {
     private final class Clock: Sendable {
         /// 2027-01-15 08:01:40 UTC.
@@ -31,14 +31,14 @@ import RBD
 
         func snapshots(of name: Name) async throws -> [Name] { try await images.snapshots(of: name).map(\.name) }
 
-        /// Lets an hour pass, and does what is due then.
+        /// Advances the clock by an hour, and runs what is due.
         func passHour() async throws {
             clock.pass(minutes: 60)
             #expect(try await schedules.workOff() == [])
         }
 
-        /// The time of every watch is over, as after a client that died.
-        func forgetWatchers() {
+        /// Expires all watches, as after a client crash.
+        func expireWatches() {
             var objects = pool.objects
             for id in objects.objects.keys { objects.objects[id]?.watchers = [] }
             pool.objects = objects
@@ -47,7 +47,7 @@ import RBD
 
     private let hourly = try! Schedule(interval: "1h")
 
-    @Test func whatSomebodyNeedsStays() async throws {
+    @Test func protectedClonedAndManualSnapshotsAreKept() async throws {
         let bench = Bench()
         let images = bench.images
         try await images.create("a", size: ByteCount(1 << 30))
@@ -71,7 +71,7 @@ import RBD
         #expect(try await bench.schedules.kept(by: schedule) == [.isProtected: 1, .hasClones: 1])
         #expect(schedule.last == 1_800_028_800 && schedule.next == 1_800_032_400 && schedule.problem.isEmpty)
 
-        // Once nobody needs them they go.
+        // They are pruned once they are no longer needed.
         try await images.protectSnapshot("auto-2027-01-15-1100", of: "a", false)
         try await images.remove("b")
         try await bench.passHour()
@@ -80,8 +80,8 @@ import RBD
                 == ["auto-2027-01-14-0000", "mine", "auto-2027-01-15-1600", "auto-2027-01-15-1700"])
     }
 
-    /// A second gateway gets another wrong clock from time to time, and looks before or after the first.
-    @Test(arguments: testSeeds(6)) func aWrongClockRemovesNothingThatRightClocksKeep(seed: UInt64) async throws {
+    /// A second gateway has a wrong clock whose error changes. It checks the schedules before or after the first.
+    @Test(arguments: testSeeds(6)) func wrongClockPrunesNoExtraSnapshots(seed: UInt64) async throws {
         var random = SeededGenerator(seed: seed)
         let clock = Clock(), keep = try Retention(parsing: "3h,4d,2w,2m")
         let (right, mixed) = (Bench(clock: clock), Bench(clock: clock))
@@ -103,7 +103,7 @@ import RBD
         }
     }
 
-    @Test(arguments: [false, true]) func scheduledSnapshotsGoWithTheirImage(fromTrash: Bool) async throws {
+    @Test(arguments: [false, true]) func scheduledSnapshotsAreRemovedWithImage(fromTrash: Bool) async throws {
         let bench = Bench()
         let images = bench.images
         let id = try await images.create("a", size: ByteCount(1 << 20)).id
@@ -127,13 +127,13 @@ import RBD
     @Test(arguments: [
         ("1w", "2:00", "7d 02:00:00"), ("1d", "02:00+0100", "1d 01:00:00"), ("1h", "2:30-05", "1h 07:30:00"),
     ])
-    func timesAreReadAsPeopleWriteThem(interval: String, start: String, expected: String) throws {
+    func commonTimeFormatsAreParsed(interval: String, start: String, expected: String) throws {
         let schedule = try Schedule(interval: interval, start: start)
         #expect("\(schedule.intervalText) \(schedule.startText)" == expected + "+00:00")
     }
 
-    /// The snapshots of a schedule that was removed stay, also where another one covers the image from then on.
-    @Test func whatAnotherScheduleHasTakenStays() async throws {
+    /// The snapshots of a removed schedule stay, even if another schedule then covers the image.
+    @Test func snapshotsOfRemovedScheduleAreKept() async throws {
         let bench = Bench()
         try await bench.images.create("a", size: ByteCount(1 << 30))
         try await bench.schedules.add(hourly, keeping: try Retention(parsing: "5"), for: .image("a"))
@@ -146,8 +146,8 @@ import RBD
         #expect(try await bench.snapshots(of: "a") == taken + ["auto-2027-01-15-1400"])
     }
 
-    /// The limit of an image may be just what its schedule keeps.
-    @Test func aFullImageMakesRoomForTheNextSnapshot() async throws {
+    /// An image's snapshot limit may equal the number that its schedule keeps.
+    @Test func imageAtSnapshotLimitIsPrunedFirst() async throws {
         let bench = Bench()
         try await bench.images.create("a", size: ByteCount(1 << 30))
         try await bench.images.limitSnapshots(of: "a", to: 2)
@@ -156,8 +156,8 @@ import RBD
         #expect(try await bench.snapshots(of: "a") == ["auto-2027-01-15-1100", "auto-2027-01-15-1200"])
     }
 
-    /// What has a snapshot open says which; of one that does not it may be any.
-    @Test func whatIsReadStays() async throws {
+    /// A client reports which snapshot it has open. If it does not, any snapshot may be open.
+    @Test func openSnapshotIsKept() async throws {
         let bench = Bench()
         try await bench.images.create("a", size: ByteCount(1 << 30))
         try await bench.schedules.add(hourly, keeping: try Retention(parsing: "1"), for: .image("a"))
@@ -180,12 +180,12 @@ import RBD
         bench.pool.objects.answer = { _, payload in payload }
         try await bench.passHour()
         #expect(try await bench.snapshots(of: "a").count == 3)
-        bench.forgetWatchers()
+        bench.expireWatches()
         try await bench.passHour()
         #expect(try await bench.snapshots(of: "a") == ["auto-2027-01-15-1300"])
     }
 
-    @Test func theNearestScheduleCounts() async throws {
+    @Test func mostSpecificScheduleApplies() async throws {
         let (clock, ids) = (Clock(), Counter())
         let (bench, inner) = (Bench(clock: clock, ids: ids), Bench(namespace: "lab", clock: clock, ids: ids))
         bench.pool.meet(inner.pool)
@@ -223,12 +223,12 @@ import RBD
         try await bench.schedules.remove(for: .image("b"))
         #expect(await #expect(throws: RBDError.self) { try await bench.schedules.remove(for: .image("b")) }?.errno == 2)
         #expect(try await bench.schedules.imageCount(for: .place) == 2)
-        // What is gone has no schedule any more.
+        // A removed group has no schedule.
         try await groups.remove("g")
         #expect(try await bench.schedules.list().map(\.subject) == [.place])
     }
 
-    @Test func snapshotsOfGroupsAreThinnedToo() async throws {
+    @Test func groupSnapshotsArePruned() async throws {
         let bench = Bench()
         let groups = ImageGroups(bench.images, pool: bench.images.poolID)
         try await groups.create("g")
@@ -249,9 +249,9 @@ import RBD
         #expect(try await bench.schedules.kept(by: schedule) == [.isProtected: 1])
     }
 
-    /// The limit of an image may be exactly what the schedule of its group keeps. A schedule that was removed in the middle of a run removes
-    /// nothing more.
-    @Test func aGroupMakesRoomForTheNextSnapshot() async throws {
+    /// An image's snapshot limit may equal the number that its group's schedule keeps. A schedule that is removed
+    /// during a run prunes nothing more.
+    @Test func groupAtSnapshotLimitIsPrunedFirst() async throws {
         let bench = Bench()
         let groups = ImageGroups(bench.images, pool: bench.images.poolID)
         try await groups.create("g")
@@ -272,8 +272,8 @@ import RBD
         #expect(try await names().starts(with: ["auto-2027-01-15-1100", "auto-2027-01-15-1200"]))
     }
 
-    /// The gateway that is at a run dies before any of its requests: another does the run again, and nothing is there twice.
-    @Test func aRunOutlivesItsGateway() async throws {
+    /// A gateway crashes before each request of a run. Another gateway repeats the run without creating duplicates.
+    @Test func runOfCrashedGatewayIsRepeated() async throws {
         var (stop, hasEnded) = (0, false)
         while !hasEnded {
             let bench = Bench()
@@ -285,10 +285,10 @@ import RBD
             _ = try? await bench.schedules.workOff()
             hasEnded = bench.pool.requests < stop
             bench.pool.begin()
-            bench.forgetWatchers()
+            bench.expireWatches()
             try await MemoryPool.$client.withValue(2) {
                 let comment = "stopped before request \(stop)"
-                // As long as the first may live, it is left alone.
+                // The run is not taken over while the first gateway may be alive.
                 _ = try await bench.schedules.workOff()
                 bench.clock.pass(minutes: 3)
                 #expect(try await bench.schedules.workOff() == [], "\(comment)")
@@ -300,8 +300,8 @@ import RBD
         #expect(stop > 20)
     }
 
-    /// An image that cannot have a snapshot is told of, and is tried again; the others have theirs.
-    @Test func whatFailsIsTriedAgain() async throws {
+    /// A failed snapshot is reported and retried. The other images still get theirs.
+    @Test func failedSnapshotIsRetried() async throws {
         let bench = Bench()
         for name in ["a", "b"] as [Name] { try await bench.images.create(name, size: ByteCount(1 << 30)) }
         try await bench.images.limitSnapshots(of: "b", to: 0)

@@ -20,7 +20,7 @@ import RBD
         ImageNaming.dataObject(prefix: Array(info.header.objectPrefix.utf8), number: number)
     }
 
-    /// Writes as an open image does that knows of all snapshots.
+    /// Writes like an open image that knows all snapshots.
     private func write(_ byte: UInt8, _ number: UInt64, _ bench: ImageBench) async throws {
         let info = try await bench.images.info("x")
         _ = try await bench.pool.perform(
@@ -69,8 +69,8 @@ import RBD
         try await bench.expectNothing("all removed")
     }
 
-    /// Images and snapshots whose names look the same and have other bytes are two: each command is done to its own.
-    @Test func namesThatLookTheSameAreTwo() async throws {
+    /// Names that look the same but differ in bytes refer to different images and snapshots.
+    @Test func namesAreComparedByBytes() async throws {
         let (one, two): (Name, Name) = ("caf\u{e9}", "cafe\u{301}")
         let bench = ImageBench()
         try await bench.images.create("x", size: ByteCount(1 << 25))
@@ -92,7 +92,7 @@ import RBD
         #expect(try await bench.images.info(two).header.size.rawValue == 2)
     }
 
-    @Test func rollbackBringsBackDataAndSize() async throws {
+    @Test func rollbackRestoresDataAndSize() async throws {
         let bench = ImageBench()
         let info = try await bench.images.create("x", size: ByteCount(1 << 25))
         for number in [0, 1, 2] as [UInt64] { try await write(1, number, bench) }
@@ -111,7 +111,7 @@ import RBD
         #expect(await errno { try await bench.images.rollBack("x", to: "three") } == 2)
     }
 
-    @Test func anImageInUseIsNotRolledBack() async throws {
+    @Test func imageInUseIsNotRolledBack() async throws {
         let bench = ImageBench()
         let info = try await bench.images.create("x", size: ByteCount(1 << 25))
         try await bench.images.createSnapshot("one", of: "x")
@@ -121,16 +121,16 @@ import RBD
         #expect(try await bench.images.info("x").header.size.rawValue == 1 << 25)
     }
 
-    /// A gateway slept until its watch had run out, and what it had on its way arrives before any request of a
-    /// rollback, and once more after the last: the image is what it was at the snapshot.
-    @Test func whatASleepingGatewayHadBegunDoesNotGoIntoARollback() async throws {
+    /// A gateway was suspended until its watch expired. Its writes arrive before each request of a rollback, and again
+    /// after the last. The image must still equal the snapshot.
+    @Test func lateWritesOfSuspendedGatewayDoNotSurviveRollback() async throws {
         for request in 0..<24 {
             let bench = ImageBench(groups: 1)
             try await bench.images.create("x", size: ByteCount(1 << 25))
             for number in [0, 1] as [UInt64] { try await write(1, number, bench) }
             try await bench.images.createSnapshot("one", of: "x")
             let (info, _) = try await bench.images.watch("x", cookie: 1000)
-            bench.forgetWatchers()
+            bench.expireWatches()
             let arrive = { @Sendable (number: UInt64) async throws -> Void in
                 _ = try await bench.pool.perform(
                     [.writeFull(data: Bytes([2]))], on: object(info, number),
@@ -153,30 +153,30 @@ import RBD
         }
     }
 
-    /// The header names those who have the image open, and some that died with it: any other is shut out.
-    @Test(arguments: [true, false]) func openersAreNamedOrShutOut(haveDied: Bool) async throws {
+    /// The header lists all live openers and a limited number of dead ones. All others are blocklisted.
+    @Test(arguments: [true, false]) func openersAreListedOrBlocklisted(haveDied: Bool) async throws {
         let bench = ImageBench()
         let info = try await bench.images.create("x", size: ByteCount(1 << 25))
         let runs: ClosedRange<UInt64> = 1...UInt64(ImageLimits.silentOpeners + 3)
         for run in runs {
-            if haveDied { bench.forgetWatchers() }
+            if haveDied { bench.expireWatches() }
             _ = try await MemoryPool.$client.withValue(100 + run) { try await bench.images.watch("x", cookie: run) }
         }
         let header = try #require(bench.pool.objects.object("rbd_header.\(info.id)"))
         var named = 0
         for run in runs {
             let isNamed = header.omap[ImageNaming.openerKey(run)] == ImageNaming.number(100 + run)
-            let isShutOut = await MemoryPool.$client.withValue(100 + run) {
+            let isBlocklisted = await MemoryPool.$client.withValue(100 + run) {
                 (try? await bench.images.info("x")) == nil
             }
-            #expect(isNamed != isShutOut, "run \(run)")
+            #expect(isNamed != isBlocklisted, "run \(run)")
             if isNamed { named += 1 }
         }
         #expect(named == (haveDied ? ImageLimits.silentOpeners + 1 : runs.count))
     }
 
-    /// A command that dies anywhere, repeated, completes or undoes.
-    @Test func commandsRepeatedCompleteInterruptedOnes() async throws {
+    /// Wherever a command crashes, a retry completes or undoes it.
+    @Test func retryCompletesInterruptedCommands() async throws {
         for command in ["create", "remove", "rollback"] {
             var stop = 0
             while true {
@@ -195,7 +195,7 @@ import RBD
                 bench.pool.begin(stopsBefore: stop)
                 let ended = await errno(run) == 0
                 bench.pool.begin()
-                bench.forgetWatchers()
+                bench.expireWatches()
                 let again = await errno(run)
                 let comment = Comment("\(command) stopped before request \(stop)")
                 switch command {
@@ -221,8 +221,8 @@ import RBD
         }
     }
 
-    /// Who makes a snapshot waits for those who have the image open.
-    @Test func aSnapshotWaitsForAllWhoMayWrite() async throws {
+    /// Creating a snapshot waits for all clients that have the image open.
+    @Test func snapshotWaitsForAllWriters() async throws {
         let bench = ImageBench()
         let info = try await bench.images.create("x", size: ByteCount(1 << 25))
         for cookie: UInt64 in [1005, 1006, 1007] { _ = try await bench.images.watch("x", cookie: cookie) }
@@ -230,9 +230,9 @@ import RBD
         let rounds = Mutex(0)
         pool.objects.answer = { watcher, notice in
             switch watcher.cookie {
-            // Just opening it, and answered for without a word, until it listens.
+            // This client is still opening the image. Its acknowledgements are empty until it listens.
             case 1005: rounds.withLock { $0 > 2 } ? notice : .empty
-            // Dead, until its watch is over.
+            // This client is dead, but its watch has not expired yet.
             case 1006: nil
             default:
                 rounds.withLock { round in
@@ -250,8 +250,8 @@ import RBD
         #expect(snapshot.id == SnapID(1) && pool.requests >= 20 && rounds.withLock { $0 > 2 })
     }
 
-    /// Who has the image open and does not answer makes the snapshot fail, and none is left of it.
-    @Test func whoDoesNotAnswerIsNamed() async throws {
+    /// An unresponsive client makes the snapshot fail, and nothing is left of it.
+    @Test func unresponsiveClientIsNamedInError() async throws {
         let bench = ImageBench()
         try await bench.images.create("x", size: ByteCount(1 << 25))
         _ = try await bench.images.watch("x", cookie: 1005)
@@ -280,8 +280,8 @@ import RBD
             id: SnapID(id), name: "s\(id)", size: ByteCount(size), created: Timestamp(seconds: 0, nanoseconds: 0))
     }
 
-    /// Who makes a snapshot is answered after the writes that were sent without it.
-    @Test func aSnapshotIsAnsweredWhenOlderWritesHaveEnded() {
+    /// A new snapshot is acknowledged after the writes that were sent with the old context.
+    @Test func snapshotIsAcknowledgedAfterOlderWritesFinish() {
         let rig = ImageRig(seed: 1, size: 1 << 20, order: 12)
         rig.isHolding = true
         let older = rig.write(0, [1])
@@ -289,7 +289,7 @@ import RBD
         rig.held = []
         rig.isHolding = false
         enter([snapshot(3, 1 << 20)], sequence: SnapID(3), rig)
-        // It may be told again before it has answered.
+        // The notification may be repeated before it is acknowledged.
         for _ in 0..<2 { rig.image.headerChanged(notification: 70) }
         rig.cluster.settle()
         #expect(rig.cluster.objects.acknowledged.isEmpty && rig.answers[older] == nil)
@@ -302,7 +302,7 @@ import RBD
         #expect(rig.cluster.objects.acknowledged == [70] && rig.answers[older] == .done)
     }
 
-    @Test func aSnapshotThatIsReadIsNotWrittenToAndEndsWithItsRemoval() {
+    @Test func openSnapshotIsReadOnlyAndFailsAfterRemoval() {
         let rig = ImageRig(seed: 1, size: 1 << 20, order: 12)
         _ = rig.write(0, [1])
         rig.cluster.settle()
@@ -325,7 +325,7 @@ import RBD
         #expect(rig.answers[late] == .failed(errno: 2))
     }
 
-    /// Random work and snapshots against copies of a flat array.
+    /// Compares random writes and snapshots with copies of a flat array.
     @Test(arguments: testSeeds(6)) func snapshotsAgreeWithCopies(seed: UInt64) {
         let size = 60 * 4096
         let rig = ImageRig(seed: seed, size: UInt64(size), order: 12)
@@ -343,8 +343,8 @@ import RBD
                 rig.image.discard(offset: UInt64(offset), length: UInt64(length), reply: rig.next())
                 model.replaceSubrange(offset..<offset + length, with: repeatElement(0, count: length))
             case 5 where copies.count < 8:
-                // What was begun before is in it, since the answer comes after it.
-                // Without primaries there would be none.
+                // The snapshot includes all earlier writes, because the acknowledgement waits for them. That needs a
+                // primary for every PG.
                 rig.cluster.heal()
                 let next = snapshot(UInt64(copies.count + 1), UInt64(size))
                 enter(copies.map(\.0) + [next], sequence: next.id, rig)

@@ -3,7 +3,7 @@ import Testing
 import Wire
 
 @Suite struct SpecTests {
-    @Test func specsOfTheField() throws {
+    @Test func commonSpecsAreParsed() throws {
         #expect(try ImageSpec(parsing: "demo").description == "rbd/demo")
         #expect(try ImageSpec(parsing: "vms/disk 1").description == "vms/disk 1")
         #expect(try ImageSpec(parsing: "vms/demo@monday").snapshot == "monday")
@@ -13,8 +13,8 @@ import Wire
         #expect(try ImageSpec(parsing: "rbd/\(String(repeating: "é", count: 100))").image.utf8.count == 200)
     }
 
-    /// A mark that combines with the character before it begins a name as any other does.
-    @Test func aSpecIsDividedByBytes() throws {
+    /// A name may start with a combining mark.
+    @Test func specIsSplitByBytes() throws {
         let spec = try ImageSpec(parsing: "vms/\u{301}a@\u{301}b")
         #expect(spec.pool == "vms" && spec.image == "\u{301}a" && spec.snapshot == "\u{301}b")
         #expect(try ImageSpec(parsing: "caf\u{e9}") != ImageSpec(parsing: "cafe\u{301}"))
@@ -25,14 +25,14 @@ import Wire
         ("rbd//v1", "'/' too many"), ("demo@", "snapshot"),
         ("demo@a@b", "'@'"), ("demo@a/b", "'/'"), ("de\nmo", "control"), ("demo\u{7f}", "control"),
         (String(repeating: "x", count: 256), "limit"),
-    ]) func refusedSpecs(text: String, reason: String) {
+    ]) func invalidSpecIsRejected(text: String, reason: String) {
         let error = #expect(throws: RBDError.self) { try ImageSpec(parsing: text) }
         #expect(error?.errno == 22)
         #expect(error?.description.contains(reason) == true, "\(error?.description ?? "")")
         #expect(error?.description.contains("\n") == false)
     }
 
-    @Test func aNameMayNotHoldWhatSeparates() {
+    @Test func nameWithSeparatorIsRejected() {
         for name: Name in ["a/b", "a@b", "@", "/"] { #expect(throws: RBDError.self) { try ImageSpec.checkName(name) } }
         #expect(throws: Never.self) {
             try ImageSpec.checkName(Name(String(repeating: "x", count: ImageLimits.nameBytes)))
@@ -53,7 +53,7 @@ import Wire
         "-1", "-5G", "", "G", "1.5G", "10X", "1GBi", "1Bi", "1BB", "5E", "16E", "17592186044416",
         "18446744073709551616",
         "99999999999999999999999", "1 G", "٣", "1G2", "+-4", "1ß",
-    ]) func refusedSizes(text: String) {
+    ]) func invalidSizeIsRejected(text: String) {
         let error = #expect(throws: RBDError.self) { try SizeText.parseImageSize(text) }
         #expect(error?.errno == 22)
     }

@@ -4,7 +4,7 @@ import RBD
 import Testing
 import Wire
 
-/// What is told of the use of an image.
+/// The I/O statistics of an image.
 @Suite struct StatisticsTests {
     @Test func requestsAreCountedWithTheirTime() throws {
         let rig = ImageRig(seed: 1, size: 64 << 10, order: 12)
@@ -31,13 +31,13 @@ import Wire
                 rig.image.discard(offset: 0, length: 4096, reply: reply)
                 return reply.number
             } == .done)
-        // What is refused does not count.
+        // Rejected requests are not counted.
         #expect(pass(1000) { rig.read(64 << 10, 1) } == .failed(errno: Errno.invalid))
         let statistics = rig.image.statistics
         #expect(statistics.reads.requests == 2 && statistics.reads.bytes == 8292 && statistics.reads.nanoseconds == 120)
         #expect(
             statistics.writes.requests == 2 && statistics.writes.bytes == 200 && statistics.writes.nanoseconds == 309)
-        // Of an image that was moved the count begins anew.
+        // The counters restart when an image is moved.
         var before = statistics.reads
         #expect((statistics.reads - before).requests == 0)
         before.bytes += 1

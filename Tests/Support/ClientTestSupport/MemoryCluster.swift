@@ -3,37 +3,37 @@ import Protocol
 import RADOS
 import Wire
 
-/// OSDs in memory behind one client: sessions that keep order, maps that arrive at different times, intervals that forget
-/// what was not done. What happens next is drawn from a seed, so a run can be repeated.
+/// OSDs in memory for one client. Sessions keep their order, maps arrive at different times, and a new interval drops
+/// unexecuted requests. A seed decides each event, so tests are reproducible.
 ///
-/// Replication is left out: there is one copy of every object, and an OSD may change it only in the newest interval of the
-/// object's group, as a deposed primary cannot commit.
+/// There is no replication: every object has one copy. An OSD may change it only in the newest interval of its PG,
+/// because a former primary cannot commit.
 public final class MemoryCluster: ObjecterEnvironment {
     public typealias Map = MemoryMap
 
     private struct Server {
         var epoch: Epoch
-        /// On its way from the client, oldest first.
+        /// Requests in flight from the client, oldest first.
         var inbox: [OperationRequest] = []
-        /// On its way to the client, oldest first.
+        /// Replies in flight to the client, oldest first.
         var outbox: [OperationReply] = []
-        /// The session was begun anew and the client does not know.
+        /// The session was reset, and the client does not know yet.
         var isReset = false
     }
 
     public var objects = MemoryObjects()
     public var generator: SeededGenerator
-    /// Every map there was, by epoch from 1.
+    /// All maps, by epoch from 1.
     public private(set) var maps: [MemoryMap]
     private var servers: [OSDID: Server] = [:]
-    /// The epoch in which the group's current interval began.
+    /// The epoch in which each PG's current interval began.
     private var intervals: [UInt32: Epoch] = [:]
     /// The recorded result of every change.
     private var results: [RequestID: Int32] = [:]
     public var objecter: Objecter<MemoryCluster>!
-    /// Who hears of completed requests.
+    /// Called for each completed request.
     public var onCompleted: (RequestToken, OperationReply) -> Void = { _, _ in }
-    /// The first doing of every request, in order, as name and number.
+    /// The object name and number of each executed request, in order.
     public private(set) var executed: [(name: String, number: UInt64)] = []
     public private(set) var resends = 0
     public private(set) var misdirections = 0
@@ -56,7 +56,7 @@ public final class MemoryCluster: ObjecterEnvironment {
 
     public func send(_ request: OperationRequest, to osd: OSDID) {
         if !sent.insert(request.id.number).inserted { resends += 1 }
-        // To a session that died nothing arrives.
+        // A dead session delivers nothing.
         if servers[osd]!.isReset { return }
         servers[osd]!.inbox.append(request)
     }
@@ -72,9 +72,9 @@ public final class MemoryCluster: ObjecterEnvironment {
 
     public func watchForgotten(cookie: UInt64) {}
 
-    // MARK: What happens
+    // MARK: Events
 
-    /// One thing happens, if anything can. False when everybody knows everything and nothing is on its way.
+    /// Runs one event. Returns false if all maps are delivered and nothing is in flight.
     public func step() -> Bool {
         var choices: [() -> Void] = []
         for osd in servers.keys.sorted() {
@@ -108,7 +108,7 @@ public final class MemoryCluster: ObjecterEnvironment {
         return true
     }
 
-    /// Lets things happen until nothing can.
+    /// Runs events until none is left.
     public func settle() {
         while step() {}
     }
@@ -128,15 +128,14 @@ public final class MemoryCluster: ObjecterEnvironment {
         maps.append(map)
     }
 
-    /// The session with `osd` dies with what is on its way.
+    /// Resets the session with `osd`, and drops its messages in flight.
     public func reset(_ osd: OSDID) {
         servers[osd]!.inbox = []
         servers[osd]!.outbox = []
         servers[osd]!.isReset = true
     }
 
-    /// Something goes wrong, drawn from the seed: a daemon restarts, a primary changes, a group is without one for a while,
-    /// a session dies.
+    /// Injects a random fault: a daemon restarts, a primary changes, a PG loses its primary, or a session is reset.
     public func disturb() {
         let seed = UInt32(generator.next() % UInt64(groupCount))
         let osds = servers.keys.sorted()
@@ -154,21 +153,21 @@ public final class MemoryCluster: ObjecterEnvironment {
         }
     }
 
-    /// Gives every group a primary again.
+    /// Gives every PG a primary again.
     public func heal() {
         changeMap { map in
             for seed in map.acting.keys where map.acting[seed]!.isEmpty { map.acting[seed] = [OSDID(0), OSDID(1)] }
         }
     }
 
-    /// A new interval forgets some of what OSDs have received of the group and not done.
+    /// A new interval drops some of the PG's requests that OSDs have received but not executed.
     private func forget(_ seed: UInt32) {
         for osd in servers.keys.sorted() where generator.oneIn(2) {
             servers[osd]!.inbox.removeAll { $0.group.seed == seed && $0.epoch < newest.epoch.next }
         }
     }
 
-    /// False while the OSD must wait for a newer map: the client's, or that of the group's current interval.
+    /// False while the OSD must wait for a newer map: the client's, or that of the PG's current interval.
     private func canAct(on request: OperationRequest, at epoch: Epoch) -> Bool {
         request.epoch <= epoch && intervals[request.group.seed, default: .none] <= epoch
     }

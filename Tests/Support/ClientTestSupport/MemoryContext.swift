@@ -3,7 +3,7 @@ import PlacementGroup
 import Protocol
 import Wire
 
-/// An object in memory under a method of an object class.
+/// The context in which a method of an object class runs on an object in memory.
 final class MemoryContext: ObjectContext {
     var object: MemoryObjects.Object?
     let client: UInt64
@@ -28,7 +28,7 @@ final class MemoryContext: ObjectContext {
 
     func anyVersionHas(attribute name: Name) -> Bool { (try? perform(.getAttribute(name: name))) != nil }
 
-    /// Blocks of zeros count as not there.
+    /// Blocks of zeros count as holes.
     func extents(offset: UInt64, length: UInt64) throws(ClassFailure) -> [Range<UInt64>] {
         let data = try perform(.read(offset: offset, length: UInt32(length)))
         return SparseData(data, at: offset).extents.map { $0.offset..<$0.offset + $0.length }

@@ -7,10 +7,10 @@ import Wire
 public struct MemoryMap: TargetMap {
     public var epoch: Epoch
     public var pools: [PoolID: Pool]
-    /// Who serves, by seed; the same for every pool. Missing: nobody.
+    /// The acting set by PG seed, the same for every pool. A missing entry means no OSDs.
     public var acting: [UInt32: [OSDID]]
     public var upFrom: [OSDID: Epoch]
-    /// Runs of clients that nothing is done for.
+    /// The blocklisted client instances.
     public var blocklist: Set<UInt64> = []
 
     public init(epoch: Epoch, pools: [Pool], acting: [UInt32: [OSDID]], upFrom: [OSDID: Epoch] = [:]) {

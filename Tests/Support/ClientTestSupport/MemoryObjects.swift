@@ -19,7 +19,7 @@ public struct MemoryObjects: Sendable {
 
         public init() {}
 
-        /// As bytes: tests are not optimised.
+        /// Uses `memcmp`, because tests are not optimised.
         public static func == (left: Object, right: Object) -> Bool {
             left.data.count == right.data.count && left.omap == right.omap && left.attributes == right.attributes
                 && left.watchers == right.watchers
@@ -32,23 +32,24 @@ public struct MemoryObjects: Sendable {
     }
 
     public var objects: [ObjectID: Object] = [:]
-    /// What objects were, nil for not there, and for which snapshots: copies, oldest first.
+    /// Copies of earlier versions and the snapshots that they belong to, oldest first. Nil content means that the
+    /// object did not exist.
     public var kept: [ObjectID: [(snaps: Set<SnapID>, content: Object?)]] = [:]
     private var known: [ObjectID: SnapID] = [:]
     /// How often each object was changed.
     private var changes: [ObjectID: UInt64] = [:]
-    /// What a watcher answers to a notification; nil for one that does not.
+    /// A watcher's reply to a notification; nil if it does not answer.
     public var answer: @Sendable (Watcher, Bytes) -> Bytes? = { _, payload in payload }
-    /// Nothing takes more room than `tryWhenFull` allows.
+    /// If true, only writes that `tryWhenFull` allows may use more space.
     public var isFull = false
     /// The time of day for methods of object classes.
     public var wallNanoseconds: UInt64 = 0
-    /// Notifications that were answered by a request.
+    /// The notifications that were acknowledged by a request.
     public private(set) var acknowledged: [UInt64] = []
 
     public init() {}
 
-    /// Names of the objects there are, sorted.
+    /// The names of all objects, sorted.
     public var names: [String] { objects.keys.map(\.name.description).sorted() }
 
     public func object(_ name: String) -> Object? { objects.first { $0.key.name.description == name }?.value }
@@ -59,7 +60,7 @@ public struct MemoryObjects: Sendable {
         at snap: SnapID = .head, context: SnapContext = .none
     ) -> (errno: Int32, outputs: [Bytes]) {
         var object = content(of: id, at: snap)
-        if isFull, Self.needsRoom(steps, exists: object != nil) { return (Errno.noSpace, []) }
+        if isFull, Self.needsSpace(steps, exists: object != nil) { return (Errno.noSpace, []) }
         var outputs: [Bytes] = []
         for step in steps {
             if case .listObjects(let after, let prefix, let limit) = step {
@@ -117,7 +118,7 @@ public struct MemoryObjects: Sendable {
         return (0, outputs)
     }
 
-    private static func needsRoom(_ steps: [ObjectOperation], exists: Bool) -> Bool {
+    private static func needsSpace(_ steps: [ObjectOperation], exists: Bool) -> Bool {
         let isSmall = steps.contains(.tryWhenFull)
         let isMade = steps.contains { if case .create = $0 { true } else { false } }
         return steps.contains { step in
@@ -158,7 +159,7 @@ public struct MemoryObjects: Sendable {
         return snap > known[id] ?? .none ? objects[id] : nil
     }
 
-    /// All versions of an object, which know exactly the blocks that they have in common; nil when there is none.
+    /// All versions of an object, with their exact overlaps; nil if there is none.
     private func versions(of id: ObjectID) -> ObjectSnapshots? {
         let stored = kept[id, default: []].filter { $0.content != nil }
         guard !stored.isEmpty || objects[id] != nil else { return nil }
@@ -274,8 +275,8 @@ public struct MemoryObjects: Sendable {
             object.omap = object.omap.filter { entry in entry.key < from || to.map { entry.key >= $0 } ?? false }
         case .watch(let cookie, let timeout):
             let watcher = Watcher(client: client, cookie: cookie, name: name, timeoutMilliseconds: timeout)
-            let place = object.watchers.firstIndex { $0.client == client && $0.cookie == cookie }
-            if let place { object.watchers[place] = watcher } else { object.watchers.append(watcher) }
+            let existing = object.watchers.firstIndex { $0.client == client && $0.cookie == cookie }
+            if let existing { object.watchers[existing] = watcher } else { object.watchers.append(watcher) }
         case .unwatch(let cookie): object.watchers.removeAll { $0.client == client && $0.cookie == cookie }
         default: preconditionFailure("\(step) does not change an object")
         }

@@ -5,8 +5,8 @@ import Storage
 import Synchronization
 import Wire
 
-/// A pool in memory for administration: every request is done at once. It can stop as if the caller had died before its
-/// n-th request, and let something else happen before a request.
+/// A pool in memory for administrative commands. Every request completes at once. It can simulate a crash of the caller
+/// before its n-th request, or run other code before a request.
 public final class MemoryPool: ObjectPool {
     private struct State {
         var objects = MemoryObjects()
@@ -17,9 +17,9 @@ public final class MemoryPool: ObjectPool {
         var hook: (before: Int, body: @Sendable () async -> Void)?
     }
 
-    /// The run of a client that asks.
+    /// The client instance that sends requests.
     @TaskLocal public static var client: UInt64 = 1
-    /// What OSDs call it.
+    /// The client's name as OSDs see it.
     @TaskLocal public static var clientName = "test"
 
     private let state = Mutex(State())
@@ -29,7 +29,7 @@ public final class MemoryPool: ObjectPool {
     public let level = FormatLevel.newest
     private let groups: UInt32
     private let others = Mutex<[MemoryPool]>([])
-    /// The time of the OSDs in nanoseconds since 1970; nil for one that stands still.
+    /// The time of the OSDs in nanoseconds since 1970; nil if their clock does not advance.
     private let clock: (@Sendable () -> UInt64)?
 
     public init(
@@ -39,7 +39,7 @@ public final class MemoryPool: ObjectPool {
         (self.groups, self.name, self.id, self.namespace, self.clock) = (groups, name, id, namespace, clock)
     }
 
-    /// Makes two pools of one cluster; a namespace of a pool counts as one.
+    /// Makes two pools part of one cluster. A namespace counts as a pool.
     public func meet(_ other: MemoryPool) {
         others.withLock { $0.append(other) }
         other.others.withLock { $0.append(self) }
@@ -60,7 +60,6 @@ public final class MemoryPool: ObjectPool {
         return found.id
     }
 
-    /// The objects as they are.
     public var objects: MemoryObjects {
         get { state.withLock { $0.objects } }
         set { state.withLock { $0.objects = newValue } }
@@ -69,7 +68,7 @@ public final class MemoryPool: ObjectPool {
     /// Requests since the last `begin`.
     public var requests: Int { state.withLock { $0.requests } }
 
-    /// Counts requests from 0 anew; `stopsBefore` is the first that is no longer done.
+    /// Resets the request count. Requests from number `stopsBefore` on fail.
     public func begin(stopsBefore: Int? = nil) {
         state.withLock {
             $0.requests = 0
@@ -78,7 +77,7 @@ public final class MemoryPool: ObjectPool {
         }
     }
 
-    /// Lets `body` happen before request `before`.
+    /// Runs `body` before request number `before`.
     public func interpose(before: Int, _ body: @escaping @Sendable () async -> Void) {
         state.withLock {
             $0.requests = 0
@@ -178,7 +177,7 @@ public final class MemoryPool: ObjectPool {
 }
 
 extension MemoryPool: ClusterClock {
-    /// Without a clock of the OSDs, every time is right.
+    /// If the OSDs have no clock, any time is accepted.
     package func confirm(_ seconds: UInt64) async throws(RADOSError) {
         guard let own = clock.map({ $0() / 1_000_000_000 }), max(own, seconds) - min(own, seconds) > 30 else { return }
         throw RADOSError(errno: 62, "the clock is wrong", isAnswer: true)

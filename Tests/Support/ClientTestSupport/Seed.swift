@@ -4,7 +4,6 @@ import Glibc
 public struct SeededGenerator: RandomNumberGenerator, Sendable {
     private var state: UInt64
 
-    /// A generator that always gives the same numbers for the same seed.
     public init(seed: UInt64) { state = seed }
 
     /// SplitMix64.
@@ -20,7 +19,7 @@ public struct SeededGenerator: RandomNumberGenerator, Sendable {
     public mutating func oneIn(_ count: UInt64) -> Bool { next() % count == 0 }
 }
 
-/// The seeds of a randomised test: that of NACRE_SEED alone, or `count` fixed ones.
+/// The seeds of a randomised test: NACRE_SEED if it is set, otherwise `count` fixed ones.
 public func testSeeds(_ count: UInt64) -> [UInt64] {
     if let text = getenv("NACRE_SEED"), let seed = UInt64(String(cString: text)) { return [seed] }
     return Array(1...count)

@@ -5,15 +5,15 @@ import Wire
 
 import RBD
 
-/// A client of Ceph's that has the image open. It asks the owner for the image before it writes, and gives the image up
-/// when it is asked.
+/// A Ceph client that has the image open. It requests the lock from the owner before it writes, and releases it on
+/// request.
 final class CephUser {
     private enum Phase { case resting, busy }
 
     private unowned let world: OwnershipWorld
     /// Its number in the cluster.
     let number: UInt64
-    let run: UInt64
+    let instance: UInt64
     private var phase = Phase.resting
     private(set) var wants = false
     private var owns = false
@@ -22,22 +22,22 @@ final class CephUser {
     private var inbox: [() -> Void] = []
 
     private static let header = ImageNaming.header("1")
-    private var owner: ImageOwner { ImageOwner(client: run, name: name, seat: "") }
-    var name: String { "client.\(number) 10.0.0.1:0/\(run)" }
-    /// What the world knows it by, beside the numbers of gateways.
-    var place: Int { Int(number) }
+    private var owner: ImageOwner { ImageOwner(client: instance, name: name, seat: "") }
+    var name: String { "client.\(number) 10.0.0.1:0/\(instance)" }
+    /// Its id in the world, distinct from the numbers of gateways.
+    var worldID: Int { Int(number) }
 
     init(_ number: UInt64, in world: OwnershipWorld) {
         (self.number, self.world) = (number, world)
-        run = world.nextRun()
-        world.names[run] = name
-        let opener = OpenerRecord(client: run, mayHaveWritten: true, peers: [])
+        instance = world.nextInstance()
+        world.names[instance] = name
+        let opener = OpenerRecord(client: instance, mayHaveWritten: true, peers: [])
         world.perform(
             .init(
                 steps: [
-                    .watch(cookie: run, timeoutMilliseconds: 30_000),
-                    .setOmap(entries: [KeyValue(ImageNaming.openerKey(run), opener.encoded)]),
-                ], object: Self.header, answer: { _, _ in }, run: run), of: place)
+                    .watch(cookie: instance, timeoutMilliseconds: 30_000),
+                    .setOmap(entries: [KeyValue(ImageNaming.openerKey(instance), opener.encoded)]),
+                ], object: Self.header, answer: { _, _ in }, instance: instance), of: worldID)
     }
 
     var isIdle: Bool { !wants && phase == .resting && outbox.isEmpty && inbox.isEmpty }
@@ -48,10 +48,10 @@ final class CephUser {
         go()
     }
 
-    /// A request is done, or an answer comes.
+    /// Executes one request, or delivers one reply.
     func step() {
-        if world.draw(2) == 0, !outbox.isEmpty { return world.perform(outbox.removeFirst(), of: place) }
-        // A command has it stop for a moment.
+        if world.draw(2) == 0, !outbox.isEmpty { return world.perform(outbox.removeFirst(), of: worldID) }
+        // A command makes it pause.
         if owns, phase == .resting, !wants, world.draw(8) == 0 { return giveUp() }
         if !inbox.isEmpty { inbox.removeFirst()() }
     }
@@ -70,7 +70,7 @@ final class CephUser {
                         answer(errno, outputs)
                         if phase == .resting { go() }
                     }
-                }, run: run))
+                }, instance: instance))
     }
 
     private func go() {
@@ -105,13 +105,13 @@ final class CephUser {
             let former = entries.first.map { try! ImageOwner(decoding: $0.value) }
             let openings = openers.map { try! OpenerRecord(decoding: $0.value) }
             let alive = Set(watchers.map(\.client))
-            if let former, former.client != run, openings.contains(where: { $0.client == former.client }) {
+            if let former, former.client != instance, openings.contains(where: { $0.client == former.client }) {
                 if alive.contains(former.client) { return ask() }
-                // A watch lasts for longer than the others need to look at the header.
+                // A watch lasts longer than the other clients need to reread the header.
                 guard world.haveLooked(at: former.client) else { return }
             }
-            // They may have changes under way.
-            let silent = openings.filter { $0.mayHaveWritten && !alive.contains($0.client) && $0.client != run }
+            // These clients may have writes in flight.
+            let silent = openings.filter { $0.mayHaveWritten && !alive.contains($0.client) && $0.client != instance }
             if !silent.isEmpty { world.shutOut(silent.map(\.client)) }
             var named = [KeyValue(ImageNaming.owner, owner.encoded)]
             if let former, !former.seat.isEmpty {
@@ -123,13 +123,13 @@ final class CephUser {
             ]) {
                 [unowned self] errno, _ in
                 owns = errno == 0
-                // Nobody keeps it from an image that nobody has open.
-                if owns { world.tookLeave(place) }
+                // Any client may take an image that no client has open.
+                if owns { world.closedCleanly(worldID) }
             }
         }
     }
 
-    /// Asks whoever owns the image, in the words of Ceph.
+    /// Requests the lock from the owner with Ceph's notification.
     private func ask() {
         let request = Bytes.encoding { w in
             w.versioned(7) { w in
@@ -147,7 +147,7 @@ final class CephUser {
         }
     }
 
-    /// What it answers to a notification.
+    /// Its reply to a notification.
     func answer(to payload: Bytes) -> Bytes {
         let isWanted =
             if case .lockRequested? = CephNotice(payload) { true } else { payload == ImageNaming.imageWanted }

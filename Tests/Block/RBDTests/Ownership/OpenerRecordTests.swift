@@ -3,10 +3,10 @@ import Wire
 
 import RBD
 
-/// What headers say of those who have an image open, read by programs of other releases.
+/// Opener records must be compatible between releases.
 @Suite struct OpenerRecordTests {
     @Test(arguments: [[], ["10.0.0.7:40112"], ["10.0.0.7:40112", "process 812 (qemu)", "10.0.0.8:1"]])
-    func earlierProgramsReadTheirPart(peers: [String]) throws {
+    func earlierReleasesCanReadRecord(peers: [String]) throws {
         let record = OpenerRecord(client: 7, mayHaveWritten: false, peers: peers)
         #expect(try OpenerRecord(decoding: record.encoded) == record)
         var reader = ByteReader(record.encoded)

@@ -12,38 +12,38 @@ import RBD
     private let mine = ImageOwner(client: 1, name: "a", seat: "A")
     private let other = ImageOwner(client: 2, name: "b", seat: "B")
 
-    @Test func theFirstChangeTakesTheImageAndLaterOnesAskNothing() {
+    @Test func onlyFirstWriteStartsTakeover() {
         var rule = Ownership(mine)
         #expect(!rule.mayChange && rule.looked(1, other) == nil)
         #expect(rule.changeWanted() == .waits(begins: true))
         #expect(rule.changeWanted() == .waits(begins: false))
         rule.taken(nextLook: 4)
-        // This look began before the header named us.
+        // This header read started before the header named us.
         #expect(rule.looked(3, other) == nil && !rule.mayChange)
         #expect(rule.looked(4, mine) == .isOurs)
         #expect(rule.mayChange && rule.isOnlyWriter && rule.looked(5, mine) == nil)
     }
 
-    @Test func whoWasDisplacedChangesNothingMore() {
+    @Test func displacedOwnerCannotWrite() {
         var rule = Ownership(mine)
         _ = rule.changeWanted()
         rule.taken(nextLook: 1)
         _ = rule.looked(1, mine)
         #expect(rule.looked(2, other) == .lost(to: other))
         #expect(!rule.isOnlyWriter && rule.changeWanted() == .fails)
-        // Also when the other has gone: what its clients remember is old.
+        // This holds even after the other owner has left, because our clients' caches are stale.
         #expect(rule.looked(3, nil) == nil && rule.changeWanted() == .fails)
     }
 
-    /// Another is quicker to take it than we are to begin.
-    @Test func whoIsDisplacedBeforeItBeginsDoesNot() {
+    /// Another client takes the image before our first write.
+    @Test func ownerDisplacedBeforeFirstWriteCannotWrite() {
         var rule = Ownership(mine)
         _ = rule.changeWanted()
         rule.taken(nextLook: 1)
         #expect(rule.looked(1, other) == .lost(to: other) && rule.changeWanted() == .fails)
     }
 
-    @Test func whoWasRefusedTriesAgainWhenTheImageIsAnothers() {
+    @Test func rejectedClientRetriesWhenOwnerChanges() {
         var rule = Ownership(mine)
         _ = rule.changeWanted()
         rule.notTaken(other)
@@ -51,7 +51,7 @@ import RBD
         #expect(rule.looked(2, nil) == nil && rule.changeWanted() == .waits(begins: true))
     }
 
-    @Test func hostsThatShareItHaveNoOnlyWriter() {
+    @Test func sharedImageHasNoExclusiveWriter() {
         var rule = Ownership(.shared)
         _ = rule.changeWanted()
         rule.taken(nextLook: 1)
@@ -59,8 +59,8 @@ import RBD
         #expect(rule.looked(2, other) == .lost(to: other))
     }
 
-    /// Gateways that sleep, lose their sessions and their clients, and take the image from each other.
-    @Test(.whenOptimised) func writersFollowEachOther() {
+    /// Gateways are suspended, lose sessions and clients, and take the image from each other.
+    @Test(.whenOptimised) func writersNeverOverlap() {
         var counts: [String: Int] = [:]
         for seed in testSeeds(50) {
             let world = OwnershipWorld(seed: seed, gateways: seed % 2 == 0 ? 2 : 3)
@@ -73,12 +73,12 @@ import RBD
                 world.settles { world.gateways.allSatisfy { $0.pending == 0 } && world.users.allSatisfy(\.isIdle) },
                 "seed \(seed): somebody waits for ever"
             )
-            // Whoever has not lost it gets it.
+            // A gateway that has never lost the image can take it.
             let last = OwnershipGateway(9, in: world)
             world.gateways.append(last)
             last.write()
             #expect(world.settles { last.pending == 0 }, "seed \(seed): the last waits for ever")
-            #expect(last.outcomes == [.done] && world.writers.last == last.run, "seed \(seed)")
+            #expect(last.outcomes == [.done] && world.writers.last == last.instance, "seed \(seed)")
             #expect(world.failures == [], "seed \(seed)")
             counts.merge(world.counts) { $0 + $1 }
         }

@@ -7,20 +7,20 @@ import Wire
 
 import RBD
 
-/// Several gateways that have one image open, over objects in memory. What happens next is drawn from a seed: requests
-/// arrive in the order of each gateway's sessions, answers and notifications come late or not at all, gateways sleep
-/// until their watches are over, and their clients come back or take leave.
+/// Several gateways that have one image open, over objects in memory. A seed decides each event. Requests arrive in
+/// session order, and replies and notifications are delayed or lost. Gateways are suspended until their watches expire,
+/// and their clients reconnect or close cleanly.
 final class OwnershipWorld {
     struct Request {
         var steps: [ObjectOperation]
         var object: ObjectName
-        /// What becomes of the answer.
+        /// Receives the reply.
         var answer: (Int32, [Bytes]) -> Void
-        var run: UInt64
+        var instance: UInt64
     }
 
     struct Notice {
-        var run: UInt64
+        var instance: UInt64
         var payload: Bytes
         var awaited: [Watcher]
         var result = NotifyResult()
@@ -31,21 +31,21 @@ final class OwnershipWorld {
     var random: SeededGenerator
     var gateways: [OwnershipGateway] = []
     var users: [CephUser] = []
-    /// Of clients of Ceph's, by run.
+    /// The names of Ceph clients, by client instance.
     var names: [UInt64: String] = [:]
     var blocklist: Set<UInt64> = []
     private var notices: [UInt64: Notice] = [:]
     private var lastNotice: UInt64 = 0
-    private var lastRun: UInt64 = 0
+    private var lastInstance: UInt64 = 0
     let info: ImageInfo
     static let data = "rbd_data.1.0000000000000000"
 
-    // What is checked.
+    // State for the checks.
 
-    /// The runs that have written, in order: each writes for one stretch of time.
+    /// The client instances that have written, in order. Each writes during one continuous period.
     private(set) var writers: [UInt64] = []
     private(set) var failures: [String] = []
-    /// Gateways whose clients lost the image, and have neither taken leave nor seen that its owner did.
+    /// Gateways whose clients lost the image, until they or the new owner close it cleanly.
     private var banned: Set<Int> = []
     var counts: [String: Int] = [:]
 
@@ -55,7 +55,7 @@ final class OwnershipWorld {
             size: ByteCount(4096), order: 12, objectPrefix: "rbd_data.1", created: Timestamp(seconds: 0, nanoseconds: 0)
         )
         info = ImageInfo(name: "x", id: "1", header: header)
-        _ = execute([.create(exclusive: true), .setOmap(entries: header.entries)], on: headerName, run: 1)
+        _ = execute([.create(exclusive: true), .setOmap(entries: header.entries)], on: headerName, instance: 1)
         for number in 0..<count { gateways.append(OwnershipGateway(number, in: self)) }
     }
 
@@ -64,35 +64,35 @@ final class OwnershipWorld {
     func draw(_ count: Int) -> Int { Int(random.next() % UInt64(count)) }
     func count(_ what: String) { counts[what, default: 0] += 1 }
 
-    func nextRun() -> UInt64 {
-        lastRun += 1
-        return 1000 + lastRun
+    func nextInstance() -> UInt64 {
+        lastInstance += 1
+        return 1000 + lastInstance
     }
 
     private func id(_ name: ObjectName) -> ObjectID {
         ObjectID(pool: PoolID(1), hash: MemoryMap.hash(of: name), name: name)
     }
 
-    private func execute(_ steps: [ObjectOperation], on name: ObjectName, run: UInt64) -> (Int32, [Bytes]) {
+    private func execute(_ steps: [ObjectOperation], on name: ObjectName, instance: UInt64) -> (Int32, [Bytes]) {
         let (errno, outputs) = objects.execute(
-            steps, on: id(name), group: (0, 1), client: run, name: names[run] ?? "gateway \(run)")
+            steps, on: id(name), group: (0, 1), client: instance, name: names[instance] ?? "gateway \(instance)")
         return (errno, outputs)
     }
 
     // MARK: The cluster
 
     func perform(_ request: Request, of gateway: Int) {
-        guard !blocklist.contains(request.run) else {
+        guard !blocklist.contains(request.instance) else {
             if request.object != headerName { count("a write of a sleeper came too late") }
             return request.answer(Errno.blocklisted, [])
         }
         if case .notify(let payload, _)? = request.steps.first { return notify(request, payload) }
         if case .acknowledge(let number, let cookie, let payload)? = request.steps.first {
-            acknowledge(number, request.run, cookie, payload)
+            acknowledge(number, request.instance, cookie, payload)
             return request.answer(0, [.empty])
         }
-        let (errno, outputs) = execute(request.steps, on: request.object, run: request.run)
-        if request.object != headerName, case .write? = request.steps.first { written(by: request.run, gateway) }
+        let (errno, outputs) = execute(request.steps, on: request.object, instance: request.instance)
+        if request.object != headerName, case .write? = request.steps.first { written(by: request.instance, gateway) }
         for step in request.steps where errno == 0 {
             if case .watch(let cookie, _) = step { repeatNotices(to: cookie) }
             if case .removeOmapRange = step { banned = [] }
@@ -100,42 +100,45 @@ final class OwnershipWorld {
         request.answer(errno, outputs)
     }
 
-    private func written(by run: UInt64, _ gateway: Int) {
-        guard writers.last != run else { return }
-        if writers.contains(run), names[run] == nil { failures.append("run \(run) writes again after \(writers)") }
+    private func written(by instance: UInt64, _ gateway: Int) {
+        guard writers.last != instance else { return }
+        if writers.contains(instance), names[instance] == nil {
+            failures.append("run \(instance) writes again after \(writers)")
+        }
         if banned.contains(gateway) { failures.append("gateway \(gateway) has the image back by reconnecting") }
-        if let last = gateways.firstIndex(where: { $0.run == writers.last }), last != gateway { banned.insert(last) }
-        // Several clients of Ceph's take it from each other as they like.
-        if users.count == 1, users[0].run == writers.last { banned.insert(users[0].place) }
-        writers.append(run)
+        if let last = gateways.firstIndex(where: { $0.instance == writers.last }), last != gateway {
+            banned.insert(last)
+        }
+        // Several Ceph clients may pass the lock back and forth freely.
+        if users.count == 1, users[0].instance == writers.last { banned.insert(users[0].worldID) }
+        writers.append(instance)
     }
 
-    func tookLeave(_ gateway: Int) { banned.remove(gateway) }
+    func closedCleanly(_ gateway: Int) { banned.remove(gateway) }
 
-    /// Nothing is done for these any more, and their watches are over.
-    func shutOut(_ runs: [UInt64]) {
-        blocklist.formUnion(runs)
-        for run in runs { expire(run) }
+    /// Blocklists these client instances and expires their watches.
+    func shutOut(_ instances: [UInt64]) {
+        blocklist.formUnion(instances)
+        for instance in instances { expire(instance) }
     }
 
-    /// Whether all gateways that are awake know that the image has this owner. The watches of the others are over by
-    /// then.
+    /// Whether all running gateways know this owner. Expires the watches of suspended gateways.
     func haveLooked(at owner: UInt64) -> Bool {
-        guard gateways.allSatisfy({ !$0.isAwake || $0.run == owner || $0.image.knownOwner == owner }) else {
+        guard gateways.allSatisfy({ !$0.isAwake || $0.instance == owner || $0.image.knownOwner == owner }) else {
             return false
         }
         let watchers = objects.objects[id(headerName)]?.watchers ?? []
         let sleepers = gateways.filter { gateway in
-            !gateway.isAwake && watchers.contains { $0.client == gateway.run }
+            !gateway.isAwake && watchers.contains { $0.client == gateway.instance }
         }
-        for gateway in sleepers { expire(gateway.run) }
+        for gateway in sleepers { expire(gateway.instance) }
         return sleepers.isEmpty
     }
 
-    /// The watch of a sleeper is over.
-    func expire(_ run: UInt64) {
-        objects.objects[id(headerName)]?.watchers.removeAll { $0.client == run }
-        for number in notices.keys.sorted() { settle(number) { $0.client == run } }
+    /// Expires the watch of a suspended client.
+    func expire(_ instance: UInt64) {
+        objects.objects[id(headerName)]?.watchers.removeAll { $0.client == instance }
+        for number in notices.keys.sorted() { settle(number) { $0.client == instance } }
     }
 
     // MARK: Notifications
@@ -143,21 +146,22 @@ final class OwnershipWorld {
     private func notify(_ request: Request, _ payload: Bytes) {
         lastNotice += 1
         let watchers = objects.objects[id(headerName)]?.watchers.filter { !blocklist.contains($0.client) } ?? []
-        notices[lastNotice] = Notice(run: request.run, payload: payload, awaited: watchers, answer: request.answer)
-        for watcher in watchers { tell(lastNotice, watcher.cookie) }
+        notices[lastNotice] = Notice(
+            instance: request.instance, payload: payload, awaited: watchers, answer: request.answer)
+        for watcher in watchers { sendNotification(lastNotice, watcher.cookie) }
         settle(lastNotice) { _ in false }
     }
 
-    private func tell(_ number: UInt64, _ cookie: UInt64) {
-        // The session may have ended: the next renewal has it told again.
+    private func sendNotification(_ number: UInt64, _ cookie: UInt64) {
+        // The session may have ended. The next renewal resends the notification.
         guard draw(4) > 0, let payload = notices[number]?.payload else { return }
-        if let user = users.first(where: { $0.run == cookie }) {
+        if let user = users.first(where: { $0.instance == cookie }) {
             return acknowledge(number, cookie, cookie, user.answer(to: payload))
         }
-        guard let gateway = gateways.first(where: { $0.run == cookie }) else { return }
+        guard let gateway = gateways.first(where: { $0.instance == cookie }) else { return }
         gateway.inbox.append {
             if case .lockRequested? = CephNotice(payload) {
-                // Its client does not leave in time.
+                // Its client does not disconnect in time.
                 if $0.image.isKept(notification: number) { $0.inbox.append { $0.image.refuse(notification: number) } }
             } else {
                 $0.image.headerChanged(notification: number)
@@ -167,15 +171,16 @@ final class OwnershipWorld {
 
     private func repeatNotices(to cookie: UInt64) {
         for (number, notice) in notices.sorted(by: { $0.key < $1.key })
-        where notice.awaited.contains(where: { $0.cookie == cookie }) { tell(number, cookie) }
+        where notice.awaited.contains(where: { $0.cookie == cookie }) { sendNotification(number, cookie) }
     }
 
-    private func acknowledge(_ number: UInt64, _ run: UInt64, _ cookie: UInt64, _ payload: Bytes) {
-        guard let index = notices[number]?.awaited.firstIndex(where: { $0.client == run && $0.cookie == cookie }) else {
+    private func acknowledge(_ number: UInt64, _ instance: UInt64, _ cookie: UInt64, _ payload: Bytes) {
+        guard let index = notices[number]?.awaited.firstIndex(where: { $0.client == instance && $0.cookie == cookie })
+        else {
             return
         }
         notices[number]?.awaited.remove(at: index)
-        notices[number]?.result.answers.append(.init(client: run, cookie: cookie, payload: payload))
+        notices[number]?.result.answers.append(.init(client: instance, cookie: cookie, payload: payload))
         settle(number) { _ in false }
     }
 
@@ -187,18 +192,18 @@ final class OwnershipWorld {
         if notice.awaited.isEmpty { notice.answer(0, [notice.result.encoded]) }
     }
 
-    // MARK: What happens
+    // MARK: Events
 
-    /// Lets things happen, none of them bad, until it is so. False when that takes too long.
-    func settles(_ isSo: () -> Bool) -> Bool {
+    /// Runs without faults until the condition holds. Returns false if that takes too long.
+    func settles(_ condition: () -> Bool) -> Bool {
         for _ in 0..<300_000 {
-            if isSo() { return true }
+            if condition() { return true }
             step(isCalm: true)
         }
         return false
     }
 
-    /// One thing happens. With `isCalm` nothing goes wrong any more.
+    /// Runs one event. With `isCalm`, no faults are injected.
     func step(isCalm: Bool = false) {
         if !users.isEmpty, draw(3) == 0 {
             let user = users[draw(users.count)]
@@ -210,14 +215,14 @@ final class OwnershipWorld {
         case 4...7: gateway.takeNext()
         case 8: if gateway.isAwake { gateway.image.renew() }
         case 9:
-            // Its time is over; much sooner than anybody needs to answer, nobody would ever be heard.
+            // The notification times out. Keep this rare, or no client would ever answer in time.
             if let number = notices.keys.min(), draw(isCalm ? 100 : 20) == 0 { settle(number) { _ in true } }
         case 10: gateway.wake()
         case 11: if !isCalm { gateway.write() }
         case 12: gateway.write()
-        case 13: if draw(6) == 0 { gateway.doze() }
-        case 14: if !gateway.isAwake, draw(2) == 0 { expire(gateway.run) }
-        default: if draw(3) == 0 { gateway.reopen(tookLeave: draw(2) == 0) }
+        case 13: if draw(6) == 0 { gateway.suspend() }
+        case 14: if !gateway.isAwake, draw(2) == 0 { expire(gateway.instance) }
+        default: if draw(3) == 0 { gateway.reopen(closedCleanly: draw(2) == 0) }
         }
     }
 }
@@ -231,10 +236,10 @@ final class OwnershipGateway: ImageObjects {
 
     private let number: Int
     private unowned let world: OwnershipWorld
-    private(set) var run: UInt64 = 0
+    private(set) var instance: UInt64 = 0
     private(set) var image: Image<OwnershipGateway, Reply>!
     private(set) var isAwake = true
-    /// On their way, by session: requests on one object keep their order.
+    /// Requests in flight, by session. Requests on one object keep their order.
     private var lanes: [[OwnershipWorld.Request]] = [[], []]
     var inbox: [(OwnershipGateway) -> Void] = []
     private var takeover: Takeover?
@@ -248,18 +253,18 @@ final class OwnershipGateway: ImageObjects {
     }
 
     private func open() {
-        run = world.nextRun()
+        instance = world.nextInstance()
         (takeover, isClosing) = (nil, nil)
-        // What was there for the run before is for nobody.
+        // Drop the messages for the previous client instance.
         inbox = []
-        image = Image(world.info, cookie: run, objects: self)
-        image.asks(as: ImageOwner(client: run, name: "gateway \(number)", seat: "seat \(number)"))
+        image = Image(world.info, cookie: instance, objects: self)
+        image.asks(as: ImageOwner(client: instance, name: "gateway \(number)", seat: "seat \(number)"))
         let opener = KeyValue(
-            ImageNaming.openerKey(run), OpenerRecord(client: run, mayHaveWritten: false, peers: []).encoded)
+            ImageNaming.openerKey(instance), OpenerRecord(client: instance, mayHaveWritten: false, peers: []).encoded)
         world.perform(
             .init(
-                steps: [.watch(cookie: run, timeoutMilliseconds: 30_000), .setOmap(entries: [opener])],
-                object: ImageNaming.header("1"), answer: { _, _ in }, run: run), of: number)
+                steps: [.watch(cookie: instance, timeoutMilliseconds: 30_000), .setOmap(entries: [opener])],
+                object: ImageNaming.header("1"), answer: { _, _ in }, instance: instance), of: number)
     }
 
     func write() {
@@ -273,15 +278,15 @@ final class OwnershipGateway: ImageObjects {
         outcomes.append(outcome)
     }
 
-    func doze() { isAwake = false }
+    func suspend() { isAwake = false }
 
     func wake() { isAwake = true }
 
-    /// The client comes back, or another comes after it has taken leave.
-    func reopen(tookLeave: Bool) {
+    /// The client reconnects, or a new one connects after a clean close.
+    func reopen(closedCleanly: Bool) {
         guard isAwake, pending == 0, isClosing == nil, takeover == nil else { return }
-        isClosing = tookLeave
-        image.close(leftAt: tookLeave ? 0 : 1000)
+        isClosing = closedCleanly
+        image.close(leftAt: closedCleanly ? 0 : 1000)
     }
 
     func sendNext() {
@@ -297,14 +302,14 @@ final class OwnershipGateway: ImageObjects {
 
     private func send(_ steps: [ObjectOperation], on object: ObjectName, _ answer: @escaping (Int32, [Bytes]) -> Void) {
         let lane = object == ImageNaming.header("1") ? 0 : 1
-        let run = run
+        let instance = instance
         lanes[lane].append(
             .init(
                 steps: steps, object: object,
                 answer: { [unowned self] errno, outputs in
-                    guard run == self.run else { return }
+                    guard instance == self.instance else { return }
                     inbox.append { _ in answer(errno, outputs) }
-                }, run: run))
+                }, instance: instance))
     }
 
     // MARK: Effects
@@ -326,14 +331,15 @@ final class OwnershipGateway: ImageObjects {
     func imageRemoved() { preconditionFailure("nobody removes the image") }
 
     func closed() {
-        if isClosing == true { world.tookLeave(number) }
+        if isClosing == true { world.closedCleanly(number) }
         open()
     }
 
     func takeOver() {
         let takeover = Takeover(
-            ImageOwner(client: run, name: "gateway \(number)", seat: "seat \(number)"), cookie: run, peers: [],
-            client: run, now: 1000, hasEnded: { _ in false })
+            ImageOwner(client: instance, name: "gateway \(number)", seat: "seat \(number)"), cookie: instance,
+            peers: [],
+            client: instance, now: 1000, hasEnded: { _ in false })
         let first = takeover.begin()
         self.takeover = takeover
         go(first)
@@ -343,12 +349,12 @@ final class OwnershipGateway: ImageObjects {
         switch step {
         case .ask(let steps):
             send(steps, on: ImageNaming.header("1")) { [unowned self] errno, outputs in
-                // Answers to changes are not to be relied on.
+                // The outputs of a write are not reliable.
                 let outputs = steps.contains { $0.isWrite } ? [] : outputs
                 if let next = takeover?.answered(errno: errno, outputs) { go(next) }
             }
-        case .shutOut(let runs, _):
-            world.shutOut(runs)
+        case .shutOut(let instances, _):
+            world.shutOut(instances)
             world.count("a sleeper was shut out")
             inbox.append { gateway in if let next = gateway.takeover?.goesOn() { gateway.go(next) } }
         case .pause: inbox.append { gateway in if let next = gateway.takeover?.goesOn() { gateway.go(next) } }
@@ -359,8 +365,8 @@ final class OwnershipGateway: ImageObjects {
         }
     }
 
-    func ownership(_ news: OwnershipEvent) {
-        switch news {
+    func ownership(_ update: OwnershipEvent) {
+        switch update {
         case .taken: break
         case .lost:
             world.count(pending > 0 ? "an owner was displaced in the middle of a write" : "an owner was displaced")

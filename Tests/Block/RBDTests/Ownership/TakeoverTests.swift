@@ -7,63 +7,64 @@ import Wire
 
 import RBD
 
-/// Taking images over and away, request by request.
+/// Takeovers and lock removal, request by request.
 @Suite struct TakeoverTests {
     private let bench = ImageBench()
 
-    /// Somebody opens the image and changes it, as a run of a client of its own.
+    /// Opens the image as a separate client instance, and takes it over.
     private func take(
-        _ run: UInt64, seat: String, at now: UInt64 = 1000, hasEnded: Bool = false, isNews: Bool = false
+        _ instance: UInt64, seat: String, at now: UInt64 = 1000, hasEnded: Bool = false, isNews: Bool = false
     ) async throws -> Takeover.End {
-        try await MemoryPool.$client.withValue(run) {
-            let opener = OpenerRecord(client: run, mayHaveWritten: false, peers: ["peer"])
-            let (info, _) = try await bench.images.watch("x", cookie: run, as: opener.encoded)
+        try await MemoryPool.$client.withValue(instance) {
+            let opener = OpenerRecord(client: instance, mayHaveWritten: false, peers: ["peer"])
+            let (info, _) = try await bench.images.watch("x", cookie: instance, as: opener.encoded)
             let takeover = Takeover(
-                ImageOwner(client: run, name: "run \(run)", seat: seat), cookie: run, peers: ["peer"], client: run,
+                ImageOwner(client: instance, name: "run \(instance)", seat: seat), cookie: instance,
+                peers: ["peer"], client: instance,
                 now: now,
                 hasEnded: { _ in hasEnded }, isNews: { _ in isNews })
             return await bench.images.takeOver(info.id, takeover) { false }
         }
     }
 
-    private func isShutOut(_ run: UInt64) async -> Bool {
-        await MemoryPool.$client.withValue(run) { (try? await bench.images.info("x")) == nil }
+    private func isShutOut(_ instance: UInt64) async -> Bool {
+        await MemoryPool.$client.withValue(instance) { (try? await bench.images.info("x")) == nil }
     }
 
-    @Test func aLiveOwnerIsToldAndASilentOneShutOut() async throws {
+    @Test func liveOwnerIsNotifiedAndSilentOwnerBlocklisted() async throws {
         try await bench.images.create("x", size: ByteCount(1 << 20))
         #expect(try await take(11, seat: "A") == .taken)
         #expect(try await take(12, seat: "B") == .taken)
         #expect(await !isShutOut(11))
-        bench.forgetWatchers()
+        bench.expireWatches()
         #expect(try await take(13, seat: "C") == .taken)
         #expect(await isShutOut(12))
         #expect(try await bench.images.info("x").header.owner?.name == "run 13")
     }
 
-    /// One whose watch still counts, and whose process is gone: nobody waits for half a minute.
-    @Test func whoseProcessHasEndedIsNotWaitedFor() async throws {
+    /// The owner's watch is still valid but its process has exited, so the takeover skips the 30 s wait.
+    @Test func exitedOwnerIsNotWaitedFor() async throws {
         try await bench.images.create("x", size: ByteCount(1 << 20))
         #expect(try await take(11, seat: "A") == .taken)
         bench.pool.objects.answer = { _, _ in nil }
         #expect(try await take(12, seat: "A", hasEnded: true) == .taken)
         #expect(await isShutOut(11))
-        // Nor shut out again by the next.
+        // The next owner does not blocklist it again.
         let info = try await bench.images.info("x")
         let header = bench.pool.objects.object("rbd_header.\(info.id)")
         #expect(header?.omap[ImageNaming.openerKey(11)] == nil && header?.omap[ImageNaming.openerKey(12)] != nil)
     }
 
-    /// But one that answers lives, whatever this host knows of its process.
-    @Test func whoAnswersHasNotEnded() async throws {
+    /// An owner that answers is alive, whatever this host knows about its process.
+    @Test func ownerThatAnswersIsNotBlocklisted() async throws {
         try await bench.images.create("x", size: ByteCount(1 << 20))
         #expect(try await take(11, seat: "A") == .taken)
         #expect(try await take(12, seat: "B", hasEnded: true) == .taken)
         #expect(await !isShutOut(11))
     }
 
-    /// The connection of its client was lost, with or without an owner that had taken the image before.
-    @Test func whoDoesNotComeBackIsNotWaitedForForEver() async throws {
+    /// The owner's client lost its connection, either before or after another client took the image.
+    @Test func displacedClientIsForgottenAfterTenMinutes() async throws {
         try await bench.images.create("x", size: ByteCount(1 << 20))
         #expect(try await take(11, seat: "A") == .taken)
         let info = try await bench.images.info("x")
@@ -77,8 +78,8 @@ import RBD
         #expect(try await take(14, seat: "A", at: 1600) == .taken)
     }
 
-    /// Its client may have gone on there while the change waited.
-    @Test func aChangeThatWaitedTakesNothingFromWhoCameMeanwhile() async throws {
+    /// The client may have moved to the new owner while the write was waiting.
+    @Test func delayedWriteDoesNotDisplaceNewerOwner() async throws {
         try await bench.images.create("x", size: ByteCount(1 << 20))
         #expect(try await take(11, seat: "A", isNews: true) == .taken)
         let owner = ImageOwner(client: 11, name: "run 11", seat: "A")
@@ -86,8 +87,8 @@ import RBD
         #expect(try await take(13, seat: "B") == .taken)
     }
 
-    /// One of Ceph's clients took the image from it, and has given it up only until a command has ended.
-    @Test func whoWasDisplacedDoesNotComeBackBesideACommand() async throws {
+    /// A Ceph client took the image, and has released it only for the duration of a command.
+    @Test func displacedClientIsRejectedWhileOwnerIsPaused() async throws {
         try await bench.images.create("x", size: ByteCount(1 << 20))
         #expect(try await take(11, seat: "A") == .taken)
         let header = ImageNaming.header(try await bench.images.info("x").id)
@@ -108,7 +109,7 @@ import RBD
         #expect(try await take(13, seat: "B") == .taken)
     }
 
-    @Test func whoLostItGetsItBackByACommand() async throws {
+    @Test func lockRemovalLetsDisplacedClientReturn() async throws {
         try await bench.images.create("x", size: ByteCount(1 << 20))
         #expect(try await take(11, seat: "A") == .taken)
         #expect(try await take(12, seat: "B") == .taken)

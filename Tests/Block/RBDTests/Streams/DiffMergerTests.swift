@@ -4,7 +4,7 @@ import Wire
 
 import RBD
 
-/// One diff of two does what both do.
+/// A merged diff has the same effect as both of its inputs.
 @Suite struct DiffMergerTests {
     /// An image as a plain array.
     private struct Model: Equatable {
@@ -76,7 +76,7 @@ import RBD
         }
     }
 
-    @Test func oneDiffDoesWhatBothDo() throws {
+    @Test func mergedDiffEqualsBothInSequence() throws {
         for seed in testSeeds(500) {
             var generator = SeededGenerator(seed: seed)
             let (first, second) = (draw("a", "b", &generator), draw("b", nil, &generator))
@@ -99,7 +99,7 @@ import RBD
         }
     }
 
-    @Test func diffsThatDoNotFollowEachOtherAreRefused() {
+    @Test func nonConsecutiveDiffsAreRejected() {
         var generator = SeededGenerator(seed: 1)
         let (first, second) = (draw(nil, "b", &generator), draw("c", nil, &generator))
         let refusal = #expect(throws: WireError.self) { try merge(first, second, &generator) }

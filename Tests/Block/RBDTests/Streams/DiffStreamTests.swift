@@ -4,14 +4,14 @@ import Wire
 
 import RBD
 
-/// Diffs and exports as bytes: those that `rbd` writes and reads.
+/// The byte formats of diffs and exports, as `rbd` writes and reads them.
 @Suite struct DiffStreamTests {
     private static let records: [DiffRecord] = [
         .from("a"), .to("bc"), .isProtected(true), .size(0x1000), .data(offset: 0x10, length: 3), .bytes(Bytes("xyz")),
         .zeros(offset: 0x20, length: 0x30), .end,
     ]
 
-    /// Little-endian numbers of so many bytes.
+    /// A little-endian number of `count` bytes.
     private func number(_ value: UInt64, _ count: Int = 8) -> [UInt8] {
         (0..<count).map { UInt8(truncatingIfNeeded: value >> UInt64(8 * $0)) }
     }
@@ -22,7 +22,7 @@ import RBD
         form.banner.array + Self.records.flatMap { $0.encoded(form).array }
     }
 
-    @Test func aDiffHasTheBytesOfExportDiff() {
+    @Test func diffMatchesExportDiffFormat() {
         let parts: [[UInt8]] = [
             text("rbd diff v1\n"), text("f"), number(1, 4), text("a"), text("t"), number(2, 4), text("bc"), text("s"),
             number(0x1000), text("w"), number(0x10), number(3), text("xyz"), text("z"), number(0x20), number(0x30),
@@ -31,7 +31,7 @@ import RBD
         #expect(written(.alone) == parts.flatMap { $0 })
     }
 
-    @Test func insideOfAnExportEachRecordHasItsLength() {
+    @Test func recordsInExportHaveLengths() {
         let parts: [[UInt8]] = [
             text("rbd diff v2\n"), text("f"), number(5), number(1, 4), text("a"), text("t"), number(6), number(2, 4),
             text("bc"), text("p"), number(1), [1], text("s"), number(8), number(0x1000), text("w"), number(19),
@@ -40,7 +40,7 @@ import RBD
         #expect(written(.inExport) == parts.flatMap { $0 })
     }
 
-    @Test func anExportHasTheBytesOfFormat2() {
+    @Test func exportMatchesFormat2() {
         let records: [ExportRecord] = [
             .order(22), .features(1), .stripeUnit(4 << 20), .stripeCount(1), .metadata(key: "k", value: Bytes("vw")),
             .diffs(1),
@@ -53,7 +53,7 @@ import RBD
         let bytes = ExportRecord.banner.array + records.flatMap { $0.encoded.array }
         #expect(bytes == parts.flatMap { $0 })
 
-        // What is not known has a length, and is passed over.
+        // An unknown record has a length, and is skipped.
         let unknown: [UInt8] = text("Q") + number(2, 8) + text("99")
         let banner = ExportRecord.banner.count
         let pieces: [[UInt8]] = [Array(bytes[..<banner]), unknown, Array(bytes[banner...]), written(.inExport)]
@@ -67,7 +67,7 @@ import RBD
     }
 
     /// An empty image with a protected snapshot and another one, as Ceph 16.2 exports it.
-    @Test func anExportOfCephIsRead() {
+    @Test func exportFromCephIsDecoded() {
         let hexadecimal =
             "72626420696d6167652076320a4f080000000000000016000000000000005408000000000000003d00000000000000550800"
             + "000000000000000040000000000043080000000000000001000000000000004572626420696d616765206469666673207632"
@@ -90,7 +90,7 @@ import RBD
         #expect(records == expected)
     }
 
-    /// Gives a decoder pieces of any size, and gathers what it says. Data is put together again.
+    /// Feeds a decoder pieces of random size, and collects its records. Split data records are joined.
     private func read<Decoder: PieceDecoder>(
         _ bytes: [UInt8], _ seed: UInt64, _ decoder: Decoder
     ) -> [Decoder.Record] {
@@ -120,7 +120,7 @@ import RBD
         }
     }
 
-    @Test func aDiffComesInPiecesOfAnySize() {
+    @Test func diffIsDecodedFromPiecesOfAnySize() {
         for seed in testSeeds(50) {
             for form in [DiffForm.alone, .inExport] {
                 let records = read(written(form), seed, DiffDecoder(form))
@@ -130,7 +130,7 @@ import RBD
         }
     }
 
-    @Test func whatIsCutOffHasNoEnd() {
+    @Test func truncatedDiffHasNoEndRecord() {
         let bytes = written(.alone)
         for count in 0..<bytes.count {
             let records = read(Array(bytes[..<count]), 1, DiffDecoder())
@@ -139,7 +139,7 @@ import RBD
         }
     }
 
-    @Test func whatIsNoDiffIsRefused() {
+    @Test func invalidDiffIsRejected() {
         func refusal(_ parts: [UInt8]...) -> String? {
             var (decoder, input) = (DiffDecoder(), StreamInput())
             for part in parts { input.append(Bytes(part)) }
@@ -163,7 +163,7 @@ import RBD
     }
 }
 
-/// What reads records from a stream.
+/// A decoder that reads records from a stream.
 protocol PieceDecoder {
     associatedtype Record: Joinable
     static var last: Record { get }
@@ -180,7 +180,7 @@ extension ExportDecoder: PieceDecoder {
     mutating func record(from input: inout StreamInput) throws(WireError) -> ExportRecord? { try next(from: &input) }
 }
 
-/// Records of which two may be one that came in pieces.
+/// A record that may arrive in several pieces.
 protocol Joinable: Equatable {
     func joined(with next: Self) -> Self?
 }

@@ -5,13 +5,13 @@ import Wire
 
 import RBD
 
-/// An image in memory, for who reads and writes through `ImageAccess`.
+/// An `ImageAccess` in memory.
 private final class MemoryImage: ImageAccess {
     struct Content {
         var bytes: [UInt8]
         /// Which blocks of 4 KiB hold data.
         var held: Set<UInt64> = []
-        /// Which have changed since the snapshot that is asked about.
+        /// The blocks that have changed since the queried snapshot.
         var changed: Set<UInt64> = []
         var reads = 0
         /// The number of a write that fails.
@@ -75,7 +75,7 @@ private final class MemoryImage: ImageAccess {
 }
 
 @Suite struct ImageAccessTests {
-    /// An image with random stretches of data.
+    /// An image with random ranges of data.
     private func draw(_ seed: UInt64) async throws -> MemoryImage {
         var generator = SeededGenerator(seed: seed)
         let image = MemoryImage(size: 40 * 65_536 + generator.next() % 5000)
@@ -90,7 +90,7 @@ private final class MemoryImage: ImageAccess {
         return image
     }
 
-    @Test func aCopyIsEqualAndAsThin() async throws {
+    @Test func copyHasSameDataAndHoles() async throws {
         for seed in testSeeds(20) {
             let image = try await draw(seed)
             let copy = MemoryImage(size: image.size)
@@ -115,8 +115,8 @@ private final class MemoryImage: ImageAccess {
         }
     }
 
-    /// What lies close together is read at once: a request has its price.
-    @Test func shortGapsAreReadOver() async throws {
+    /// Nearby ranges are read together, because each request has a cost.
+    @Test func shortGapsAreReadInOneRequest() async throws {
         let image = MemoryImage(size: 4 * 65_536)
         let writer = ImageWriter(image)
         for block in stride(from: UInt64(0), to: 16, by: 2) {
@@ -131,7 +131,7 @@ private final class MemoryImage: ImageAccess {
         #expect(image.content.withLock { $0.reads } == 1)
     }
 
-    @Test func onlyChangesAreToldAndWhatHasGoneIsZeros() async throws {
+    @Test func diffHasOnlyChangesWithHolesAsZeros() async throws {
         let image = MemoryImage(size: 8 * 65_536)
         let writer = ImageWriter(image)
         try await writer.write(offset: 0, Bytes(repeating: 1, count: 3 * 65_536))
@@ -153,7 +153,7 @@ private final class MemoryImage: ImageAccess {
         #expect(found == whole)
     }
 
-    @Test func aWriteThatFailsIsHeardOf() async throws {
+    @Test func failedWriteIsReported() async throws {
         let image = MemoryImage(size: 65_536)
         image.content.withLock { $0.failing = 1 }
         let writer = ImageWriter(image)
@@ -162,7 +162,7 @@ private final class MemoryImage: ImageAccess {
         #expect(failure?.errno == 5 && failure?.description.contains("rbd/x") == true)
     }
 
-    @Test func zerosAreToldFromDataByBlocks() {
+    @Test func zerosAreDetectedPerBlock() {
         var content = [UInt8](repeating: 0, count: 15_001)
         content[5000] = 1
         let bytes = Bytes(content)

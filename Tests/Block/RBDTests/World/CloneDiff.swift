@@ -2,7 +2,7 @@ import Protocol
 import RBD
 import Wire
 
-/// An open image whose operations end at once, for who reads through `ImageAccess`.
+/// An `ImageAccess` over an open image whose operations complete at once.
 private struct CloneAccess: ImageAccess {
     let handle: OpenClone
     let label = "rbd/c"
@@ -17,7 +17,7 @@ private struct CloneAccess: ImageAccess {
 }
 
 extension Image {
-    /// Begins what `ImageAccess` is asked for.
+    /// Starts an `ImageAccess` operation.
     func begin(_ operation: ImageOperation, reply: Reply) {
         switch operation {
         case .read(let offset, let length): read(offset: offset, length: length, reply: reply)
@@ -30,7 +30,7 @@ extension Image {
 }
 
 extension OpenClone {
-    /// What a diff says of the image since a snapshot, or of all that it holds.
+    /// The diff of the image since a snapshot, or of its whole content.
     func diff(since snapshot: ImageSnapshot?) async throws -> [DiffRecord] {
         let exporter = DiffExporter(of: CloneAccess(handle: self), since: snapshot)
         var records: [DiffRecord] = []
@@ -40,7 +40,7 @@ extension OpenClone {
 }
 
 extension [DiffRecord] {
-    /// The ranges that the records are about.
+    /// The ranges that the records cover.
     var ranges: [Range<UInt64>] {
         compactMap { record in
             switch record {
@@ -50,7 +50,7 @@ extension [DiffRecord] {
         }
     }
 
-    /// What they make of an image that read so.
+    /// The result of applying the records to `content`.
     func applied(to content: [UInt8]) -> [UInt8] {
         var (content, position) = (content, 0)
         for record in self {

@@ -1,16 +1,16 @@
 import Glibc
 
-/// What an image may read as, sector by sector. Each sector has the changes that were sent to it, in their order: at most one at a
-/// time is under way, and one whose answer never came may have been done or not.
+/// The allowed content of an image, sector by sector. Each sector lists its changes in order, with at most one in
+/// flight. A change that was never answered may or may not have been applied.
 ///
-/// Moments are numbers that grow with every event of the test.
+/// Times are numbers that increase with every event of the test.
 struct DiskHistory {
     static let sector = 512
-    /// The stamp of what was never done.
+    /// The stamp of a change that was never applied.
     private static let refused = UInt32.max
 
     struct Change {
-        /// What stands in the sector after it; 0 for zeros, otherwise there is no other with this one.
+        /// The sector's content after the change: 0 for zeros, otherwise a unique value.
         var stamp: UInt32
         var began: Int
         /// When it was answered.
@@ -29,12 +29,12 @@ struct DiskHistory {
         floors = Array(repeating: 0, count: count)
     }
 
-    /// The bytes of so many sectors with this stamp.
+    /// The bytes of `sectors` sectors with this stamp.
     static func bytes(_ stamp: UInt32, _ sectors: Int) -> [UInt8] {
         [UInt32](repeating: stamp, count: sectors * sector / 4).withUnsafeBytes { Array($0) }
     }
 
-    /// The stamps of sectors; nil where one is neither all of a change nor nothing of it.
+    /// The stamp of each sector; nil if a sector is torn.
     static func stamps(_ bytes: [UInt8]) -> [UInt32]? {
         bytes.withUnsafeBytes { bytes in
             var stamps: [UInt32] = []
@@ -49,8 +49,8 @@ struct DiskHistory {
 
     // MARK: Changes
 
-    /// Whether a change of these sectors may be sent now. With `afterLoss` also where one may have been done or not: whoever
-    /// changes an image alone shuts that out first.
+    /// Whether a change to these sectors may be sent now. With `afterLoss`, a lost change is no obstacle, because an
+    /// exclusive writer fences it first.
     func isQuiet(_ range: Range<Int>, afterLoss: Bool) -> Bool {
         range.allSatisfy { index in
             let last = sectors[index][sectors[index].count - 1]
@@ -62,32 +62,32 @@ struct DiskHistory {
         for index in range { sectors[index].append(Change(stamp: stamp, began: moment)) }
     }
 
-    /// The change that began then was done.
+    /// Marks the change that started at `began` as done.
     mutating func end(_ range: Range<Int>, began: Int, at moment: Int) {
         for index in range {
-            guard let place = sectors[index].lastIndex(where: { $0.began == began }) else { continue }
-            sectors[index][place].ended = moment
-            floors[index] = max(floors[index], place)
+            guard let changeIndex = sectors[index].lastIndex(where: { $0.began == began }) else { continue }
+            sectors[index][changeIndex].ended = moment
+            floors[index] = max(floors[index], changeIndex)
         }
     }
 
-    /// Whether the change that began then was done will never be known.
+    /// Marks the outcome of the change that started at `began` as unknown.
     mutating func lose(_ range: Range<Int>, began: Int) {
         for index in range {
-            guard let place = sectors[index].lastIndex(where: { $0.began == began }) else { continue }
-            sectors[index][place].isLost = true
+            guard let changeIndex = sectors[index].lastIndex(where: { $0.began == began }) else { continue }
+            sectors[index][changeIndex].isLost = true
         }
     }
 
-    /// The change that began then was refused: nobody may ever see it.
+    /// Marks the change that started at `began` as rejected. It must never be visible.
     mutating func refuse(_ range: Range<Int>, began: Int) {
         for index in range {
-            guard let place = sectors[index].lastIndex(where: { $0.began == began }) else { continue }
-            (sectors[index][place].stamp, sectors[index][place].isLost) = (Self.refused, true)
+            guard let changeIndex = sectors[index].lastIndex(where: { $0.began == began }) else { continue }
+            (sectors[index][changeIndex].stamp, sectors[index][changeIndex].isLost) = (Self.refused, true)
         }
     }
 
-    /// All sectors hold something else from now on, whatever was sent to them.
+    /// Replaces the content of all sectors from `first` on, regardless of earlier changes.
     mutating func become(_ stamps: [UInt32], from first: Int = 0, at moment: Int) {
         for index in first..<sectors.count {
             let stamp = index - first < stamps.count ? stamps[index - first] : 0
@@ -96,10 +96,10 @@ struct DiskHistory {
         }
     }
 
-    // MARK: Judging
+    // MARK: Checking
 
-    /// What is wrong with what a read gave that began when `floors` were certain; nil when nothing is.
-    mutating func judge(_ stamps: [UInt32], at first: Int, _ floors: [Int]) -> String? {
+    /// Checks a read that started when `floors` were certain. Returns the violation, or nil.
+    mutating func violation(_ stamps: [UInt32], at first: Int, _ floors: [Int]) -> String? {
         for (offset, stamp) in stamps.enumerated() {
             let index = first + offset
             let changes = sectors[index]
@@ -107,19 +107,19 @@ struct DiskHistory {
             guard let found = changes.indices.dropFirst(least).first(where: { changes[$0].stamp == stamp }) else {
                 return "sector \(index) reads as \(stamp): \(Self.shown(changes, least))"
             }
-            // It is not taken back. Zeros may be those of an earlier change.
+            // A change that was seen must stay visible. Zeros may come from an earlier change.
             self.floors[index] = max(self.floors[index], found)
         }
         return nil
     }
 
-    /// What is wrong with the content of a snapshot whose making took from when `floors` were certain until `end`. Whatever was
-    /// answered before something in it began is in it, too.
-    func judge(snapshot stamps: [UInt32], _ floors: [Int], until end: Int, isShared: Bool) -> String? {
+    /// Checks a snapshot whose creation started when `floors` were certain, and finished at `end`. If it contains a
+    /// change, it must contain all changes that were acknowledged before that one started.
+    func violation(snapshot stamps: [UInt32], _ floors: [Int], until end: Int, isShared: Bool) -> String? {
         var newest = 0
         for (index, stamp) in stamps.enumerated() {
             let changes = sectors[index]
-            guard let found = place(of: stamp, changes, floors[index], until: end) else {
+            guard let found = changeIndex(of: stamp, changes, floors[index], until: end) else {
                 return
                     "sector \(index) of a snapshot is \(stamp): \(Self.shown(changes, floors[index])), made until \(end)"
             }
@@ -128,7 +128,7 @@ struct DiskHistory {
         guard !isShared else { return nil }
         for (index, stamp) in stamps.enumerated() {
             let changes = sectors[index]
-            let found = place(of: stamp, changes, floors[index], until: end)!
+            let found = changeIndex(of: stamp, changes, floors[index], until: end)!
             if let missing = changes[(found + 1)...].first(where: { $0.ended ?? .max < newest }) {
                 return "a snapshot has what began at \(newest), and not \(missing) of sector \(index)"
             }
@@ -136,7 +136,7 @@ struct DiskHistory {
         return nil
     }
 
-    private func place(of stamp: UInt32, _ changes: [Change], _ least: Int, until end: Int) -> Int? {
+    private func changeIndex(of stamp: UInt32, _ changes: [Change], _ least: Int, until end: Int) -> Int? {
         changes.indices.dropFirst(least).last { changes[$0].stamp == stamp && changes[$0].began <= end }
     }
 

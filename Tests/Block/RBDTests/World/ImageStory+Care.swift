@@ -2,9 +2,9 @@ import Protocol
 import RBD
 import Wire
 
-/// What becomes of an image by commands.
+/// The commands that are run on an image.
 extension ImageStory {
-    func care(for image: StoryImage) async {
+    func runCommands(for image: StoryImage) async {
         while !isOver, !image.isGone {
             await world.time.pause(world.draw(12_000))
             guard !isOver else { return }
@@ -33,7 +33,7 @@ extension ImageStory {
         guard image.snapshots.count < 5 else { return }
         let (name, snapshot, size) = (image.name, newName(), image.size)
         let floors = image.history.floors
-        // What a gateway that is cut off has on its way may come into the snapshot long afterwards.
+        // Writes in flight from a partitioned gateway may enter the snapshot much later.
         let owner = image.owner
         if owner?.isDead ?? false || owner?.isCut ?? false {
             world.count("a snapshot was made while its owner was gone")
@@ -50,7 +50,7 @@ extension ImageStory {
                 world.count("a snapshot was refused")
             }
             await awaitLost()
-            await insist("remove half a snapshot", unless: [Errno.noEntry]) { images throws(RBDError) in
+            await retry("remove half a snapshot", unless: [Errno.noEntry]) { images throws(RBDError) in
                 try await images.removeSnapshot(snapshot, of: name)
             }
             return
@@ -58,7 +58,7 @@ extension ImageStory {
         let isLoose = hasStragglers
         guard let stamps = await content(name, at: snapshot) else { return }
         if stamps.count != size { world.fail("a snapshot of \(stamps.count) sectors instead of \(size)") }
-        let wrong = image.history.judge(snapshot: stamps, floors, until: end, isShared: image.isShared)
+        let wrong = image.history.violation(snapshot: stamps, floors, until: end, isShared: image.isShared)
         if let wrong { world.fail("\(name)@\(snapshot): \(wrong)") }
         image.snapshots[snapshot] = stamps
         if isLoose { await removeSnapshot(snapshot, of: image) }
@@ -67,12 +67,12 @@ extension ImageStory {
     private func removeSnapshot(_ snapshot: Name, of image: StoryImage) async {
         image.snapshots[snapshot] = nil
         let name = image.name
-        await insist("remove \(name)@\(snapshot)", unless: [Errno.noEntry]) { images throws(RBDError) in
+        await retry("remove \(name)@\(snapshot)", unless: [Errno.noEntry]) { images throws(RBDError) in
             try await images.removeSnapshot(snapshot, of: name)
         }
     }
 
-    /// True when the snapshot still is what it was.
+    /// Checks that the snapshot is unchanged, and returns its content.
     private func check(_ snapshot: Name, of image: StoryImage) async -> [UInt32]? {
         guard let stamps = await content(image.name, at: snapshot) else { return nil }
         if stamps != image.snapshots[snapshot] {
@@ -97,7 +97,7 @@ extension ImageStory {
         }
         image.isWanted = false
         if result == nil {
-            await insist("roll \(name) back to \(snapshot) again") { images throws(RBDError) in
+            await retry("roll \(name) back to \(snapshot) again") { images throws(RBDError) in
                 _ = try await images.rollBack(name, to: snapshot)
             }
             world.count("a rollback was completed by another command")
@@ -126,7 +126,7 @@ extension ImageStory {
         case .failure(let error): if error.errno != Errno.busy { world.fail("no clone: \(error)") }
         case nil:
             await awaitLost()
-            await insist("remove half a clone", unless: [Errno.noEntry]) { images throws(RBDError) in
+            await retry("remove half a clone", unless: [Errno.noEntry]) { images throws(RBDError) in
                 try await images.remove(clone)
             }
         }
@@ -145,7 +145,7 @@ extension ImageStory {
 
     private func resize(_ image: StoryImage) async {
         let (name, old, new) = (image.name, image.size, 1 + world.draw(Self.most))
-        // Nobody sees what lies beyond the end until all of it is zeros.
+        // Data beyond the end is not visible until all of it is zeros.
         if new > old { image.history.become([], from: old, at: moment()) }
         image.certain = min(old, new)
         defer { image.certain = .max }
@@ -155,7 +155,7 @@ extension ImageStory {
         if case .failure(let error) = result, ![Errno.busy, Errno.timedOut].contains(error.errno) {
             world.fail("not resized: \(error)")
         }
-        // What a command that died has sent may still make it so.
+        // Requests of a crashed command may still resize the image.
         if result == nil { await awaitLost() }
         guard let info = await info(name) else { return }
         image.size = Int(info.header.size.rawValue) / DiskHistory.sector
@@ -178,7 +178,7 @@ extension ImageStory {
             return
         }
         if result == nil {
-            await insist("rename \(name) to \(next) again", unless: [Errno.noEntry]) { images throws(RBDError) in
+            await retry("rename \(name) to \(next) again", unless: [Errno.noEntry]) { images throws(RBDError) in
                 try await images.rename(name, to: next)
             }
         }
@@ -191,15 +191,15 @@ extension ImageStory {
         else { return world.fail("'\(name)' is still there") }
     }
 
-    /// Removes an image, unless others show it.
+    /// Removes an image, unless it has clones.
     private func remove(_ image: StoryImage) async {
         image.isWanted = false
         for snapshot in image.snapshots.keys.sorted() { await removeSnapshot(snapshot, of: image) }
         let name = image.name
-        // Who was cut off until its watch ran out may find the data gone before it hears why.
+        // A client that was partitioned until its watch expired may find the data gone before it learns why.
         image.certain = 0
         defer { image.certain = image.isGone ? 0 : .max }
-        let refusal = await insist("remove \(name)", unless: [Errno.noEntry, Errno.notEmpty]) {
+        let refusal = await retry("remove \(name)", unless: [Errno.noEntry, Errno.notEmpty]) {
             images throws(RBDError) in
             try await images.remove(name)
         }
@@ -209,17 +209,17 @@ extension ImageStory {
 
     // MARK: The end
 
-    /// Everything is as it must be, and goes without a trace.
+    /// Checks all images, then removes them and checks that nothing is left.
     func finish() async {
         for image in images where !image.isGone {
             for snapshot in image.snapshots.keys.sorted() { _ = await check(snapshot, of: image) }
             guard let stamps = await content(image.name) else { return }
             if stamps.count != image.size { world.fail("\(image.name) has \(stamps.count) sectors") }
-            if let wrong = image.history.judge(stamps, at: 0, image.history.floors) {
+            if let wrong = image.history.violation(stamps, at: 0, image.history.floors) {
                 world.fail("\(image.name): \(wrong)")
             }
         }
-        // Clones came after what they show.
+        // Remove clones before their parents.
         for image in images.reversed() where !image.isGone {
             await remove(image)
             if !image.isGone { world.fail("\(image.name) cannot be removed") }

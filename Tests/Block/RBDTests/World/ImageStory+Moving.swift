@@ -3,7 +3,7 @@ import RADOS
 import RBD
 import Wire
 
-/// A disk for who copies it.
+/// An `ImageAccess` over a `WorldDisk`, for copying.
 private struct WorldAccess: ImageAccess {
     let disk: WorldDisk
     var label: String { "\(disk.info.name)" }
@@ -22,7 +22,7 @@ private struct WorldAccess: ImageAccess {
 }
 
 extension ImageMover {
-    /// Moves images by a process that may die.
+    /// Moves images in a process that may crash.
     fileprivate init(on host: WorldHost) {
         self.init(host.images(as: host.world.nextNumber())) { old, new, from, to async throws(RBDError) -> UInt64 in
             if try await new.images.info(new.info.name).header.size != to.size {
@@ -49,7 +49,7 @@ extension ImageMover {
         }
     }
 
-    /// Gives an image what another has that it had not at a snapshot.
+    /// Copies the changes since a snapshot from one image to another.
     private static func copy(
         _ source: WorldAccess, since from: ImageSnapshot?, to target: WorldAccess
     ) async throws(RBDError) -> UInt64 {
@@ -91,27 +91,27 @@ extension ImageStory {
             do throws(RBDError) {
                 try await ImageMover(on: host).prepare(name, to: next, in: images, options: options)
             } catch {
-                // One that died has done it.
+                // A crashed attempt may have completed this step.
                 guard error.errno == Errno.busy, try await images.info(name).header.move != nil else { throw error }
             }
         }
-        // One that has clones is refused, before there is anything of another.
+        // Skip an image with clones: its move is rejected before the new image exists.
         guard let before = await info(name), await !hasClones(before) else { return }
-        await insistOnProcess("prepare to move \(name)", prepare)
+        await retryInProcess("prepare to move \(name)", prepare)
         guard let move = await info(name)?.header.move else { return }
         image.ids.insert(move.other.id)
         if !world.oneIn(4) {
-            await insistOnProcess("copy \(name)") { host throws(RBDError) in
+            await retryInProcess("copy \(name)") { host throws(RBDError) in
                 try await ImageMover(on: host).execute(name)
             }
-            // Done by one that died.
-            await insistOnProcess("move \(name)", unless: [Errno.invalid]) { host throws(RBDError) in
+            // A crashed attempt may have committed already.
+            await retryInProcess("move \(name)", unless: [Errno.invalid]) { host throws(RBDError) in
                 try await ImageMover(on: host).commit(next ?? name)
             }
             (image.id, image.name) = (move.other.id, next ?? name)
             if image.changes > changes { world.count("an image was moved beside writes") }
         } else {
-            await insistOnProcess("do not move \(name)", unless: [Errno.invalid]) { host throws(RBDError) in
+            await retryInProcess("do not move \(name)", unless: [Errno.invalid]) { host throws(RBDError) in
                 try await ImageMover(on: host).abort(name)
             }
             image.ids.remove(move.other.id)

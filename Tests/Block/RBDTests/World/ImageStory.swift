@@ -5,27 +5,27 @@ import Wire
 /// An image of the story.
 final class StoryImage: @unchecked Sendable {
     var name: Name
-    /// The name that it is getting.
+    /// The new name during a rename.
     var nextName: Name?
     var id: String
-    /// Those of images whose place it has taken, and of one that is to take its place.
+    /// The ids of all images that this one was moved from or is being moved to.
     var ids: Set<String>
     let isShared: Bool
     let depth: Int
     var history: DiskHistory
-    /// Sectors that it has, and up to where they are certain while it is made smaller.
+    /// The size in sectors, and the number of sectors whose content is certain during a shrink.
     var size: Int
     var certain = Int.max
-    /// What its snapshots read as.
+    /// The content of its snapshots.
     var snapshots: [Name: [UInt32]] = [:]
-    /// Users may have it open.
+    /// True if users may open it.
     var isWanted = true
     var isGone = false
     /// Users who have it open, or are about to.
     var users = 0
-    /// Changes that were done.
+    /// The number of completed changes.
     var changes = 0
-    /// Who changed it last.
+    /// The host that wrote to it last.
     var owner: WorldHost?
 
     init(_ info: ImageInfo, _ stamps: [UInt32], depth: Int, isShared: Bool) {
@@ -39,9 +39,9 @@ final class StoryImage: @unchecked Sendable {
     var known: Int { min(size, certain) }
 }
 
-/// What happens in a world of images: two gateways that are cut off and killed, users who change images through either, and
-/// for each image one who gives it snapshots, clones, sizes and names by commands that die half-way. All of it is compared with
-/// `DiskHistory`.
+/// A random scenario. Two gateways are partitioned and killed while users write through them. For each image, one task
+/// creates snapshots and clones, resizes and renames it, with commands that may crash midway. All content is checked
+/// against `DiskHistory`.
 final class ImageStory: @unchecked Sendable {
     /// Sectors of the largest image.
     static let most = 300
@@ -49,7 +49,7 @@ final class ImageStory: @unchecked Sendable {
     let world: ImageWorld
     private var gateways: [WorldHost]
     private var former: [WorldHost] = []
-    /// Commands of which nobody knows how they ended.
+    /// Commands whose outcome is unknown.
     private var lost: [WorldHost] = []
     private(set) var images: [StoryImage] = []
     private var isEnding = false
@@ -58,7 +58,7 @@ final class ImageStory: @unchecked Sendable {
     private var lastName = 0
     var isOver: Bool { isEnding || world.failure != nil }
 
-    /// Without `asks` nobody takes an image over before he changes it, which must show.
+    /// If false, clients write without a takeover, which the checks must detect.
     private let asks: Bool
 
     init(seed: UInt64, asks: Bool = true) {
@@ -67,8 +67,8 @@ final class ImageStory: @unchecked Sendable {
         gateways = [WorldHost("gateway 0", in: world), WorldHost("gateway 1", in: world)]
     }
 
-    /// Lets it happen for so long, and looks at what is left.
-    func tell(milliseconds: Int) {
+    /// Runs the scenario for this long, then checks the final state.
+    func simulate(milliseconds: Int) {
         begin { [self] in
             for number in 0..<2 { await create(isShared: number == 1) }
             await disturb()
@@ -101,7 +101,7 @@ final class ImageStory: @unchecked Sendable {
 
     // MARK: Gateways
 
-    /// Whether something that gateways have sent may still arrive though nobody waits for it.
+    /// Whether abandoned requests of gateways may still arrive.
     var hasStragglers: Bool { (gateways + former).contains { $0.isCut || $0.hasStragglers } }
 
     private func disturb() async {
@@ -123,7 +123,7 @@ final class ImageStory: @unchecked Sendable {
     func add(_ image: StoryImage) {
         images.append(image)
         for seat in 0..<2 { begin { [self] in await use(image, seat) } }
-        begin { [self] in await care(for: image) }
+        begin { [self] in await runCommands(for: image) }
     }
 
     private func use(_ image: StoryImage, _ seat: Int) async {
@@ -146,7 +146,7 @@ final class ImageStory: @unchecked Sendable {
                 await world.time.pause(world.oneIn(30) ? world.draw(8000) : world.draw(image.isShared ? 4 : 12))
             }
             while disk.outstanding > 0 { await world.time.pause(20) }
-            await disk.close(tookLeave: !world.oneIn(4))
+            await disk.close(closedCleanly: !world.oneIn(4))
         }
     }
 
@@ -198,7 +198,7 @@ final class ImageStory: @unchecked Sendable {
                 return world.fail("\(image.name) has a part of a sector in \(range)")
             }
             let count = max(0, min(range.upperBound, known, image.known) - range.lowerBound)
-            let wrong = image.history.judge(
+            let wrong = image.history.violation(
                 Array(stamps.prefix(count)), at: range.lowerBound, Array(floors[range]))
             if let wrong { world.fail("\(image.name), through \(disk.host.name): \(wrong)") }
         }
@@ -206,7 +206,8 @@ final class ImageStory: @unchecked Sendable {
 
     // MARK: Commands
 
-    /// Does a command in a process of its own, which may die or be cut off at any moment. Nil when it is not known how it ended.
+    /// Runs a command in its own process, which may crash or be partitioned at any time. Returns nil if the outcome is
+    /// unknown.
     func command<Answer: Sendable>(
         _ what: String, isCalm: Bool = false, _ body: @Sendable (Images) async throws(RBDError) -> Answer
     ) async -> Result<Answer, RBDError>? {
@@ -215,7 +216,7 @@ final class ImageStory: @unchecked Sendable {
         }
     }
 
-    /// The same for what opens images.
+    /// Like `command`, for a body that opens images.
     func process<Answer: Sendable>(
         _ what: String, isCalm: Bool = false, _ body: @Sendable (WorldHost) async throws(RBDError) -> Answer
     ) async -> Result<Answer, RBDError>? {
@@ -241,25 +242,25 @@ final class ImageStory: @unchecked Sendable {
         return result
     }
 
-    /// Waits until all that such commands have sent has arrived: it could make again what is removed.
+    /// Waits until all requests of lost commands have arrived, because they could recreate removed objects.
     func awaitLost() async {
-        while lost.contains(where: \.isHeard) { await world.time.pause(500) }
+        while lost.contains(where: \.hasMessagesInFlight) { await world.time.pause(500) }
         lost = []
     }
 
-    /// Repeats a command until it is done, or refused for one of these reasons, which it then returns.
+    /// Retries a command until it succeeds or fails with one of `refusals`, which it then returns.
     @discardableResult
-    func insist(
+    func retry(
         _ what: String, unless refusals: [Int32] = [], _ body: @Sendable (Images) async throws(RBDError) -> Void
     ) async -> Int32? {
-        await insistOnProcess(what, unless: refusals) { host throws(RBDError) in
+        await retryInProcess(what, unless: refusals) { host throws(RBDError) in
             try await body(host.images(as: host.world.nextNumber()))
         }
     }
 
-    /// The same for what opens images.
+    /// Like `retry`, for a body that opens images.
     @discardableResult
-    func insistOnProcess(
+    func retryInProcess(
         _ what: String, unless refusals: [Int32] = [], _ body: @Sendable (WorldHost) async throws(RBDError) -> Void
     ) async -> Int32? {
         var last = "nothing"
@@ -276,7 +277,7 @@ final class ImageStory: @unchecked Sendable {
         return nil
     }
 
-    /// What an image, or a snapshot of it, reads as.
+    /// The content of an image or of one of its snapshots.
     func content(_ name: Name, at snapshot: Name? = nil) async -> [UInt32]? {
         for _ in 0..<60 where world.failure == nil {
             let host = WorldHost("reader", in: world)
@@ -294,7 +295,7 @@ final class ImageStory: @unchecked Sendable {
     private func create(isShared: Bool) async {
         let (name, size) = (newName(), 20 + world.draw(Self.most - 20))
         let options = ImageOptions(order: UInt8(12 + world.draw(4)))
-        await insist("create \(name)", unless: [Errno.exists]) { images throws(RBDError) in
+        await retry("create \(name)", unless: [Errno.exists]) { images throws(RBDError) in
             try await images.create(name, size: ByteCount(UInt64(size * 512)), options: options)
         }
         if let info = await info(name) { add(StoryImage(info, [], depth: 0, isShared: isShared)) }

@@ -2,7 +2,7 @@ import ClientTestSupport
 import Conditions
 import Testing
 
-/// Images under everything that happens to them at once.
+/// Images under concurrent I/O, commands and faults.
 @Suite struct ImageStoryTests {
     private let rare = [
         "two brought a block of a parent", "an owner was displaced in the middle of a write",
@@ -16,27 +16,27 @@ import Testing
         var counts: [String: Int] = [:]
         for seed in testSeeds(8) {
             let story = ImageStory(seed: seed)
-            story.tell(milliseconds: 300_000)
+            story.simulate(milliseconds: 300_000)
             #expect(story.world.failure == nil, "seed \(seed)")
             counts.merge(story.world.counts) { $0 + $1 }
         }
         for event in rare where testSeeds(2).count > 1 { #expect(counts[event, default: 0] > 0, "never: \(event)") }
     }
 
-    /// What a late write does to newer ones is noticed, where nobody is asked before an image is changed.
-    @Test(.whenOptimised) func writersThatAskNobodyAreFound() {
+    /// Without takeovers, late writes overwrite newer ones. The checks must detect this.
+    @Test(.whenOptimised) func writesWithoutTakeoverAreDetected() {
         let isFound = (UInt64(1)...100).contains { seed in
             let story = ImageStory(seed: seed, asks: false)
-            story.tell(milliseconds: 300_000)
+            story.simulate(milliseconds: 300_000)
             return story.world.failure != nil
         }
         #expect(isFound)
     }
 
-    @Test func aSeedDecidesEverything() {
+    @Test func sameSeedGivesSameDigest() {
         let digests = (0..<2).map { _ in
             let story = ImageStory(seed: 5)
-            story.tell(milliseconds: 60_000)
+            story.simulate(milliseconds: 60_000)
             return story.world.time.digest
         }
         #expect(digests[0] == digests[1])

@@ -7,8 +7,8 @@ import Wire
 
 import RBD
 
-/// A cluster in memory with processes that come late, are cut off from it and die: gateways that have images open, and commands
-/// that change them. What a process has sent may arrive long after it has ended.
+/// A cluster in memory whose clients are delayed, partitioned and killed. The clients are gateways with open images,
+/// and commands. A request may arrive long after its process has ended.
 final class ImageWorld: @unchecked Sendable {
     private struct WatchKey: Hashable {
         var object: ObjectID
@@ -33,17 +33,17 @@ final class ImageWorld: @unchecked Sendable {
     private var blocklist: Set<UInt64> = []
     /// When watches were renewed last.
     private var renewals: [WatchKey: Int] = [:]
-    /// Whose watches are, by their cookies.
-    private var watchers: [UInt64: (host: WorldHost, run: UInt64)] = [:]
+    /// The owners of watches, by cookie.
+    private var watchers: [UInt64: (host: WorldHost, instance: UInt64)] = [:]
     private var notices: [UInt64: Notice] = [:]
     private var lastNumber: UInt64 = 0
-    /// Who has made blocks of objects their image's own, by where the blocks begin.
+    /// The client that first took ownership of each block, by object and block offset.
     private var takers: [ObjectID: [UInt64: UInt64]] = [:]
     private var ended: Set<String> = []
-    /// Data that was written when its image was gone: what comes late takes some space.
+    /// Objects that late writes created after their image was removed. They leak some space.
     private(set) var strays: Set<String> = []
 
-    /// How often rare things have happened.
+    /// How often each rare event has occurred.
     private(set) var counts: [String: Int] = [:]
     private(set) var failure: String?
     private var notes: [String] = []
@@ -58,7 +58,7 @@ final class ImageWorld: @unchecked Sendable {
         return lastNumber
     }
     var timestamp: Timestamp { Timestamp(seconds: UInt32(1_000_000 + time.now / 1000), nanoseconds: 0) }
-    /// Names of the objects there are, sorted.
+    /// The names of all objects, sorted.
     var names: [String] { objects.names }
 
     func note(_ text: @autoclosure () -> String) {
@@ -66,26 +66,26 @@ final class ImageWorld: @unchecked Sendable {
         if notes.count > 120 { notes.removeFirst(60) }
     }
 
-    /// The first thing that is not as it must be, and what happened before.
+    /// Records the first failure, with the events that preceded it.
     func fail(_ text: String) {
         guard failure == nil else { return }
         failure = "\(time.now) ms: \(text)\n" + notes.suffix(60).joined(separator: "\n")
     }
 
-    // MARK: Ways
+    // MARK: Channels
 
-    /// Lets something arrive from or at a process, behind what went the same way before.
-    private func carry(_ host: WorldHost, _ way: Int, _ arrive: @escaping () -> Void) {
-        host.ways[way].append(arrive)
-        time.after(oneIn(40) ? draw(300) : draw(4)) { [self] in deliver(host, way) }
+    /// Sends a message to or from a process. Each channel keeps its order.
+    private func carry(_ host: WorldHost, _ channel: Int, _ arrive: @escaping () -> Void) {
+        host.channels[channel].append(arrive)
+        time.after(oneIn(40) ? draw(300) : draw(4)) { [self] in deliver(host, channel) }
     }
 
-    private func deliver(_ host: WorldHost, _ way: Int) {
-        if host.isCut { return host.stalled.append(way) }
-        if !host.ways[way].isEmpty { host.ways[way].removeFirst()() }
+    private func deliver(_ host: WorldHost, _ channel: Int) {
+        if host.isCut { return host.stalled.append(channel) }
+        if !host.channels[channel].isEmpty { host.channels[channel].removeFirst()() }
     }
 
-    /// Nothing goes to or from a process for a while; it arrives afterwards.
+    /// Partitions a process for a while. Its messages are delivered afterwards.
     func cut(_ host: WorldHost, for milliseconds: Int) {
         guard !host.isCut else { return }
         note("\(host.name) is cut off for \(milliseconds) ms")
@@ -95,23 +95,23 @@ final class ImageWorld: @unchecked Sendable {
             note("\(host.name) is back")
             let stalled = host.stalled
             host.stalled = []
-            for way in stalled { time.after(draw(4)) { [self] in deliver(host, way) } }
+            for channel in stalled { time.after(draw(4)) { [self] in deliver(host, channel) } }
         }
     }
 
-    /// A process ends. Some of what it has sent arrives all the same.
+    /// Ends a process. Some of its requests still arrive.
     func end(_ host: WorldHost) {
         guard !host.isDead else { return }
         note("\(host.name) ends")
         ended.insert(host.name)
-        for way in host.ways.indices {
-            let left = way % 2 == 0 ? draw(host.ways[way].count + 1) : 0
-            host.ways[way].removeLast(host.ways[way].count - left)
+        for channel in host.channels.indices {
+            let left = channel % 2 == 0 ? draw(host.channels[channel].count + 1) : 0
+            host.channels[channel].removeLast(host.channels[channel].count - left)
         }
         host.end()
     }
 
-    /// Whether a process is known to have ended: by those on the same machine.
+    /// Whether a process is known to have ended. Only processes on the same machine can know.
     func hasEnded(_ name: String, seenFrom host: WorldHost) -> Bool {
         ended.contains(name) && name.split(separator: "/").first == host.name.split(separator: "/").first
     }
@@ -122,25 +122,25 @@ final class ImageWorld: @unchecked Sendable {
         ObjectID(pool: PoolID(1), hash: MemoryMap.hash(of: object), name: object)
     }
 
-    /// Asks something of an object for a run of a client.
+    /// Sends a request to an object as a client instance.
     func send(
         _ steps: [ObjectOperation], on object: ObjectName, group: UInt32? = nil, _ scope: SnapshotScope,
-        from host: WorldHost, as run: UInt64, _ answer: @escaping (Int32, [Bytes]) -> Void
+        from host: WorldHost, as instance: UInt64, _ answer: @escaping (Int32, [Bytes]) -> Void
     ) {
         guard !host.isDead else { return }
         let id = group.map { ObjectID(pool: PoolID(1), hash: $0, name: object) } ?? id(of: object)
         let seed = Pool.stableModulo(id.hash, Self.groups)
         carry(host, 2 * Int(seed)) { [self] in
-            perform(steps, on: id, seed, scope, from: host, as: run) { [self] errno, outputs in
-                // Who asks again because an answer was lost is not told what a change gave.
+            perform(steps, on: id, seed, scope, from: host, as: instance) { [self] errno, outputs in
+                // A write that is resent after a lost reply returns no outputs.
                 let isLost = steps.contains { $0.isWrite } && oneIn(10)
                 carry(host, 2 * Int(seed) + 1) { answer(errno, isLost ? outputs.map { _ in .empty } : outputs) }
             }
         }
     }
 
-    /// Counts blocks of a parent that one writer brings, and another has brought since he looked.
-    private func noteTakes(_ steps: [ObjectOperation], on id: ObjectID, by run: UInt64) {
+    /// Counts parent blocks that a writer copies up after another writer has already done so.
+    private func noteTakes(_ steps: [ObjectOperation], on id: ObjectID, by instance: UInt64) {
         for case .call(let call) in steps where call.method == "take" {
             guard let taken = try? BlockOwnership.taken(by: call.input) else { continue }
             let stored = objects.objects[id]?.attributes[OwnBlocks.attribute]
@@ -150,8 +150,8 @@ final class ImageWorld: @unchecked Sendable {
                 let first = range.lowerBound / OwnBlocks.block * OwnBlocks.block
                 for block in stride(from: first, to: range.upperBound, by: Int(OwnBlocks.block)) {
                     if !own.contains(block..<block + 1) {
-                        takers[id, default: [:]][block] = run
-                    } else if brought.contains(range), let other = takers[id]?[block], other != run {
+                        takers[id, default: [:]][block] = instance
+                    } else if brought.contains(range), let other = takers[id]?[block], other != instance {
                         count("two brought a block of a parent")
                     }
                 }
@@ -161,9 +161,9 @@ final class ImageWorld: @unchecked Sendable {
 
     private func perform(
         _ steps: [ObjectOperation], on id: ObjectID, _ seed: UInt32, _ scope: SnapshotScope, from host: WorldHost,
-        as run: UInt64, _ answer: @escaping (Int32, [Bytes]) -> Void
+        as instance: UInt64, _ answer: @escaping (Int32, [Bytes]) -> Void
     ) {
-        guard !blocklist.contains(run) else {
+        guard !blocklist.contains(instance) else {
             if steps.contains(where: { $0.isWrite }), id.name.description.hasPrefix("rbd_data") {
                 count("a write of one that was shut out came too late")
             }
@@ -173,17 +173,17 @@ final class ImageWorld: @unchecked Sendable {
             return notify(id, payload, Int(timeout), answer)
         }
         if case .acknowledge(let number, let cookie, let payload)? = steps.first {
-            acknowledge(number, run, cookie, payload)
+            acknowledge(number, instance, cookie, payload)
             return answer(0, [.empty])
         }
-        noteTakes(steps, on: id, by: run)
+        noteTakes(steps, on: id, by: instance)
         let (errno, outputs) = objects.execute(
-            steps, on: id, group: (seed, Self.groups), client: run, name: host.name, at: scope.snap,
+            steps, on: id, group: (seed, Self.groups), client: instance, name: host.name, at: scope.snap,
             context: scope.context)
         if errno == 0, steps.contains(where: { $0.isWrite }) { noteStray(id.name.description) }
         for step in steps where errno == 0 {
             if case .watch(let cookie, let timeout) = step {
-                watched(WatchKey(object: id, client: run, cookie: cookie), Int(timeout), from: host)
+                watched(WatchKey(object: id, client: instance, cookie: cookie), Int(timeout), from: host)
             }
         }
         answer(errno, outputs)
@@ -195,7 +195,7 @@ final class ImageWorld: @unchecked Sendable {
         if header == nil || header?.omap[ImageNaming.removing] != nil { strays.insert(name) }
     }
 
-    /// Asks something of the monitors.
+    /// Sends a request to the monitors.
     func askMonitors<Answer>(
         from host: WorldHost, _ question: @escaping (inout PoolSnapshots) -> Answer,
         _ answer: @escaping (Answer) -> Void
@@ -206,10 +206,10 @@ final class ImageWorld: @unchecked Sendable {
         }
     }
 
-    /// Nothing is done for a run of a client any more, and its watches are over.
-    func shutOut(_ run: UInt64) {
-        blocklist.insert(run)
-        for key in renewals.keys.filter({ $0.client == run }).sorted(by: { $0.object < $1.object }) { expire(key) }
+    /// Blocklists a client instance and expires its watches.
+    func shutOut(_ instance: UInt64) {
+        blocklist.insert(instance)
+        for key in renewals.keys.filter({ $0.client == instance }).sorted(by: { $0.object < $1.object }) { expire(key) }
     }
 
     // MARK: Watches
@@ -219,10 +219,10 @@ final class ImageWorld: @unchecked Sendable {
         renewals[key] = now
         watchers[key.cookie] = (host, key.client)
         time.after(timeout) { [self] in if renewals[key] == now { expire(key) } }
-        // It may have missed what it was told.
+        // Resend the notifications that it may have missed.
         for (number, notice) in notices.sorted(by: { $0.key < $1.key })
         where notice.object == key.object && notice.awaited.contains(where: { $0.cookie == key.cookie }) {
-            tell(number, key.cookie)
+            sendNotification(number, key.cookie)
         }
     }
 
@@ -243,30 +243,31 @@ final class ImageWorld: @unchecked Sendable {
         guard let object = objects.objects[id] else { return answer(Errno.noEntry, []) }
         let number = nextNumber()
         notices[number] = Notice(object: id, awaited: object.watchers, answer: answer)
-        for watcher in object.watchers { tell(number, watcher.cookie) }
+        for watcher in object.watchers { sendNotification(number, watcher.cookie) }
         time.after(timeout) { [self] in settle(number) { _ in true } }
         settle(number) { _ in false }
     }
 
-    private func tell(_ number: UInt64, _ cookie: UInt64) {
-        // The session may have ended: the next renewal has it told again.
-        guard !oneIn(8), let object = notices[number]?.object, let (host, run) = watchers[cookie], !host.isDead else {
+    private func sendNotification(_ number: UInt64, _ cookie: UInt64) {
+        // The session may have ended. The next renewal resends the notification.
+        guard !oneIn(8), let object = notices[number]?.object, let (host, instance) = watchers[cookie], !host.isDead
+        else {
             return
         }
         carry(host, 2 * Int(Pool.stableModulo(object.hash, Self.groups)) + 1) { [self] in
             if let disk = host.disks[cookie], disk.info.headerObject == object.name {
                 return disk.image.headerChanged(notification: number)
             }
-            // Watches that nobody listens to are answered for without a word.
+            // A watch without a listener sends an empty acknowledgement.
             send(
                 [.acknowledge(notification: number, cookie: cookie, payload: .empty)], on: object.name, .head,
                 from: host,
-                as: run
+                as: instance
             ) { _, _ in }
         }
     }
 
-    private func acknowledge(_ number: UInt64, _ run: UInt64, _ cookie: UInt64, _ payload: Bytes) {
+    private func acknowledge(_ number: UInt64, _ instance: UInt64, _ cookie: UInt64, _ payload: Bytes) {
         guard let index = notices[number]?.awaited.firstIndex(where: { $0.cookie == cookie }) else { return }
         let watcher = notices[number]!.awaited.remove(at: index)
         notices[number]?.result.answers.append(.init(client: watcher.client, cookie: cookie, payload: payload))

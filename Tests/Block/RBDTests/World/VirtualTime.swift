@@ -1,12 +1,12 @@
-/// Virtual time, and an executor for tasks that wait in it. One thing happens after the other, in an order that depends on nothing
-/// but who asked when: so commands that are written for the real cluster run step by step under a seed.
+/// Virtual time, and an executor for tasks that wait in it. Events run sequentially in a deterministic order, so
+/// production commands run reproducibly under a seed.
 final class VirtualTime: TaskExecutor, @unchecked Sendable {
     /// The latest first.
     private var events: [(at: Int, body: () -> Void)] = []
     private var jobs: [UnownedJob] = []
     /// Milliseconds since the beginning.
     private(set) var now = 0
-    /// Changes with every event: when it was.
+    /// A hash of the times of all events.
     private(set) var digest: UInt64 = 0
 
     func after(_ milliseconds: Int, _ body: @escaping () -> Void) {
@@ -19,7 +19,7 @@ final class VirtualTime: TaskExecutor, @unchecked Sendable {
         events.insert((at, body), at: low)
     }
 
-    /// Begins a task whose parts run here.
+    /// Starts a task on this executor.
     func begin(_ body: @escaping @Sendable () async -> Void) { Task(executorPreference: self, operation: body) }
 
     func pause(_ milliseconds: Int) async {
@@ -28,8 +28,8 @@ final class VirtualTime: TaskExecutor, @unchecked Sendable {
 
     func enqueue(_ job: consuming ExecutorJob) { jobs.append(UnownedJob(job)) }
 
-    /// Lets things happen until it is so. False when nothing can happen any more, or it takes longer than that.
-    func run(atMost milliseconds: Int, until isSo: () -> Bool) -> Bool {
+    /// Runs until the condition holds. Returns false if no events are left, or the time limit is reached.
+    func run(atMost milliseconds: Int, until condition: () -> Bool) -> Bool {
         let end = now + milliseconds
         while true {
             while !jobs.isEmpty {
@@ -37,7 +37,7 @@ final class VirtualTime: TaskExecutor, @unchecked Sendable {
                 jobs = []
                 for job in next { job.runSynchronously(on: asUnownedTaskExecutor()) }
             }
-            if isSo() { return true }
+            if condition() { return true }
             guard let event = events.last, event.at <= end else { return false }
             events.removeLast()
             now = event.at

@@ -3,9 +3,9 @@ import RADOS
 import RBD
 import Wire
 
-/// How who has an image open goes on in the one that takes its place, as `ImageSession` does in a gateway.
+/// Switches a client to the new image after a move, as `ImageSession` does in a gateway.
 extension WorldDisk {
-    /// Who moves the image counts on the hold until the header says no more of it.
+    /// The move relies on the hold until it is removed from the header.
     func takeBack(_ holder: Bytes) async {
         let steps: [ObjectOperation] = [
             .assertExists, .compareOmap(key: ImageNaming.hold, expected: holder), .removeOmap(keys: [ImageNaming.hold]),

@@ -14,14 +14,15 @@ final class WorldDisk: ImageObjects, @unchecked Sendable {
 
     let host: WorldHost
     private(set) var info: ImageInfo
-    /// The image that has taken the place of this one.
+    /// The image that has replaced this one.
     var next: (info: ImageInfo, snapshot: ImageSnapshot?)?
     private var hasEnded = false
     let cookie: UInt64
     let seat: String
     private let isShared: Bool
     private(set) var image: Image<WorldDisk, Reply>!
-    /// It was shut out, lost or removed, or its process has ended: nobody changes anything through it any more.
+    /// True if no more writes are possible: the client was blocklisted, lost the image or ended, or the image was
+    /// removed.
     var isOver = false
     private var inFlight = 0
     var closing: CheckedContinuation<Void, Never>?
@@ -31,7 +32,7 @@ final class WorldDisk: ImageObjects, @unchecked Sendable {
     private var operations: [UInt64: (ImageOutcome?) -> Void] = [:]
     var world: ImageWorld { host.world }
 
-    /// Opens an image, or a snapshot of it, for a user who sits there.
+    /// Opens an image, or a snapshot of it, for the user identified by `seat`.
     static func open(
         _ name: Name, at snapshot: Name? = nil, in host: WorldHost, for seat: String, isShared: Bool = false,
         asks: Bool = true
@@ -39,7 +40,7 @@ final class WorldDisk: ImageObjects, @unchecked Sendable {
         let cookie = host.world.nextNumber()
         let opener = OpenerRecord(client: cookie, mayHaveWritten: false, peers: [seat])
         let images = host.images(as: cookie)
-        // Of an image that is being moved both names lead to the one that counts.
+        // During a move, both names resolve to the authoritative image.
         var name = snapshot == nil ? name : try await images.leading(to: name).info.name
         var (info, there) = try await images.watch(name, at: snapshot, cookie: cookie, as: opener.encoded)
         while snapshot == nil, info.header.move != nil {
@@ -89,11 +90,11 @@ final class WorldDisk: ImageObjects, @unchecked Sendable {
         }
     }
 
-    // MARK: Using it
+    // MARK: Operations
 
     var outstanding: Int { operations.count }
 
-    /// Begins something on the image; `ended` hears how it went: nil when nobody will ever know.
+    /// Starts an operation. `ended` receives the outcome, or nil if it will never be known.
     func begin(_ body: (Image<WorldDisk, Reply>, Reply) -> Void, ended: @escaping (ImageOutcome?) -> Void) {
         guard !host.isDead else { return ended(nil) }
         let number = world.nextNumber()
@@ -101,7 +102,7 @@ final class WorldDisk: ImageObjects, @unchecked Sendable {
         body(image, Reply { [self] outcome in operations.removeValue(forKey: number)?(outcome) })
     }
 
-    /// Everything that it reads as; nil when it cannot be read.
+    /// The whole content; nil if it cannot be read.
     func content() async -> [UInt8]? {
         let size = Int(image.size)
         let outcome = await withCheckedContinuation { continuation in
@@ -114,13 +115,13 @@ final class WorldDisk: ImageObjects, @unchecked Sendable {
         return outcome?.bytes(size)
     }
 
-    /// Gives the image up. Whose user has not taken leave may come back.
-    func close(tookLeave: Bool = true) async {
+    /// Closes the image. After an unclean close, the user may reconnect.
+    func close(closedCleanly: Bool = true) async {
         guard !host.isDead, !hasEnded else { return }
         precondition(outstanding == 0)
         await withCheckedContinuation { continuation in
             closing = continuation
-            leftAt = tookLeave ? 0 : UInt64(world.timestamp.seconds)
+            leftAt = closedCleanly ? 0 : UInt64(world.timestamp.seconds)
             image.close(leftAt: leftAt)
             world.time.after(Int(ClientLimits.administrativeSeconds) * 1000) { [self] in
                 guard closing != nil else { return }
@@ -129,8 +130,8 @@ final class WorldDisk: ImageObjects, @unchecked Sendable {
                 closed()
             }
         }
-        // A run that was shut out could not say so itself.
-        guard image.isShutOut, tookLeave, !host.isDead else { return }
+        // A blocklisted instance could not record its clean close itself.
+        guard image.isShutOut, closedCleanly, !host.isDead else { return }
         let steps: [ObjectOperation] = [.assertExists, .removeOmap(keys: [ImageNaming.displacedKey(seat)])]
         _ = try? await WorldPool(host, world.nextNumber()).perform(steps, on: ImageNaming.header(info.id))
     }
@@ -152,7 +153,7 @@ final class WorldDisk: ImageObjects, @unchecked Sendable {
         let asker = image
         world.send(steps, on: object, scope, from: host, as: cookie) { [self] errno, outputs in
             inFlight -= 1
-            // An image that was moved hears nothing more.
+            // Drop replies for the old image after a move.
             guard asker === image else { return }
             image.received(OperationReply(number: 1, outcome: .done(errno: errno), outputs: outputs), token: token)
         }
@@ -206,11 +207,11 @@ final class WorldDisk: ImageObjects, @unchecked Sendable {
         }
     }
 
-    func ownership(_ news: OwnershipEvent) {
-        world.note("\(host.name) hears of \(info.id) as \(cookie): \(news)")
+    func ownership(_ update: OwnershipEvent) {
+        world.note("\(host.name) hears of \(info.id) as \(cookie): \(update)")
         isOver = true
-        if case .lost = news, outstanding > 0 { world.count("an owner was displaced in the middle of a write") }
-        if case .refused = news { world.count("a client did not get its image back") }
+        if case .lost = update, outstanding > 0 { world.count("an owner was displaced in the middle of a write") }
+        if case .refused = update { world.count("a client did not get its image back") }
     }
 }
 

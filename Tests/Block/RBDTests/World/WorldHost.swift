@@ -12,38 +12,38 @@ final class WorldHost: @unchecked Sendable {
     /// The machine, and the process on it.
     let name: String
     unowned let world: ImageWorld
-    /// What is on its way, to and from each daemon in turn, oldest first.
-    var ways: [[() -> Void]]
-    /// Ways on which something would have arrived while it was cut off.
+    /// Messages in flight, oldest first: one channel to and one from each daemon.
+    var channels: [[() -> Void]]
+    /// The channels whose deliveries were delayed by a partition.
     var stalled: [Int] = []
     var isCut = false
     private(set) var isDead = false
     /// The images that it has open, by the cookies of their watches.
     var disks: [UInt64: WorldDisk] = [:]
-    /// Who waits here for an answer: what becomes of them when the process ends.
+    /// Pending requests, with the handlers to call if the process ends.
     private var waiting: [UInt64: (RADOSError) -> Void] = [:]
 
     init(_ machine: String, in world: ImageWorld) {
         self.world = world
         name = "\(machine)/\(world.nextNumber())"
-        ways = Array(repeating: [], count: 2 * (Int(ImageWorld.groups) + 1))
+        channels = Array(repeating: [], count: 2 * (Int(ImageWorld.groups) + 1))
     }
 
-    /// It has ended, and something that it has sent has yet to arrive.
-    var hasStragglers: Bool { isDead && ways.contains { !$0.isEmpty } }
+    /// True if the process has ended and still has messages in flight.
+    var hasStragglers: Bool { isDead && channels.contains { !$0.isEmpty } }
 
-    /// Something that it has sent has yet to arrive, or may.
-    var isHeard: Bool { isCut || ways.contains { !$0.isEmpty } }
+    /// True if any of its messages may still arrive.
+    var hasMessagesInFlight: Bool { isCut || channels.contains { !$0.isEmpty } }
 
-    /// The images of the pool, as a run of a client sees them.
-    func images(as run: UInt64) -> Images {
+    /// The images of the pool, as a client instance sees them.
+    func images(as instance: UInt64) -> Images {
         let world = world
         return Images(
-            pool: WorldPool(self, run), drawID: { world.nextNumber() << 20 | UInt64(world.draw(1 << 20)) },
+            pool: WorldPool(self, instance), drawID: { world.nextNumber() << 20 | UInt64(world.draw(1 << 20)) },
             now: { world.timestamp }, pause: { await world.time.pause(Int($0 / .milliseconds(1))) })
     }
 
-    /// Called by the world.
+    /// Marks the process as dead, and fails its pending requests.
     func end() {
         isDead = true
         let (lost, callers) = (disks.sorted { $0.key < $1.key }, waiting.sorted { $0.key < $1.key })
@@ -52,7 +52,7 @@ final class WorldHost: @unchecked Sendable {
         for disk in lost { disk.value.processEnded() }
     }
 
-    /// Waits for an answer that `ask` is given the means to deliver, as long as administration waits for one.
+    /// Passes a reply callback to `ask`, and waits for the reply up to the administrative timeout.
     func answer<Answer: Sendable>(
         _ ask: (@escaping (Answer) -> Void) -> Void
     ) async throws(RADOSError) -> Answer {
@@ -71,21 +71,21 @@ final class WorldHost: @unchecked Sendable {
     }
 }
 
-/// The pool of the world as a run of a client uses it.
+/// The world's pool, as one client instance uses it.
 final class WorldPool: ObjectPool, @unchecked Sendable {
     let name: Name = "rbd"
     let id = PoolID(1)
     let namespace: Name = ""
     private let host: WorldHost
-    private let run: UInt64
+    private let instance: UInt64
     private var world: ImageWorld { host.world }
 
-    init(_ host: WorldHost, _ run: UInt64) { (self.host, self.run) = (host, run) }
+    init(_ host: WorldHost, _ instance: UInt64) { (self.host, self.instance) = (host, instance) }
 
     func neighbour(_ id: PoolID, namespace: Name) async throws(RADOSError) -> any ObjectPool { self }
     func number(ofPool name: Name) async throws(RADOSError) -> PoolID { id }
     func groupCount() async throws(RADOSError) -> UInt32 { ImageWorld.groups }
-    func client() async throws(RADOSError) -> UInt64 { run }
+    func client() async throws(RADOSError) -> UInt64 { instance }
 
     func perform(
         _ steps: [ObjectOperation], on object: ObjectName, in scope: SnapshotScope
@@ -97,7 +97,7 @@ final class WorldPool: ObjectPool, @unchecked Sendable {
         _ steps: [ObjectOperation], on object: ObjectName, group: UInt32?, _ scope: SnapshotScope
     ) async throws(RADOSError) -> [Bytes] {
         let (errno, outputs): (Int32, [Bytes]) = try await host.answer { answer in
-            world.send(steps, on: object, group: group, scope, from: host, as: run) { answer(($0, $1)) }
+            world.send(steps, on: object, group: group, scope, from: host, as: instance) { answer(($0, $1)) }
         }
         guard errno == 0 else { throw RADOSError(errno: errno, "errno \(errno)", isAnswer: true) }
         return outputs
