@@ -4,8 +4,8 @@ import S3Format
 import Storage
 import Wire
 
-/// The object class `s3`: changes the rows of a leaf, see `IndexShardRequest`. It keeps together what must never come apart: the entry of an
-/// object, what else it has in the leaf, the garbage that it leaves, and the sums.
+/// The object class `s3`, which changes the rows of an index shard; see `IndexShardRequest`. It atomically updates an
+/// object's entry, its other rows, the garbage that it leaves, and the shard's totals.
 package enum S3Class {
     package static func register(in classes: inout ObjectClasses) {
         classes.register(IndexShardRequest.className, IndexShardRequest.method, changes: true) {
@@ -63,12 +63,12 @@ package enum S3Class {
     }
 }
 
-/// A leaf as the changes of a request so far leave it.
+/// An index shard with a request's changes so far applied.
 private struct IndexShardDraft {
     private let context: any ObjectContext
     private let now: UInt64
     private let range: IndexShardRange
-    /// What the leaf has under the keys that the changes are about.
+    /// The shard's rows for the keys that the changes affect.
     private var rows: [Bytes: Bytes]
     private var sums: IndexShardUsage
     private var new: [Bytes: Bytes] = [:]
@@ -130,18 +130,18 @@ private struct IndexShardDraft {
                 throw .errno(Errno.invalid)
             }
             entry.detailBytes = UInt32(details.count)
-            try takeOut(name, replacedBy: entry)
+            try removeRows(name, replacedBy: entry)
             set(IndexShardRow.entry.key(name), entry.encoded)
             if !details.isEmpty { set(IndexShardRow.details.key(name), details) }
             if !content.isEmpty { set(IndexShardRow.content.key(name), content) }
             sums.add(entry, name)
-        case .remove(let name): try takeOut(name, replacedBy: nil)
+        case .remove(let name): try removeRows(name, replacedBy: nil)
         case .begin(let name, let upload): set(UploadEntry.key(name, upload.number), upload.value)
         case .abandon(let name, let upload):
             let key = UploadEntry.key(name, upload)
             guard rows[key] != nil else { return }
             remove(key)
-            leave(Garbage(due: now, place: .upload(upload, attempt: 0), size: 0))
+            addGarbage(Garbage(due: now, place: .upload(upload, attempt: 0), size: 0))
         case .forget(let keys):
             guard keys.allSatisfy({ $0.count > 0 && $0[0] == IndexShardRow.garbage.rawValue }) else {
                 throw .errno(Errno.invalid)
@@ -150,8 +150,8 @@ private struct IndexShardDraft {
         }
     }
 
-    /// An object is no more what it was. Its content becomes garbage, unless the new entry has it.
-    private mutating func takeOut(_ name: Bytes, replacedBy new: ObjectEntry?) throws(ClassFailure) {
+    /// Removes an object's rows. Its content becomes garbage, unless the new entry refers to it.
+    private mutating func removeRows(_ name: Bytes, replacedBy new: ObjectEntry?) throws(ClassFailure) {
         let key = IndexShardRow.entry.key(name)
         guard let value = rows[key] else { return }
         let old = try S3Class.decode { () throws(WireError) in try ObjectEntry(decoding: value) }
@@ -159,10 +159,10 @@ private struct IndexShardDraft {
         remove(key)
         if old.detailBytes > 0 { remove(IndexShardRow.details.key(name)) }
         if old.hasContentRow { remove(IndexShardRow.content.key(name)) }
-        if old.place != new?.place, let garbage = Garbage(of: old, at: now) { leave(garbage) }
+        if old.place != new?.place, let garbage = Garbage(of: old, at: now) { addGarbage(garbage) }
     }
 
-    private mutating func leave(_ garbage: Garbage) {
+    private mutating func addGarbage(_ garbage: Garbage) {
         set(garbage.row.key, garbage.row.value)
         self.garbage.append(garbage)
     }
@@ -179,7 +179,7 @@ private struct IndexShardDraft {
         gone.insert(key)
     }
 
-    /// Has the object changed, and gives what is to be removed elsewhere.
+    /// Writes the changes to the shard, and returns the encoded `IndexShardOutcome`.
     mutating func finish() throws(ClassFailure) -> Bytes {
         guard !new.isEmpty || !gone.isEmpty else { return IndexShardOutcome(sums, []).encoded }
         new[IndexShardRow.sums.prefix] = sums.encoded
@@ -191,7 +191,7 @@ private struct IndexShardDraft {
 }
 
 extension IndexShardChange {
-    /// The rows that decide what the change comes to.
+    /// The keys of the rows that determine the change's effect.
     fileprivate var readKeys: [Bytes] {
         switch self {
         case .put(let name, _, _, _, let upload):

@@ -1,16 +1,16 @@
 import Wire
 
-/// What there is to know of a bucket beside its objects: an attribute of its own object, which is called `bucket.NAME` and is the first leaf.
+/// A bucket's metadata. It is an attribute of the object `bucket.NAME`, which is also the first index shard.
 public struct BucketRecord: Hashable, Sendable {
     /// The attribute's name.
     public static let attribute: Name = "bucket"
 
-    /// Tells it apart from others that have had its name.
+    /// Distinguishes the bucket from earlier ones with the same name.
     public var id: UniqueID
     public var owner: Name
     /// Milliseconds since 1970.
     public var created: UInt64
-    /// Where it is to be, as whoever made it said.
+    /// The location constraint given at creation.
     public var location: String
 
     public init(id: UniqueID, owner: Name, created: UInt64, location: String) {
@@ -41,7 +41,7 @@ public struct BucketRecord: Hashable, Sendable {
     }
 }
 
-/// How much a user may store; nil for no limit.
+/// A user's storage limits; nil means no limit.
 public struct StorageQuota: Hashable, Sendable {
     public var objects: UInt64?
     public var bytes: UInt64?
@@ -65,13 +65,13 @@ public struct UserRecord: Hashable, Sendable {
         (self.displayName, self.created, self.keys) = (displayName, created, keys)
     }
 
-    /// Access keys that a user may have.
+    /// The maximum number of access keys of a user.
     public static let keyLimit = 16
     private static let objectPrefix = "user."
 
     /// The object of a user.
     public static func object(_ name: Name) -> ObjectName { ObjectName(objectPrefix + name.text) }
-    /// What the names of users' objects begin with.
+    /// The name prefix of user objects.
     public static var prefix: Bytes { Bytes(objectPrefix) }
     /// The user of an object.
     public static func name(_ object: ObjectName) -> Name? { Name(object.description).dropping(objectPrefix) }
@@ -104,11 +104,11 @@ public struct UserRecord: Hashable, Sendable {
     }
 }
 
-/// A bucket as its owner's object lists it. The bucket itself is the truth.
+/// A bucket's row in its owner's object. The bucket's own object is authoritative.
 public struct OwnedBucket: Hashable, Sendable {
     /// Milliseconds since 1970.
     public var created: UInt64
-    /// False while it is being made or removed: then only the bucket itself can tell.
+    /// False while the bucket is being created or removed. Only its own object then shows whether it exists.
     public var isSettled: Bool
 
     public init(created: UInt64, isSettled: Bool) { (self.created, self.isSettled) = (created, isSettled) }
@@ -126,14 +126,14 @@ public struct OwnedBucket: Hashable, Sendable {
     }
 }
 
-/// What belongs to an access key: a row of one of 256 objects. The secret is there as it is, since signatures need it.
+/// An access key's record: a row in one of 256 objects. The secret is stored in clear, because signatures need it.
 public struct KeyRecord: Hashable, Sendable, CustomStringConvertible {
     public var secret: String
     public var user: Name
 
     public init(secret: String, user: Name) { (self.secret, self.user) = (secret, user) }
 
-    /// Says whose it is.
+    /// Names the user, but not the secret.
     public var description: String { "a key of \(user)" }
 
     /// The object that has the row of an access key.

@@ -1,20 +1,20 @@
 import Storage
 import Wire
 
-/// Content that no object has any more: a row of the leaf that had its object, until it is removed.
+/// Content that no object refers to any more. Until it is removed, it has a row in the object's index shard.
 public struct Garbage: Hashable, Sendable {
-    /// When it may go: milliseconds since 1970. Who reads it until then comes to its end.
+    /// The earliest time of removal, in milliseconds since 1970. Downloads can finish until then.
     public var due: UInt64
     public var place: ContentLocation
-    /// Bytes of it.
+    /// The size in bytes.
     public var size: UInt64
 
-    /// Content of so many bytes is read by a single request, so nobody is in the midst of it when it goes.
+    /// Content up to this size is read in a single request, so removing it cannot interrupt a download.
     public static let readAtOnce: UInt64 = 1 << 20
-    /// How long larger content stays, in milliseconds.
+    /// How long larger content is kept, in milliseconds.
     public static let patience: UInt64 = 3_600_000
 
-    /// Content that an object has lost just now. Nil when it had none outside its leaf.
+    /// The content of an object that was just replaced or removed. Nil if it was stored in the index shard.
     public init?(of entry: ObjectEntry, at now: UInt64) {
         guard entry.place != .leaf else { return nil }
         var isSmall = entry.size <= Self.readAtOnce
@@ -26,7 +26,7 @@ public struct Garbage: Hashable, Sendable {
         (self.due, self.place, self.size) = (due, place, size)
     }
 
-    /// Its row, sorted by when it is due.
+    /// The garbage row. Keys sort by due time.
     public var row: KeyValue {
         let key = Bytes.encoding(capacity: 32) { writer in
             writer.writeU8(IndexShardRow.garbage.rawValue)

@@ -1,46 +1,46 @@
 import Wire
 
-/// A leaf among those of its bucket. The first one is the bucket's own object and has the number 0.
+/// Identifies an index shard of a bucket. The first shard is the bucket's own object and has the number 0.
 public struct IndexShardID: Identifier {
     public var rawValue: UInt64
     public init(rawValue: UInt64) { self.rawValue = rawValue }
-    /// The leaf that a bucket begins with.
+    /// The only shard of a new bucket.
     public static let first = IndexShardID(0)
 
-    /// The object that is this leaf of a bucket.
+    /// The object that stores this shard.
     public func object(of bucket: Name) -> ObjectName {
         self == .first ? BucketRecord.object(bucket) : ObjectName("leaf.\(String(rawValue, radix: 16))")
     }
 }
 
-/// Which objects have their rows in a leaf: an attribute of it. Every request to a leaf checks it, so whoever knows an older state of the
-/// bucket finds out.
+/// The range of object names that an index shard holds, stored as its attribute. Every request to a shard checks it, so
+/// a gateway notices when its view of the bucket is stale.
 public struct IndexShardRange: Hashable, Sendable {
     /// The attribute's name.
     public static let attribute: Name = "range"
 
-    /// The bucket, which has another number when it was removed and made again.
+    /// The bucket's ID, which changes when the bucket is removed and created again.
     public var bucket: UniqueID
-    /// The first name that belongs here.
+    /// The first name in the range.
     public var start: Bytes
-    /// The first name that does not any more; nil in the last leaf.
+    /// The first name after the range; nil in the last shard.
     public var end: Bytes?
-    /// The leaf that goes on there.
+    /// The shard that starts at `end`.
     public var next: IndexShardID?
-    /// The part of the leaf that nobody may change now, as two leaves have it. It reaches to the end.
+    /// The part of the range that is frozen, because two shards hold it. It extends to `end`.
     public var moving: Move?
-    /// How often all this has changed: so nobody takes it for what it was when it has only become the same again.
+    /// Counts changes of the range, so that a range that was changed and restored does not compare equal.
     public var changes: UInt64 = 0
 
-    /// A part that moves from one leaf to another. Whoever finds it so may finish that: each step can be repeated.
+    /// A part that moves from one shard to another. Any gateway may finish the move: each step is idempotent.
     public struct Move: Hashable, Sendable {
         public var start: Bytes
-        /// The leaf that will have it, or that has had it.
+        /// The destination shard, or the source if `isArriving`.
         public var other: IndexShardID
-        /// True where it comes from there.
+        /// True if the part comes from `other`.
         public var isArriving: Bool
-        /// For all of a leaf that goes to the one before it: the `changes` of that one when the move began. It takes the leaf
-        /// only while it has no others.
+        /// For a merge into the preceding shard: that shard's `changes` when the move began. It accepts the rows only
+        /// while its count is still the same.
         public var otherChanges: UInt64
 
         public init(start: Bytes, other: IndexShardID, isArriving: Bool, otherChanges: UInt64 = 0) {
@@ -49,7 +49,7 @@ public struct IndexShardRange: Hashable, Sendable {
         }
     }
 
-    /// All names of a bucket.
+    /// The range of all names of a bucket.
     public init(of bucket: UniqueID) {
         self.bucket = bucket
         start = .empty
@@ -58,10 +58,10 @@ public struct IndexShardRange: Hashable, Sendable {
     /// Whether an object of this name has its rows here.
     public func contains(_ name: Bytes) -> Bool { name >= start && end.map { name < $0 } ?? true }
 
-    /// Whether a name belongs to the part that nobody may change now.
+    /// Whether a name is in the frozen part.
     public func isMoving(_ name: Bytes) -> Bool { moving.map { name >= $0.start } ?? false }
 
-    /// 2: with the numbers of changes.
+    /// Version 2 adds the change counts.
     private static let version: UInt8 = 2
 
     public init(decoding bytes: Bytes) throws(WireError) {
@@ -104,15 +104,14 @@ public struct IndexShardRange: Hashable, Sendable {
     }
 }
 
-/// How much a leaf has: its row of sums.
+/// The usage totals of an index shard, stored in its `sums` row.
 public struct IndexShardUsage: Hashable, Sendable {
-    /// Objects, and the bytes of their contents.
+    /// The number of objects, and the bytes of their content.
     public var objects: UInt64 = 0
     public var bytes: UInt64 = 0
-    /// Bytes of the rows that objects have here.
+    /// Bytes of the objects' rows in this shard.
     public var rows: UInt64 = 0
 
-    /// None.
     public init() {}
 
     public init(decoding bytes: Bytes) throws(WireError) {
@@ -132,28 +131,26 @@ public struct IndexShardUsage: Hashable, Sendable {
         }
     }
 
-    /// The sums with an object of this name.
+    /// Adds an object to the totals.
     public mutating func add(_ entry: ObjectEntry, _ name: Bytes) {
         objects &+= 1
         bytes &+= entry.size
         rows &+= entry.rowBytes(name)
     }
 
-    /// The sums with those of other rows.
     public mutating func add(_ other: IndexShardUsage) {
         objects &+= other.objects
         bytes &+= other.bytes
         rows &+= other.rows
     }
 
-    /// The sums without those of other rows.
     public mutating func subtract(_ other: IndexShardUsage) {
         objects &-= other.objects
         bytes &-= other.bytes
         rows &-= other.rows
     }
 
-    /// The sums without it.
+    /// Subtracts an object from the totals.
     public mutating func subtract(_ entry: ObjectEntry, _ name: Bytes) {
         objects &-= 1
         bytes &-= entry.size

@@ -1,21 +1,21 @@
 import Storage
 import Wire
 
-/// One of the things that a leaf is told to do.
+/// One change to an index shard.
 public enum IndexShardChange: Hashable, Sendable {
-    /// The object is this from now on, whatever it was. `upload` is the one that it comes from, and which ends with that.
+    /// Creates or replaces the object. `upload` is the multipart upload that this completes, if any.
     case put(name: Bytes, entry: ObjectEntry, details: Bytes, content: Bytes, upload: UInt64?)
-    /// There is no such object any more, whether there was or not.
+    /// Removes the object, if it exists.
     case remove(name: Bytes)
-    /// An upload in parts has begun.
+    /// Starts a multipart upload.
     case begin(name: Bytes, UploadEntry)
-    /// It is given up: its parts are to be removed.
+    /// Aborts a multipart upload. Its parts become garbage.
     case abandon(name: Bytes, upload: UInt64)
-    /// The contents of these rows of garbage are gone.
+    /// Removes garbage rows whose content has been removed.
     case forget(keys: [Bytes])
 }
 
-/// An upload in parts, as lists show it: a row of the leaf that will have the object.
+/// A multipart upload as listings show it: a row in the shard that will hold the object.
 public struct UploadEntry: Hashable, Sendable {
     public var number: UInt64
     /// Milliseconds since 1970.
@@ -23,7 +23,7 @@ public struct UploadEntry: Hashable, Sendable {
 
     public init(number: UInt64, began: UInt64) { (self.number, self.began) = (number, began) }
 
-    /// The key of its row: by name, then by number.
+    /// The row's key, which sorts by name and then by number.
     public static func key(_ name: Bytes, _ number: UInt64) -> Bytes {
         .encoding(capacity: name.count + 10) { writer in
             writer.writeU8(IndexShardRow.upload.rawValue)
@@ -46,23 +46,28 @@ public struct UploadEntry: Hashable, Sendable {
     public var value: Bytes { .encoding(capacity: 8) { $0.writeU64(began) } }
 }
 
-/// What the method `apply` of the object class `s3` takes. Its changes happen together, or none of them.
+/// The input of the method `apply` of the object class `s3`. Its changes are applied atomically.
 ///
-/// It fails with ESTALE when the bucket is another by now, with ERANGE when an object belongs to another leaf, with EBUSY when it is on its
-/// way to one, with ENODATA when the upload of a new object was given up, and with ETIMEDOUT when the request is too old. Its output is a `IndexShardOutcome`; a request that was sent again has
-/// none, and the rows tell.
+/// The method fails with:
+/// - ESTALE if the bucket has been created again;
+/// - ERANGE if an object belongs to another shard;
+/// - EBUSY if an object is moving to another shard;
+/// - ENODATA if the upload of a new object was aborted;
+/// - ETIMEDOUT if the request is too old.
+///
+/// The output is an `IndexShardOutcome`. A resent request has no output; the rows then show the result.
 public struct IndexShardRequest: Hashable, Sendable {
     public static let className = "s3"
     public static let method = "apply"
-    /// Removes a bucket with its last leaf. Takes the bucket's number; ENOTEMPTY while there are objects, uploads or other leaves, and
-    /// EBUSY while there is garbage.
+    /// Removes a bucket with its last shard. Takes the bucket's ID. Fails with ENOTEMPTY while there are objects,
+    /// uploads or other shards, and with EBUSY while there is garbage.
     public static let removeMethod = "remove"
 
-    /// Milliseconds after which a request is refused, by the OSD's clock: whoever sent it may have given up, and others may have changed the
-    /// same object since.
+    /// Milliseconds after which a request is refused, by the OSD's clock. Its sender may have given up, and others may
+    /// have changed the same object since.
     public static let life: UInt64 = 30_000
 
-    /// Milliseconds by which a gateway's clock may be ahead of the OSD's. The life of its requests grows by as much.
+    /// Milliseconds by which a gateway's clock may be ahead of the OSD's. Its requests then live that much longer.
     public static let clockSkew: UInt64 = 10_000
 
     public var bucket: UniqueID
@@ -97,7 +102,7 @@ public struct IndexShardRequest: Hashable, Sendable {
 
 }
 
-/// What `apply` gives: how the leaf is now, and what is to be removed elsewhere.
+/// The output of `apply`: the shard's new totals, and the content that the caller should remove.
 public struct IndexShardOutcome: Hashable, Sendable {
     public var sums: IndexShardUsage
     public var garbage: [Garbage]
@@ -129,20 +134,21 @@ public struct IndexShardOutcome: Hashable, Sendable {
     }
 }
 
-/// What the method `reshape` takes: gives a leaf another range while rows come to it or go. ECANCELED when the range is not `old` any more.
+/// The input of the method `reshape`, which changes a shard's range as rows are added or removed. It fails with
+/// ECANCELED if the range is no longer `old`.
 public struct IndexShardReshape: Hashable, Sendable {
     public static let method = "reshape"
 
     public var old: IndexShardRange
     public var new: IndexShardRange
-    /// What comes, by steps of the same request.
+    /// The totals of the rows that other steps of the same request add.
     public var arriving = IndexShardUsage()
-    /// What goes: all rows from the new end on.
+    /// The totals of the removed rows: all rows from the new end on.
     public var leaving = IndexShardUsage()
 
     public init(_ old: IndexShardRange, to new: IndexShardRange) { (self.old, self.new) = (old, new) }
 
-    /// The step that does it.
+    /// The encoded input of the method.
     public var input: Bytes {
         .encoding { writer in
             writer.versioned(1) { writer in
@@ -220,7 +226,7 @@ extension IndexShardChange {
         }
     }
 
-    /// Whether it adds more than it takes away, apart from garbage.
+    /// Whether the change uses more space than it frees, ignoring garbage.
     public var needsRoom: Bool {
         switch self {
         case .put, .begin: true
@@ -228,7 +234,7 @@ extension IndexShardChange {
         }
     }
 
-    /// About how many bytes it has.
+    /// The approximate encoded size in bytes.
     public var size: Int {
         switch self {
         case .put(let name, _, let details, let content, _): name.count + details.count + content.count + 128
@@ -237,7 +243,7 @@ extension IndexShardChange {
         }
     }
 
-    /// The object that it is about, if it is about one.
+    /// The name of the affected object, if any.
     public var name: Bytes? {
         switch self {
         case .put(let name, _, _, _, _), .remove(let name), .begin(let name, _), .abandon(let name, _): name

@@ -1,29 +1,30 @@
 import Wire
 
-/// The kinds of rows in a leaf's ordered map, by the byte that their keys begin with.
+/// The kinds of rows in an index shard's omap, by the first byte of their keys.
 ///
-/// A leaf is an object that has the rows of a range of a bucket's objects. Rows are sorted by the names of these, as bytes, so a list reads
-/// them in order.
+/// An index shard is a RADOS object that holds the rows for a range of a bucket's objects. Rows sort bytewise by object
+/// name, so a listing reads them in order.
 public enum IndexShardRow: UInt8, Sendable {
     /// `b`: the content of a small object.
     case content = 0x62
-    /// `e`: what lists show, and where the content is. An object exists when it has this row: nothing else tells.
+    /// `e`: what listings show, and the content's location. This row alone decides whether an object exists.
     case entry = 0x65
-    /// `g`: content that no object has any more, by when it is to be removed.
+    /// `g`: unreferenced content, sorted by the time at which it may be removed.
     case garbage = 0x67
-    /// `l`: where another leaf of the bucket is, by the end of its range. Only the bucket's own object has them, and they are hints.
+    /// `l`: a hint to another shard of the bucket, keyed by the end of its range. Only the bucket's own object has
+    /// these.
     case leaf = 0x6c
-    /// `s`: how much the leaf has, a single row.
+    /// `s`: the shard's usage totals, a single row.
     case sums = 0x73
-    /// `u`: an upload in parts that was begun.
+    /// `u`: a multipart upload in progress.
     case upload = 0x75
     /// `x`: headers and metadata.
     case details = 0x78
 
-    /// The rows that belong to the names of objects, and go where these go.
+    /// The rows that are keyed by object name, and so move with a range of names.
     public static let ofNames: [IndexShardRow] = [.content, .entry, .upload, .details]
 
-    /// Behind all keys of these rows.
+    /// A key that sorts after all rows of this kind.
     public var end: Bytes { Bytes([rawValue + 1]) }
 
     /// The key of the row that an object of this name has.
@@ -34,22 +35,22 @@ public enum IndexShardRow: UInt8, Sendable {
         }
     }
 
-    /// What all keys of these rows begin with.
+    /// The key prefix of this kind.
     public var prefix: Bytes { Bytes([rawValue]) }
 
     /// The name in a key.
     public static func name(in key: Bytes) -> Bytes { key[min(1, key.count)..<key.count] }
 }
 
-/// The limits of what is stored, in one place.
+/// The limits of the stored format.
 public enum S3FormatLimits {
     /// Bytes of an object's name.
     public static let name = 1024
-    /// Bytes of an object's content that the leaf has itself.
+    /// Bytes of content that are stored inline in the index shard.
     public static let content = 2048
     /// Bytes of headers and metadata of an object.
     public static let details = 64 << 10
-    /// Changes of one request to a leaf.
+    /// Changes in one request to a shard.
     public static let changes = 1000
     /// Bytes of an owner's name, and of other texts.
     public static let text = 255

@@ -1,6 +1,6 @@
 import Wire
 
-/// What a client has said about an object, and is told with it: a row of its own, so that lists stay short.
+/// An object's stored headers and user metadata. They have their own row, so that listings stay short.
 public struct ObjectDetails: Hashable, Sendable {
     /// A header, or `x-amz-meta-…`, by its name in lower case.
     public struct Field: Hashable, Sendable {
@@ -13,7 +13,6 @@ public struct ObjectDetails: Hashable, Sendable {
     /// In the order in which they are shown.
     public var fields: [Field] = []
 
-    /// None.
     public init() {}
 
     public var isEmpty: Bool { fields.isEmpty }
@@ -29,7 +28,7 @@ public struct ObjectDetails: Hashable, Sendable {
         }
     }
 
-    /// No bytes when there is nothing to tell.
+    /// Empty if there are no fields.
     public var encoded: Bytes {
         guard !isEmpty else { return .empty }
         return .encoding { writer in

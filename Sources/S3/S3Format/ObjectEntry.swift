@@ -1,6 +1,6 @@
 import Wire
 
-/// The name of a content, which is never used twice: the run of the gateway that wrote it, and a number of that run.
+/// The unique ID of stored content: the gateway instance that wrote it, and a number that this instance assigned.
 public struct BodyID: Hashable, Sendable {
     public var run: UInt64
     public var number: UInt64
@@ -25,11 +25,11 @@ public struct BodyID: Hashable, Sendable {
 
 /// Where the content of an object is.
 public enum ContentLocation: Hashable, Sendable {
-    /// In a row of the leaf, or nowhere when the object has no bytes.
+    /// Inline in a row of the index shard. An empty object has no such row.
     case leaf
     /// In objects of its own, cut into pieces of 2^`order` bytes.
     case body(BodyID, order: UInt8)
-    /// In parts: those that one attempt to complete the upload of this number has listed.
+    /// In the parts listed by one attempt to complete the upload with this number.
     case upload(UInt64, attempt: UInt32)
 
     public init(from reader: inout ByteReader) throws(WireError) {
@@ -60,11 +60,11 @@ public enum ContentLocation: Hashable, Sendable {
     }
 }
 
-/// What S3 knows a content by: its MD5, or for one in parts that of the parts' MD5s, and their number.
+/// An ETag: the content's MD5, or for a multipart object the MD5 of the parts' MD5s and the number of parts.
 public struct EntityTag: Hashable, Sendable, CustomStringConvertible {
     /// 16 bytes.
     public var digest: Bytes
-    /// 0 for a content that came as a whole.
+    /// 0 unless the object is multipart.
     public var parts: UInt16
 
     public init(_ digest: Bytes, parts: UInt16 = 0) { (self.digest, self.parts) = (digest, parts) }
@@ -101,7 +101,7 @@ public struct ObjectEntry: Hashable, Sendable {
     /// Whether the content has a row of its own.
     public var hasContentRow: Bool { place == .leaf && size > 0 }
 
-    /// About as many bytes as its rows have.
+    /// The approximate size of the object's rows.
     func rowBytes(_ name: Bytes) -> UInt64 {
         let keys = 1 + (detailBytes > 0 ? 1 : 0) + (hasContentRow ? 1 : 0)
         return UInt64(keys * (name.count + 1)) + 64 + UInt64(detailBytes) + (hasContentRow ? size : 0)
@@ -148,7 +148,7 @@ extension Bytes {
         }
     }
 
-    /// The bytes of such digits, in upper or lower case; nil for any other text.
+    /// Parses hexadecimal digits in either case. Returns nil for any other text.
     public init?(hexadecimal text: some StringProtocol) {
         var bytes: [UInt8] = []
         var high: UInt8?

@@ -1,21 +1,21 @@
 import Storage
 import Wire
 
-/// A run of a gateway: the object `run.NUMBER`, whose rows are the thousands of numbers of contents that it has in use.
+/// The object `run.NUMBER` of a gateway instance. Its rows are the blocks of 1000 content numbers that are in use.
 public enum RunRecord {
-    /// What the names of these objects begin with.
+    /// The name prefix of these objects.
     public static let prefix = "run."
-    /// What the keys of its rows begin with.
+    /// The key prefix of the rows.
     public static let rows = Bytes("r")
 
     public static func object(_ run: UInt64) -> ObjectName { ObjectName(prefix + String(run, radix: 16)) }
 
-    /// The run of an object.
+    /// The instance number in an object's name.
     public static func run(_ object: ObjectName) -> UInt64? {
         Name(object.description).dropping(prefix).flatMap { UInt64($0.text, radix: 16) }
     }
 
-    /// The key of a thousand that begins there.
+    /// The key of the block that begins at `start`.
     public static func key(_ start: UInt64) -> Bytes {
         .encoding(capacity: 9) { writer in
             writer.writeRaw(rows)
@@ -23,7 +23,7 @@ public enum RunRecord {
         }
     }
 
-    /// Where the thousand of a key begins.
+    /// The first number of the block with this key.
     public static func start(in key: Bytes) throws(WireError) -> UInt64 {
         var reader = ByteReader(key)
         _ = try reader.readU8()
@@ -31,7 +31,7 @@ public enum RunRecord {
     }
 }
 
-/// For whom a content was stored: an attribute of its first piece.
+/// The object or upload for which content was stored: an attribute of its first piece.
 public enum ContentOwner: Hashable, Sendable {
     /// The attribute's name.
     public static let attribute: Name = "of"

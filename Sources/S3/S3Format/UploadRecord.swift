@@ -1,17 +1,17 @@
 import Storage
 import Wire
 
-/// An upload in parts: an attribute of the object `upload.NUMBER`, which has the parts as rows.
+/// A multipart upload: an attribute of the object `upload.NUMBER`, whose rows are the parts.
 ///
 /// | key | row |
 /// |---|---|
 /// | `p` and the part's number | a part |
-/// | `m` and an attempt | the parts of which that attempt to complete the upload has made an object |
-/// | `g`… | parts that were sent again, see `Garbage` |
+/// | `m` and an attempt | the manifest of that attempt to complete the upload |
+/// | `g`… | parts that were replaced, see `Garbage` |
 ///
-/// It stays as long as the object that was made of it.
+/// It is kept as long as the S3 object that was made from it.
 public struct UploadRecord: Hashable, Sendable {
-    /// The attribute's name, and that of one which says that no more parts are taken.
+    /// The names of this attribute, and of the one that marks the upload as closed to new parts.
     public static let attribute: Name = "upload"
     public static let closed: Name = "closed"
 
@@ -19,9 +19,10 @@ public struct UploadRecord: Hashable, Sendable {
     public var key: Name
     /// Milliseconds since 1970.
     public var began: UInt64
-    /// What will be told of the object.
+    /// The headers and metadata of the future object.
     public var details: ObjectDetails
-    /// The checksum that all parts have, as S3 calls it; empty for none. The object's is that of their checksums, or of the whole.
+    /// The S3 name of the parts' checksum algorithm; empty for none. The object's checksum covers either the parts'
+    /// checksums or the whole content.
     public var checksum = ""
     public var checksumIsOfWhole = false
 
@@ -67,11 +68,11 @@ public struct PartRecord: Hashable, Sendable {
     /// The MD5.
     public var digest: Bytes
     public var size: UInt64
-    /// Never in a leaf, unless it is empty.
+    /// Never in an index shard, unless the part is empty.
     public var place: ContentLocation
     /// Milliseconds since 1970.
     public var modified: UInt64
-    /// As headers have it; empty for none.
+    /// In header format; empty for none.
     public var checksum: String
 
     public init(digest: Bytes, size: UInt64, place: ContentLocation, modified: UInt64, checksum: String) {
@@ -79,7 +80,7 @@ public struct PartRecord: Hashable, Sendable {
         (self.modified, self.checksum) = (modified, checksum)
     }
 
-    /// What the keys of parts begin with.
+    /// The key prefix of part rows.
     public static let prefix = Bytes("p")
 
     /// The key of a part's row.
@@ -126,7 +127,7 @@ public struct Manifest: Hashable, Sendable {
         public var size: UInt64
         public var body: BodyID
         public var order: UInt8
-        /// As headers have it; empty for none.
+        /// In header format; empty for none.
         public var checksum: String
 
         public init(number: UInt16, size: UInt64, body: BodyID, order: UInt8, checksum: String) {
@@ -139,10 +140,10 @@ public struct Manifest: Hashable, Sendable {
 
     public init(_ parts: [Part]) { self.parts = parts }
 
-    /// Parts of an upload.
+    /// The maximum number of parts of an upload.
     public static let partLimit = 10_000
 
-    /// What the keys of manifests begin with.
+    /// The key prefix of manifest rows.
     public static let prefix = Bytes("m")
 
     /// The key of its row.

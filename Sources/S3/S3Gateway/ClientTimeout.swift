@@ -1,6 +1,6 @@
 import NIOCore
 
-/// Decides when a connection has waited for its client for too long. It is asked every few seconds.
+/// Decides when a client has timed out. It is polled every few seconds.
 package struct ClientTimeout {
     /// What a connection waits for.
     package enum Phase: Sendable {

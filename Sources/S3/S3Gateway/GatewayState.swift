@@ -7,7 +7,7 @@ import Wire
 final class GatewayState {
     let service: S3Service
     let executor: LoopExecutor
-    /// How new connections are encrypted; nil when they are not.
+    /// The TLS context for new connections; nil without TLS.
     var encryption: TLSContext?
     private let loop: any EventLoop
     private let limit: Int
@@ -17,9 +17,9 @@ final class GatewayState {
     private(set) var isStopping = false
     private var whenStopped: EventLoopPromise<Void>?
     private var hasReportedRefusal = false
-    private var looking: RepeatedTask?
-    /// The time of day for answers, as of the last look or later.
-    private var today: (text: String, until: NIODeadline) = ("", .uptimeNanoseconds(0))
+    private var timeoutChecks: RepeatedTask?
+    /// The cached `Date` header, and its expiry.
+    private var cachedDate: (text: String, until: NIODeadline) = ("", .uptimeNanoseconds(0))
 
     init(_ service: S3Service, connections: Int, on loop: any EventLoop, report: @escaping @Sendable (String) -> Void) {
         (self.service, self.loop, limit, reporting) = (service, loop, connections, report)
@@ -28,24 +28,24 @@ final class GatewayState {
 
     func report(_ line: String) { reporting(line) }
 
-    /// Now, as headers have it.
+    /// The current time in header format.
     var date: String {
         let now = NIODeadline.now()
-        if now >= today.until { today = (service.dateHeader, now + .milliseconds(500)) }
-        return today.text
+        if now >= cachedDate.until { cachedDate = (service.dateHeader, now + .milliseconds(500)) }
+        return cachedDate.text
     }
 
     func begin() {
-        let period = TimeAmount.seconds(GatewayLimits.lookSeconds)
+        let period = TimeAmount.seconds(GatewayLimits.checkSeconds)
         let state = NIOLoopBound(self, eventLoop: loop)
-        looking = loop.scheduleRepeatedTask(initialDelay: period, delay: period) { _ in
+        timeoutChecks = loop.scheduleRepeatedTask(initialDelay: period, delay: period) { _ in
             let (now, isCrowded) = (NIODeadline.now(), state.value.service.memory.isCrowded)
             state.value.hasReportedRefusal = false
             for connection in Array(state.value.connections.values) { connection.look(now, isCrowded: isCrowded) }
         }
     }
 
-    /// What sends for a connection that was accepted, and its handler; nil when there are too many.
+    /// Creates the outlet and the handler for an accepted connection. Returns nil if there are too many.
     func accept() throws -> (outlet: Outlet, connection: S3Connection)? {
         guard !isStopping else { return nil }
         let size = GatewayLimits.connectionMemory + (encryption == nil ? 0 : GatewayLimits.encryptionMemory)
@@ -62,7 +62,7 @@ final class GatewayState {
         return (outlet, connection)
     }
 
-    /// Logs that the gateway is overloaded, once between two looks.
+    /// Logs that the gateway is overloaded, at most once per timeout check.
     func refusedClient() {
         if !hasReportedRefusal { report("clients are refused: \(connections.count) connections are too many") }
         hasReportedRefusal = true
@@ -98,8 +98,8 @@ final class GatewayState {
     }
 
     private func finish() {
-        looking?.cancel()
-        looking = nil
+        timeoutChecks?.cancel()
+        timeoutChecks = nil
         whenStopped?.succeed()
     }
 }

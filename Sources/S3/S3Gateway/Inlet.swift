@@ -1,13 +1,13 @@
 import NIOCore
 import SecureTransport
 
-/// What a connection receives: announces it, and decrypts it for the handlers behind.
+/// The inbound side of a connection: reports received bytes, and decrypts them for the later handlers.
 final class Inlet: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias InboundOut = ByteBuffer
 
     private let outlet: Outlet
-    /// Is told how many bytes have come. False discards them.
+    /// Called with the number of received bytes. Returning false discards them.
     private let admits: (Int) -> Bool
 
     init(_ outlet: Outlet, admits: @escaping (Int) -> Bool) { (self.outlet, self.admits) = (outlet, admits) }
@@ -17,12 +17,12 @@ final class Inlet: ChannelInboundHandler {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         let bytes = unwrapInboundIn(data)
         guard let session = outlet.session else { return pass(bytes, on: context) }
-        var said = ByteBuffer()
+        var plaintext = ByteBuffer()
         let result = bytes.withUnsafeReadableBytes { bytes in
-            Result { () throws(TLSError) in try session.receive(bytes) { said.writeBytes($0) } }
+            Result { () throws(TLSError) in try session.receive(bytes) { plaintext.writeBytes($0) } }
         }
         outlet.sendEncrypted(on: context)
-        pass(said, on: context)
+        pass(plaintext, on: context)
         if case .failure = result { return context.close(promise: nil) }
         if session.isEnded { context.fireUserInboundEventTriggered(ChannelEvent.inputClosed) }
     }

@@ -3,7 +3,8 @@ import SecureTransport
 import Sockets
 import Wire
 
-/// What a connection sends: all of it goes this way, encrypted or not, so that the order stays. Confined to the event loop.
+/// The outbound side of a connection. All data passes through it, encrypted or not, to keep the order. Confined to the
+/// event loop.
 final class Outlet {
     /// Nil for a connection that is not encrypted.
     let session: TLSSession?
@@ -31,14 +32,14 @@ final class Outlet {
         sendEncrypted(on: context)
     }
 
-    /// Says that nothing follows.
+    /// Ends the TLS session, if there is one.
     func end(on context: ChannelHandlerContext) {
         guard let session else { return }
         session.end()
         sendEncrypted(on: context)
     }
 
-    /// Sends what TLS itself has to say.
+    /// Sends the TLS session's pending output.
     func sendEncrypted(on context: ChannelHandlerContext) {
         session?.takeOutput { socket?.send($0, on: context) }
     }

@@ -2,21 +2,21 @@ import NIOCore
 import S3
 import Wire
 
-/// The body of a request while it comes. Confined to the connection's event loop.
+/// A request body that is being received. Confined to the connection's event loop.
 final class RequestStream: ContentSource, @unchecked Sendable {
     private var buffers: [ByteBuffer] = []
-    /// The memory of what waits to be taken. A few bytes can keep a whole buffer alive.
+    /// The memory held by unread buffers. A few bytes can keep a whole buffer alive.
     private(set) var unread = 0
-    /// All of it has come.
+    /// True once the whole body has arrived.
     private(set) var isEnded = false
     private var failure: S3Error?
     private var waiting: CheckedContinuation<Void, Never>?
-    /// Has the connection receive more.
+    /// Asks the connection to read more.
     private let receive: () -> Void
 
     init(receive: @escaping () -> Void) { self.receive = receive }
 
-    /// Whether somebody waits for the client.
+    /// Whether a task is waiting for the client.
     var isAwaited: Bool { waiting != nil }
 
     func next() async throws(S3Error) -> Bytes? {
@@ -50,7 +50,7 @@ final class RequestStream: ContentSource, @unchecked Sendable {
         wake()
     }
 
-    /// The client sends no more, or not in time.
+    /// Fails the body, because the client has closed the connection or timed out.
     func fail(_ error: S3Error) {
         guard !isEnded, failure == nil else { return }
         failure = error

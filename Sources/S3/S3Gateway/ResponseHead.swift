@@ -2,7 +2,7 @@ import Glibc
 import S3
 import Wire
 
-/// An answer's first lines.
+/// The status line and headers of a response.
 enum ResponseHead {
     private static let reasons: [Int: String] = [
         200: "OK", 204: "No Content", 206: "Partial Content", 304: "Not Modified", 400: "Bad Request", 403: "Forbidden",

@@ -3,8 +3,8 @@ import NIOHTTP1
 import S3
 import Wire
 
-/// One connection of a client: requests come from SwiftNIO's decoder and are answered one after the other. Confined to its event loop, also the
-/// tasks that answer.
+/// A client connection. Requests come from SwiftNIO's decoder and are answered in order. The connection and its tasks
+/// are confined to its event loop.
 final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
     typealias InboundIn = HTTPServerRequestPart
     typealias OutboundOut = ByteBuffer
@@ -15,7 +15,7 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
         /// The client waits for `100 Continue` before it sends the body.
         var expectsContinue: Bool
         let isLast: Bool
-        /// A client of HTTP/1.0 has to be told that the connection stays.
+        /// An HTTP/1.0 client needs an explicit `keep-alive` header.
         let isOld: Bool
         /// Memory for reading ahead of the task that takes the body.
         var buffer: MemoryBudget.Lease?
@@ -26,7 +26,7 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
             (isLast, isOld) = (!head.isKeepAlive || fields["upgrade"] != nil, head.version == .http1_0)
         }
 
-        /// How many reads may wait to be taken. Each is copied once more.
+        /// The number of reads that may be queued. Each is copied once more.
         var reads: Int { max(1, (buffer?.size ?? 0) / (2 * GatewayLimits.read)) }
     }
 
@@ -34,18 +34,18 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
     private var context: ChannelHandlerContext?
     private let outlet: Outlet
     private var exchange: Exchange?
-    /// What has come of later requests.
+    /// The received parts of pipelined requests.
     private var early: [HTTPServerRequestPart] = []
-    /// Why the decoder has given up. The client is told this once everything before it is answered.
+    /// Why the decoder failed. It is sent to the client once all earlier requests are answered.
     private var refusal: S3Error?
-    /// The last answer is out, or on its way, and what still comes is of no interest.
-    private var isLeaving = false
-    private var room: CheckedContinuation<Void, Never>?
+    /// The last response has been sent or queued, and further input is ignored.
+    private var isClosing = false
+    private var writableWaiter: CheckedContinuation<Void, Never>?
     /// The client has closed its side. It still gets its answers.
     private var isInputClosed = false
     private var timeout = ClientTimeout()
     private var receivedBytes = 0
-    /// So many of the bytes that were sent had reached the client at the last look.
+    /// The sent bytes that the client had acknowledged at the last check.
     private var acknowledgedBytes = 0
     private let lease: MemoryBudget.Lease
     /// From the first byte of a request to the end of its answer.
@@ -55,9 +55,9 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
         (self.server, self.outlet, self.lease) = (server, outlet, lease)
     }
 
-    /// Bytes have come. False if they are not to be decoded.
+    /// Accounts for received bytes. Returns false if they must not be decoded.
     func admits(_ count: Int) -> Bool {
-        guard !isLeaving else { return false }
+        guard !isClosing else { return false }
         receivedBytes += count
         if requestLease == nil { requestLease = server.service.memory.admit(GatewayLimits.requestMemory) }
         guard requestLease == nil else { return true }
@@ -78,7 +78,7 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
     func channelActive(context: ChannelHandlerContext) { context.read() }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        guard !isLeaving else { return }
+        guard !isClosing else { return }
         let part = unwrapInboundIn(data)
         guard early.isEmpty, exchange == nil || exchange?.stream.isEnded == false else { return early.append(part) }
         handle(part)
@@ -88,16 +88,16 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {
         guard context.channel.isWritable else { return }
-        goOnSending()
+        resumeSending()
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         guard case .inputClosed? = event as? ChannelEvent else { return }
         isInputClosed = true
-        if isLeaving { closeWhenSent() } else { endInput() }
+        if isClosing { closeWhenSent() } else { endInput() }
     }
 
-    /// After the last request that has come, the client sends nothing more.
+    /// Handles the end of input, once the last received request has started.
     private func endInput() {
         guard isInputClosed, early.isEmpty else { return }
         guard let exchange else { return leave() }
@@ -107,12 +107,12 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
     func channelInactive(context: ChannelHandlerContext) {
         self.context = nil
         exchange?.stream.fail(S3Error(.incompleteBody, "The connection was closed"))
-        goOnSending()
+        resumeSending()
         server.ended(self)
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        // Once the decoder has given up, it reports each further piece of what the client sends.
+        // After a failure, the decoder reports an error for all further input.
         if error is ByteToMessageDecoderError { return }
         guard let error = error as? HTTPParserError else { return context.close(promise: nil) }
         refusal =
@@ -122,18 +122,18 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
         refuse()
     }
 
-    /// Answers what the decoder could not read. A client that sends more than it has announced gets there by its surplus,
-    /// which is read as another request.
+    /// Answers a request that could not be decoded. This includes bytes beyond the announced length of a body, which
+    /// are read as another request.
     private func refuse() {
-        guard let refusal, early.isEmpty, !isLeaving else { return }
+        guard let refusal, early.isEmpty, !isClosing else { return }
         if let exchange { return exchange.stream.fail(refusal) }
         send(S3Response(refusal, resource: "", requestID: "", isHead: false), connection: "close")
         leave()
     }
 
-    private func goOnSending() {
-        let waiting = room
-        room = nil
+    private func resumeSending() {
+        let waiting = writableWaiter
+        writableWaiter = nil
         waiting?.resume()
     }
 
@@ -173,7 +173,7 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
         try? context?.channel.syncOptions?.setOption(.maxMessagesPerRead, value: UInt(count))
     }
 
-    /// Receives more where it is wanted.
+    /// Reads more input if it is needed.
     private func receive() {
         guard let context else { return }
         if let exchange {
@@ -181,7 +181,7 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
                 return
             }
             if exchange.expectsContinue {
-                // Not before somebody wants the body: the client may be refused without sending it.
+                // Wait until a task needs the body, so that a refused client need not send it.
                 guard exchange.stream.isAwaited else { return }
                 sendContinue(for: exchange)
             }
@@ -237,7 +237,8 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
         send(writer.finishPayload())
     }
 
-    /// Sends a content as the client takes it. False when it could not be had to its end: the client sees that by its length.
+    /// Sends content at the client's pace. Returns false if it could not be read to its end; the client notices that
+    /// from the length.
     private func send(_ count: UInt64, of source: any ContentSource) async -> Bool {
         var left = count
         while left > 0, context != nil {
@@ -265,14 +266,13 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
         // The channel has a copy.
         let lease = server.service.memory.take(2 * count)
         defer { withExtendedLifetime(lease) {} }
-        await withCheckedContinuation { room = $0 }
+        await withCheckedContinuation { writableWaiter = $0 }
     }
 
-    /// Closes the connection once all is out. What the client still sends is received for a while: otherwise it would not get to see the
-    /// answer.
+    /// Closes the connection once all is sent. Input is still read for a while, or the client could lose the response.
     private func leave() {
-        guard let context, !isLeaving else { return }
-        (isLeaving, early, requestLease) = (true, [], nil)
+        guard let context, !isClosing else { return }
+        (isClosing, early, requestLease) = (true, [], nil)
         outlet.end(on: context)
         closeWhenSent()
     }
@@ -291,12 +291,12 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
 
     // MARK: Events of the server
 
-    /// The gateway stops: a connection without a request is closed, others after their answer.
+    /// Closes an idle connection when the gateway stops. Others close after their response.
     func stop() { if exchange == nil { leave() } }
 
     func abandon() { context?.close(promise: nil) }
 
-    /// Ends what a client lets wait for too long.
+    /// Ends the request or the connection if the client has timed out.
     func look(_ now: NIODeadline, isCrowded: Bool) {
         guard let context else { return }
         if acknowledgedBytes < outlet.sentBytes {
@@ -304,7 +304,7 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
         }
         let (isSending, isReceiving) = (acknowledgedBytes < outlet.sentBytes, exchange?.stream.isAwaited == true)
         let phase: ClientTimeout.Phase =
-            if isSending || isReceiving { .transferring } else if isLeaving { .closing } else if exchange != nil {
+            if isSending || isReceiving { .transferring } else if isClosing { .closing } else if exchange != nil {
                 .working
             } else { .idle }
         guard timeout.isOver(in: phase, transferred: receivedBytes + acknowledgedBytes, isCrowded: isCrowded, at: now)

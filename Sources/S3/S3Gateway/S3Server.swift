@@ -25,14 +25,16 @@ public final class S3Server: Sendable {
         do { state = try await made.get() } catch { preconditionFailure("the event loop is shut down: \(error)") }
     }
 
-    /// Begins to accept connections. Returns where it listens, with the port that the system chose. Throws a line that names the address.
+    /// Starts accepting connections. Returns the bound endpoint, with the port that the system chose. Errors name the
+    /// address.
     public func listen(at endpoint: Endpoint) async throws(S3ListenFailure) -> Endpoint {
         let state = state
         var limits = NIOHTTPDecoderLimitConfiguration()
         limits.maxHeaderFieldSize = GatewayLimits.header
         limits.maxHeaderListSize = GatewayLimits.headers
         limits.maxHeaderFieldCount = GatewayLimits.headerCount
-        // An answer goes on when the socket has taken all before it, so the budget knows what waits here.
+        // A response continues only when the socket has taken all earlier data, so the budget covers what is queued
+        // here.
         let marks = ChannelOptions.Types.WriteBufferWaterMark(low: 1, high: 1)
         let reads = AdaptiveRecvByteBufferAllocator(minimum: 2048, initial: 2048, maximum: GatewayLimits.read)
         let bootstrap = ServerBootstrap(group: loop)
@@ -75,14 +77,14 @@ public final class S3Server: Sendable {
         }
     }
 
-    /// Has clients that connect from now on speak TLS, with what a context shows.
+    /// Uses this TLS context for all new connections.
     public func use(_ encryption: TLSContext) async {
         let state = state
         try? await loop.submit { state.value.encryption = encryption }.get()
     }
 
-    /// Stops accepting, answers the requests that are there, and closes the connections. Returns after `bound` at the latest, when those that are
-    /// left have been cut off.
+    /// Stops accepting, answers the current requests, and closes the connections. After `bound`, it aborts the
+    /// remaining ones and returns.
     public func stop(within bound: Duration) async {
         let state = state
         let stopped = loop.flatSubmit { state.value.stop(within: TimeAmount(bound)) }

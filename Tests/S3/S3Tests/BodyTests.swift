@@ -2,7 +2,7 @@ import S3
 import Testing
 import Wire
 
-/// The forms in which bodies come.
+/// The encodings of request bodies.
 @Suite struct BodyTests {
     private static let signatures = [
         "1bf96b63da0cdc6da4187078096fd615ed558a0a9f840a659d57530b954d6e79",
@@ -26,7 +26,7 @@ import Wire
         return String(try await body.document(within: MemoryBudget()))
     }
 
-    @Test(arguments: [1, 7, 1000]) func signedChunksAreTakenApart(pieces: Int) async throws {
+    @Test(arguments: [1, 7, 1000]) func signedChunksAreDecoded(pieces: Int) async throws {
         let (s, x) = (Self.signatures, Self.seventy)
         let text =
             "46;chunk-signature=\(s[0])\r\n\(x)\r\n4;chunk-signature=\(s[1])\r\ntail\r\n0;chunk-signature=\(s[2])\r\n\r\n"
@@ -57,10 +57,10 @@ import Wire
         #expect(unannounced?.code == .invalidRequest)
     }
 
-    @Test func unsignedChunksBringTheirChecksum() async throws {
+    @Test func unsignedChunksHaveChecksumTrailer() async throws {
         let form = "STREAMING-UNSIGNED-PAYLOAD-TRAILER"
         let announced = ["x-amz-trailer": "x-amz-checksum-crc32"]
-        // As `zlib.crc32` has it.
+        // Computed with `zlib.crc32`.
         let text = "5\r\nhello\r\n0\r\nx-amz-checksum-crc32:NhCmhg==\r\n\r\n"
         #expect(try await read(text, form, announced, decoded: 5) == "hello")
         await #expect(throws: S3Error.self) {
@@ -73,7 +73,7 @@ import Wire
         "x\r\n", "-5\r\nhello\r\n", "5\nhello\r\n0\r\n\r\n", "5\r\nhello0\r\n\r\n", "ffffffffffffffffff\r\n",
         String(repeating: "5", count: 5000),
     ])
-    func whatIsNoChunkIsRefused(text: String) async throws {
+    func malformedChunkIsRejected(text: String) async throws {
         await #expect(throws: S3Error.self) {
             try await read(text, "STREAMING-UNSIGNED-PAYLOAD-TRAILER", decoded: 5)
         }

@@ -1,7 +1,7 @@
 import S3
 import Testing
 
-/// Every checksum that an object has, or that a client states, is that of the data.
+/// Every stored or stated checksum must match the data.
 @Suite struct ChecksumTests {
     private let fixture: Fixture
     private let digits = Array("123456789".utf8)
@@ -24,7 +24,7 @@ import Testing
         await fixture.ask("HEAD", "/mails/a", [], ["x-amz-checksum-mode": "ENABLED"])["x-amz-checksum-\(name)"]
     }
 
-    @Test func aPartGetsTheAlgorithmOfItsUpload() async throws {
+    @Test func partUsesAlgorithmOfUpload() async throws {
         let (upload, tag) = try await upload("CRC32C", ["x-amz-checksum-crc32": crc32])
         let wrong = "<ChecksumCRC32C>\(crc32)</ChecksumCRC32C>"
         #expect(try await fixture.complete(upload, tag, more: wrong).text.contains("InvalidPart"))
@@ -32,7 +32,7 @@ import Testing
         #expect(await stored("crc32c") == crc32c)
     }
 
-    @Test(arguments: [nil, "CRC32"]) func whatACompletionStatesIsChecked(algorithm: String?) async throws {
+    @Test(arguments: [nil, "CRC32"]) func completionChecksumAndSizeAreVerified(algorithm: String?) async throws {
         let (upload, tag) = try await upload(algorithm)
         #expect(try await fixture.complete(upload, tag, ["x-amz-checksum-crc32": crc32c]).text.contains("BadDigest"))
         #expect(await fixture.complete(upload, tag, ["x-amz-mp-object-size": "8"]).status == 400)
@@ -44,7 +44,7 @@ import Testing
         #expect(await fixture.complete(upload, String(repeating: "0", count: 32)).status == 400)
     }
 
-    @Test func copiesGetTheChecksumThatIsAskedFor() async throws {
+    @Test func copyGetsRequestedChecksum() async throws {
         #expect(await fixture.ask("PUT", "/mails/b", digits, ["x-amz-checksum-crc32": crc32]).status == 200)
         let source = ["x-amz-copy-source": "/mails/b"], wanted = ["x-amz-checksum-algorithm": "SHA256"]
         #expect(try await fixture.text("PUT", "/mails/a", "", source).contains("<ChecksumCRC32>\(crc32)<"))
@@ -55,7 +55,7 @@ import Testing
             try await fixture.text("PUT", upload + "&partNumber=1", "", source).contains("<ChecksumSHA256>\(sha256)<"))
     }
 
-    @Test func anEmptyPartCanBeRead() async throws {
+    @Test func emptyPartCanBeRead() async throws {
         let upload = try await fixture.beginUpload("/mails/a")
         let tag = await fixture.ask("PUT", upload + "&partNumber=1")["etag"]
         #expect(await fixture.complete(upload, tag).status == 200)

@@ -14,7 +14,7 @@ import Testing
         #expect(await fixture.ask("PUT", "/mails").status == 200)
     }
 
-    /// Everything that a client is answered which sends these bytes and then waits.
+    /// Sends `bytes`, and returns everything that the server sends back.
     private func answers(to bytes: String, closingOutput: Bool = false, at gateway: Fixture? = nil) async throws
         -> String
     {
@@ -42,24 +42,24 @@ import Testing
         return "PUT /mails/\(name) HTTP/1.1\r\n\(fields)\r\n\(announced)"
     }
 
-    @Test func aClientThatHasClosedItsSideIsAnswered() async throws {
+    @Test func halfClosedClientIsAnswered() async throws {
         let answers = try await answers(to: put("a", "hello") + put("b", "again"), closingOutput: true)
         #expect(answers.matches(of: #/HTTP/1.1 (\d+)/#).map(\.1) == ["200", "200"])
     }
 
-    @Test func oldClientsAndClientsOfProxiesAreUnderstood() async throws {
+    @Test func http10AndProxyRequestsAreAccepted() async throws {
         let request = put("a", "hello").replacing(
             "/mails/a HTTP/1.1", with: "http://s3.example.com/mails/a HTTP/1.0\r\nConnection: keep-alive")
         let answer = try await answers(to: request, closingOutput: true)
         #expect(answer.hasPrefix("HTTP/1.1 200") && answer.contains("Connection: keep-alive"))
     }
 
-    @Test func aRequestWithoutMemoryIsToldToSlowDown() async throws {
+    @Test func requestWithoutMemoryGetsSlowDown() async throws {
         let gateway = fixture.another(memory: MemoryBudget(clients: 64 << 10))
         #expect(try await answers(to: put("a", "hello"), at: gateway).contains("<Code>SlowDown</Code>"))
     }
 
-    @Test func whatFollowsABodyIsAnotherRequest() async throws {
+    @Test func bytesAfterBodyAreParsedAsNextRequest() async throws {
         let answers = try await answers(
             to: put("a", "hello") + put("b", "again") + "and more\r\n\r\n" + put("c", "late"))
         #expect(answers.matches(of: #/HTTP/1.1 (\d+)/#).map(\.1) == ["200", "200", "400"])

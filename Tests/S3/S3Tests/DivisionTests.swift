@@ -6,14 +6,14 @@ import Synchronization
 import Testing
 import Wire
 
-/// Buckets whose leaves are divided and put together while two gateways write, and moves are cut off at any step.
+/// Index shards are split and merged while two gateways write, and moves are interrupted at every step.
 @Suite struct DivisionTests {
     private let fixture: Fixture
 
     init() async throws {
         var sizes = IndexShardSizes()
         (sizes.objects, sizes.bytes) = (12, 1 << 20)
-        fixture = try await Fixture(leafSizes: sizes)
+        fixture = try await Fixture(shardSizes: sizes)
         #expect(await fixture.ask("PUT", "/mails").status == 200)
     }
 
@@ -27,23 +27,23 @@ import Wire
         }
     }
 
-    /// Divides and puts together whatever is due.
+    /// Splits every shard that is too large.
     private func settle(_ fixture: Fixture) async throws {
         let names = fixture.index.objects.names.filter { $0.hasPrefix("leaf.") }
         for leaf in [IndexShardID.first]
             + names.compactMap({ UInt64($0.dropFirst(5), radix: 16) }).map({ IndexShardID($0) })
         {
-            try await fixture.store.divideNow(leaf, of: "mails")
+            try await fixture.store.splitNow(leaf, of: "mails")
         }
     }
 
-    @Test(arguments: testSeeds(6)) func nothingIsLostOrDoubled(seed: UInt64) async throws {
+    @Test(arguments: testSeeds(6)) func splitsAndMergesNeitherLoseNorDuplicateObjects(seed: UInt64) async throws {
         var generator = SeededGenerator(seed: seed)
         let other = fixture.another()
         var expected: [String: UInt8] = [:]
         for round in 0..<260 {
             let gateway = generator.oneIn(2) ? fixture : other
-            // First it grows, then it shrinks.
+            // The bucket first grows, then shrinks.
             let name = "k\(generator.next() % 90)"
             if generator.oneIn(round < 160 ? 5 : 2) || round > 230 {
                 #expect(await gateway.ask("DELETE", "/mails/\(name)").status == 204, "seed \(seed)")
@@ -54,7 +54,7 @@ import Wire
                 expected[name] = value
             }
             if generator.oneIn(6) {
-                // Whoever divides it dies after a few requests.
+                // The gateway dies after a few requests of a split or merge.
                 fixture.index.begin(stopsBefore: Int(generator.next() % 14))
                 if generator.oneIn(3) { try? await gateway.store.sweep() } else { try? await settle(gateway) }
                 fixture.index.begin()
@@ -68,25 +68,25 @@ import Wire
         #expect(await other.ask("DELETE", "/mails").status == 204, "seed \(seed)")
     }
 
-    @Test func allWhoMeetAMoveWaitForOneThatFinishesIt() async throws {
+    @Test func concurrentTasksShareOneMove() async throws {
         for number in 10..<40 { #expect(await fixture.ask("PUT", "/mails/\(number)", [1]).status == 200) }
-        // Whoever divides it dies before anything is copied.
+        // The splitting gateway dies before anything is copied.
         fixture.index.begin(stopsBefore: 4)
-        try? await fixture.store.divideNow(.first, of: "mails")
+        try? await fixture.store.splitNow(.first, of: "mails")
         let others = 50
         fixture.index.interpose(before: 1) { [fixture] in
-            for _ in 0..<others { Task { try await fixture.store.divideNow(.first, of: "mails") } }
-            // All have seen that there is a move.
+            for _ in 0..<others { Task { try await fixture.store.splitNow(.first, of: "mails") } }
+            // Wait until all tasks have seen the move.
             while fixture.index.requests < 1 + others { await Task.yield() }
         }
-        try await fixture.store.divideNow(.first, of: "mails")
+        try await fixture.store.splitNow(.first, of: "mails")
         #expect(fixture.index.requests < 3 * others)
         #expect(fixture.index.objects.names.count { $0.hasPrefix("leaf.") } == 1)
         #expect(try await keys(fixture) == (10..<40).map { "\($0)" })
     }
 
-    /// Three leaves, of which the last two have an object each: the next sweep puts these together.
-    private func makeThreeLeaves() async throws -> [String] {
+    /// Creates three shards. The last two have one object each, so the next sweep merges them.
+    private func makeThreeShards() async throws -> [String] {
         let names = (10..<45).map { "\($0)" }
         for name in names { #expect(await fixture.ask("PUT", "/mails/\(name)", [1]).status == 200) }
         while fixture.index.objects.names.count(where: { $0.hasPrefix("leaf.") }) < 2 { try await settle(fixture) }
@@ -97,12 +97,12 @@ import Wire
         return Array(kept)
     }
 
-    /// Its new leaf was taken for a remainder, since the division was not finished for a day.
-    @Test func aDivisionWhoseNewLeafIsGoneIsGivenUp() async throws {
+    /// The new shard was removed as a stray, because the split stayed unfinished for a day.
+    @Test func splitIsAbortedIfNewShardIsGone() async throws {
         let names = (10..<40).map { "\($0)" }
         for name in names { #expect(await fixture.ask("PUT", "/mails/\(name)", [1]).status == 200) }
         fixture.index.begin(stopsBefore: 4)
-        try? await fixture.store.divideNow(.first, of: "mails")
+        try? await fixture.store.splitNow(.first, of: "mails")
         fixture.index.begin()
         let leaf = try #require(fixture.index.objects.names.first { $0.hasPrefix("leaf.") })
         _ = try await fixture.index.perform([.remove], on: ObjectName(leaf))
@@ -113,10 +113,10 @@ import Wire
         #expect(try await keys(fixture.another()) == names)
     }
 
-    /// Somebody reads the rows of a leaf to put it together with the one before it. Before they arrive there, that one is changed and
-    /// becomes as it was, and the leaf has taken an object meanwhile.
-    @Test(arguments: 0..<40) func rowsThatWereReadBeforeAChangeDoNotArrive(before: Int) async throws {
-        var expected = try await makeThreeLeaves()
+    /// A gateway reads a shard's rows to merge it into the preceding one. Before the rows arrive, that shard is changed
+    /// and restored, and the first one gets a new object.
+    @Test(arguments: 0..<40) func mergeWithStaleRowsIsRejected(before: Int) async throws {
+        var expected = try await makeThreeShards()
         let other = fixture.another()
         #expect(try await keys(other) == expected)
         let isPut = Mutex(false)
@@ -141,7 +141,7 @@ import Wire
                         ],
                         on: object)
                 }
-                // As if it was to go to the first leaf, and then there was too much garbage for that.
+                // Simulate a merge into the first shard that is aborted because of too much garbage.
                 guard let old = try? await range(), old.next != nil, old.moving == nil else { continue }
                 var frozen = old
                 frozen.moving = IndexShardRange.Move(start: old.start, other: .first, isArriving: false)
@@ -159,9 +159,9 @@ import Wire
         #expect(try await keys(fixture.another()) == expected)
     }
 
-    /// Whoever puts leaves together dies after a few requests, and another gateway knows nothing of the leaves.
-    @Test(arguments: 0..<30) func anotherGatewayFindsTheWay(stopsBefore: Int) async throws {
-        let expected = try await makeThreeLeaves()
+    /// The merging gateway dies after a few requests, and another gateway has no cached shards.
+    @Test(arguments: 0..<30) func newGatewayFindsObjectsAfterInterruptedMerge(stopsBefore: Int) async throws {
+        let expected = try await makeThreeShards()
         fixture.index.begin(stopsBefore: stopsBefore)
         try? await fixture.store.sweep()
         fixture.index.begin()
@@ -171,9 +171,9 @@ import Wire
         #expect(fixture.index.requests < 20 * expected.count)
     }
 
-    @Test func severalAreRemovedFromLeavesThatAGatewayDoesNotKnow() async throws {
+    @Test func multiDeleteWorksAcrossUncachedShards() async throws {
         let other = fixture.another()
-        let names = try await makeThreeLeaves()
+        let names = try await makeThreeShards()
         fixture.index.begin()
         let answer = try await other.text(
             "POST", "/mails?delete",
@@ -183,8 +183,8 @@ import Wire
         #expect(fixture.index.requests < 10 * names.count)
     }
 
-    @Test func movesAreGivenUpInAFullCluster() async throws {
-        let names = try await makeThreeLeaves()
+    @Test func movesAreAbortedInFullCluster() async throws {
+        let names = try await makeThreeShards()
         for stop in 0..<30 {
             fixture.index.begin(stopsBefore: stop)
             try? await fixture.store.sweep()
@@ -197,7 +197,7 @@ import Wire
         for name in names { #expect(await fixture.ask("DELETE", "/mails/\(name)").status == 204) }
     }
 
-    @Test func aListJumpsOverLeaves() async throws {
+    @Test func listingSpansShards() async throws {
         for number in 0..<60 { #expect(await fixture.ask("PUT", "/mails/d\(number % 3)/\(number)", [1]).status == 200) }
         for _ in 0..<4 { try await settle(fixture) }
         #expect(fixture.index.objects.names.count { $0.hasPrefix("leaf.") } > 3)

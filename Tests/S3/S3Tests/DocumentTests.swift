@@ -4,7 +4,7 @@ import Wire
 
 /// Documents, times, and checksums of parts.
 @Suite struct DocumentTests {
-    @Test func aDocumentIsRead() throws {
+    @Test func documentIsParsed() throws {
         let text = """
             <?xml version="1.0"?><!-- a --><s3:Delete xmlns:s3="x" a='>'><Quiet/>
              <Object><Key>a&amp;b &#xfc;&#10;<![CDATA[<c>]]></Key></Object> </s3:Delete>
@@ -20,11 +20,11 @@ import Wire
         "<a></a>x", "</a>", "<a><", "<1/>", "<a>\u{0}<", String(repeating: "<a>", count: 100_000),
         "<a>" + String(repeating: "<b/>", count: 100_001) + "</a>",
     ])
-    func whatIsNoDocumentIsRefused(text: String) {
+    func malformedDocumentIsRejected(text: String) {
         #expect(throws: S3Error.self) { try XMLElement(document: Bytes(text)) }
     }
 
-    @Test func timesHaveTheirForms() throws {
+    @Test func timesAreParsedAndFormatted() throws {
         let moment = try #require(Moment(signed: "20280229T235959Z"))
         #expect(moment.text == "2028-02-29T23:59:59.000Z" && moment.header == "Tue, 29 Feb 2028 23:59:59 GMT")
         #expect(moment.signed == "20280229T235959Z" && Moment(header: moment.header) == moment)
@@ -34,8 +34,8 @@ import Wire
         }
     }
 
-    /// As `zlib` has it for `hello` and ` world`, and for both together.
-    @Test func checksumsOfPartsAreThatOfTheWhole() {
+    /// The values are from `zlib`, for `hello`, ` world`, and both together.
+    @Test func partChecksumsCombineIntoWholeChecksum() {
         let parts = [(value: "NhCmhg==", size: UInt64(5)), (value: "SjtCyw==", size: 6)]
         #expect(JoinedChecksum.ofWhole(parts, .crc32) == "DUoRhQ==")
         #expect(JoinedChecksum.ofWhole([("x", 1)], .crc32) == nil && JoinedChecksum.ofWhole(parts, .sha1) == nil)

@@ -13,7 +13,7 @@ struct Fixture {
     let data: MemoryPool
     let clock: Clock
     let store: S3Store
-    private let leafSizes: IndexShardSizes
+    private let shardSizes: IndexShardSizes
     let service: S3Service
     var key = S3Users.User.Key(access: "AKIDEXAMPLE12345678", secret: "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY")
 
@@ -30,29 +30,29 @@ struct Fixture {
     }
 
     private init(
-        _ index: MemoryPool, _ data: MemoryPool, _ clock: Clock, _ leafSizes: IndexShardSizes, run: UInt64,
+        _ index: MemoryPool, _ data: MemoryPool, _ clock: Clock, _ shardSizes: IndexShardSizes, run: UInt64,
         memory: MemoryBudget = MemoryBudget(), freeSpace: UInt64? = nil
     ) {
-        (self.index, self.data, self.clock, self.leafSizes) = (index, data, clock, leafSizes)
+        (self.index, self.data, self.clock, self.shardSizes) = (index, data, clock, shardSizes)
         store = S3Store(
-            index: index, data: data, run: run, now: { clock.now }, leafSizes: leafSizes, memory: memory,
+            index: index, data: data, run: run, now: { clock.now }, shardSizes: shardSizes, memory: memory,
             freeSpace: { freeSpace })
         service = S3Service(store)
     }
 
     /// Another gateway of the same cluster.
     func another(memory: MemoryBudget = MemoryBudget(), freeSpace: UInt64? = nil) -> Fixture {
-        Fixture(index, data, clock, leafSizes, run: 8, memory: memory, freeSpace: freeSpace)
+        Fixture(index, data, clock, shardSizes, run: 8, memory: memory, freeSpace: freeSpace)
     }
 
-    init(leafSizes: IndexShardSizes = IndexShardSizes()) async throws {
+    init(shardSizes: IndexShardSizes = IndexShardSizes()) async throws {
         let clock = Clock()
         func pool(_ name: Name) -> MemoryPool { MemoryPool(name: name) { clock.wallNanoseconds } }
-        self.init(pool("s3.index"), pool("s3.data"), clock, leafSizes, run: 7)
+        self.init(pool("s3.index"), pool("s3.data"), clock, shardSizes, run: 7)
         _ = try await S3Users(index: index).create("alice", displayName: "Alice", key: key, at: clock.now)
     }
 
-    /// A request of the user with a body of so many bytes.
+    /// A signed request with a body of `length` bytes.
     func signed(_ method: String, _ target: String, _ fields: [String: String], length: Int) -> S3Request {
         var request = S3Request(method: method, target: target, fields: HeaderFields())
         request.fields.add("host", "s3.example.com")
@@ -64,7 +64,7 @@ struct Fixture {
         return request
     }
 
-    /// Asks as the user. The body comes in pieces.
+    /// Sends a request as the user. The body arrives in pieces.
     func ask(
         _ method: String, _ target: String, _ body: [UInt8] = [], _ fields: [String: String] = [:], pieces: Int = 1000,
         source: (any ContentSource)? = nil
@@ -96,7 +96,7 @@ struct Fixture {
     }
 }
 
-/// A body that comes in pieces of so many bytes.
+/// A body that arrives in pieces of a fixed size.
 final class Pieces: ContentSource, @unchecked Sendable {
     private var rest: ArraySlice<UInt8>
     private let size: Int
@@ -110,12 +110,12 @@ final class Pieces: ContentSource, @unchecked Sendable {
     }
 }
 
-/// A body of which nothing comes until its end.
+/// A body that sends nothing until it is ended.
 final class StalledBody: ContentSource {
     private let asked: AsyncStream<Void>.Continuation
     private let (gate, opening) = AsyncStream.makeStream(of: Void.self)
 
-    /// `asked` learns when somebody waits for it.
+    /// `asked` is signalled when a task waits for the body.
     init(_ asked: AsyncStream<Void>.Continuation) { self.asked = asked }
 
     func next() async throws(S3Error) -> Bytes? {
@@ -128,7 +128,7 @@ final class StalledBody: ContentSource {
 }
 
 extension S3Response {
-    /// All that the answer has behind its headers.
+    /// The whole response body.
     var bytes: [UInt8] {
         get async throws {
             switch content {

@@ -3,7 +3,7 @@ import S3
 import S3Gateway
 import Testing
 
-/// Clients that stall or crawl hold little memory, and keep nobody waiting.
+/// Stalled or slow clients hold little memory and do not block others.
 @Suite struct MemoryTests {
     private let fixture: Fixture
     private let memory: MemoryBudget
@@ -15,7 +15,7 @@ import Testing
         #expect(await fixture.ask("PUT", "/mails").status == 200)
     }
 
-    @Test func transfersGoOnWithSmallBuffers() async throws {
+    @Test func transfersContinueWithSmallBuffers() async throws {
         #expect(await fixture.ask("PUT", "/mails/a", content, pieces: 1 << 20).status == 200)
         var stalled: [any ContentSource] = []
         for _ in 0..<100 {

@@ -2,7 +2,7 @@ import S3
 import Testing
 import Wire
 
-/// A request is done as it was asked for, or refused.
+/// A request is either carried out exactly as specified, or refused.
 @Suite struct OperationTests {
     private let fixture: Fixture
 
@@ -22,14 +22,14 @@ import Wire
         "DELETE /mails/a?tagging", "DELETE /mails?future", "PUT /mails?future", "GET /mails?future",
         "POST /mails/a?restore", "PUT /mails/a?acl&tagging", "GET /mails/a?uploads", "GET /mails/a?torrent=true",
     ])
-    func unknownWordsAreRefused(line: String) async throws {
+    func unknownQueryParametersAreRejected(line: String) async throws {
         let words = line.split(separator: " ").map(String.init)
         #expect(await fixture.ask(words[0], words[1], Array("note".utf8)).status == 501)
         try await expectUnchanged()
     }
 
     @Test(arguments: ["?x-id=GetObject", "?v=3", "?1700000000", "?x-note", "?download", "?versionId=null"])
-    func wordsWithoutMeaningAreAccepted(query: String) async throws {
+    func harmlessQueryParametersAreAccepted(query: String) async throws {
         #expect(try await fixture.text("GET", "/mails/a" + query) == "precious")
     }
 
@@ -55,11 +55,11 @@ import Wire
         ("x-amz-server-side-encryption", ""),
         ("x-amz-object-lock-legal-hold", "OFF"), ("x-amz-server-side-encryption-bucket-key-enabled", "false"),
     ])
-    func headersThatAskForNothingAreAccepted(name: String, value: String) async {
+    func emptyAndDefaultHeadersAreAccepted(name: String, value: String) async {
         #expect(await fixture.ask("PUT", "/mails/a", [1], [name: value]).status == 200)
     }
 
-    @Test func theQueryStandsForHeadersInAnyCase() async throws {
+    @Test func headersInQueryAreCaseInsensitive() async throws {
         let wrong = String(repeating: "0", count: 64)
         #expect(await fixture.ask("PUT", "/mails/a?X-Amz-Server-Side-Encryption=AES256", [1]).status == 501)
         #expect(await fixture.ask("PUT", "/mails/a?X-Amz-Content-Sha256=\(wrong)", [1]).status == 400)
@@ -77,7 +77,7 @@ import Wire
         #expect(stored["content-type"] == "image/jpeg" && stored["cache-control"] == "no-cache")
     }
 
-    @Test func anUploadKeepsItsConditionUntilItIsComplete() async throws {
+    @Test func uploadConditionIsCheckedAtCompletion() async throws {
         let upload = try await fixture.beginUpload("/mails/lock", ["if-none-match": "*"])
         let tag = await fixture.ask("PUT", upload + "&partNumber=1", [1])["ETag"]
         #expect(await fixture.ask("PUT", "/mails/lock", [2]).status == 200)
@@ -87,7 +87,7 @@ import Wire
         #expect(await fixture.ask("HEAD", "/mails/lock")["if-none-match"] == nil)
     }
 
-    @Test func aCopyTakesARedirectLocation() async throws {
+    @Test func copyAcceptsRedirectLocation() async throws {
         let fields = ["x-amz-copy-source": "/mails/a", "x-amz-website-redirect-location": "/x"]
         #expect(await fixture.ask("PUT", "/mails/a", [], fields).status == 200)
         #expect(await fixture.ask("HEAD", "/mails/a")["x-amz-website-redirect-location"] == "/x")
@@ -95,12 +95,12 @@ import Wire
     }
 
     @Test(arguments: [("FULL_CONTROL", 200), ("READ", 501)])
-    func theOwnerKeepsAllRights(permission: String, status: Int) async throws {
+    func ownerKeepsFullControl(permission: String, status: Int) async throws {
         let policy = try await fixture.text("GET", "/mails/a?acl").replacing("FULL_CONTROL", with: permission)
         #expect(await fixture.ask("PUT", "/mails/a?acl", Array(policy.utf8)).status == status)
     }
 
-    @Test func metadataStaysText() async throws {
+    @Test func metadataCannotInjectHeaders() async throws {
         #expect(await fixture.ask("PUT", "/mails/a?x-amz-meta-a%0Ab=c", [1]).status == 400)
         #expect(await fixture.ask("PUT", "/mails/a?x-amz-meta-note=a%0D%0Ab", [1]).status == 200)
         let answer = await fixture.ask("GET", "/mails/a?response-content-disposition=a%0Ab")
@@ -108,7 +108,7 @@ import Wire
         #expect(answer["content-disposition"] == "=?UTF-8?B?YQpi?=")
     }
 
-    @Test func aBucketOfANewOwnerIsReadAgain() async throws {
+    @Test func cachedBucketIsReloadedForNewOwner() async throws {
         var bob = fixture.another()
         #expect(await fixture.ask("PUT", "/other").status == 200)
         #expect(await bob.ask("GET", "/other").status == 200)
@@ -121,7 +121,7 @@ import Wire
         #expect(await bob.ask("GET", "/other").status == 200)
     }
 
-    @Test func listsAgreeWithHeadersAndAreXML() async throws {
+    @Test func listingsMatchHeadersAndAreValidXML() async throws {
         fixture.clock.now.milliseconds += 1500
         #expect(await fixture.ask("PUT", "/mails/a", [1]).status == 200)
         #expect(try await fixture.text("GET", "/mails").contains("<LastModified>2027-01-31T12:00:01.000Z<"))

@@ -3,10 +3,10 @@ import S3
 import Testing
 import Wire
 
-/// No way of uploading passes a quota, or fills the cluster with replaced data.
+/// No kind of upload can exceed a quota, or fill the cluster with replaced data.
 @Suite struct QuotaTests {
     private let fixture: Fixture
-    /// Larger than what is freed at once when it is replaced.
+    /// Too large to be freed immediately when it is replaced.
     private static let unit = (1 << 20) + 1
 
     init() async throws {
@@ -24,7 +24,7 @@ import Wire
         return try #require(try await fixture.store.usage(of: "alice").first)
     }
 
-    @Test func whatIsReplacedOrRemovedDoesNotCount() async {
+    @Test func replacedAndRemovedDataDoesNotCount() async {
         #expect(await put("/mails/a", units: 3).status == 200)
         #expect(await put("/mails/b", units: 2).status == 403)
         #expect(await put("/mails/a", units: 2).status == 200)
@@ -46,7 +46,7 @@ import Wire
         #expect(await fixture.complete(upload, tag).status == 200)
     }
 
-    @Test func anUploadInProgressCounts() async {
+    @Test func uploadInProgressCounts() async {
         let (waits, waiting) = AsyncStream.makeStream(of: Void.self)
         let body = StalledBody(waiting)
         async let slow = fixture.ask("PUT", "/mails/a", [], ["content-length": "\(3 * Self.unit)"], source: body)
@@ -69,7 +69,7 @@ import Wire
         #expect(try await fixture.ask("GET", "/mails/a").bytes.count == Self.unit)
     }
 
-    @Test func replacedDataYieldsToAClusterThatFillsUp() async throws {
+    @Test func replacedDataIsFreedAsClusterFills() async throws {
         try await S3Users(index: fixture.index).limit("alice", objects: 0, bytes: 0)
         let gateway = fixture.another(freeSpace: UInt64(8 * Self.unit))
         for _ in 0..<24 {
@@ -80,8 +80,8 @@ import Wire
         #expect((1...UInt64(3 * Self.unit)).contains(try await usage().replacedBytes))
     }
 
-    /// The part is replaced and freed between the reading of the parts and the storing of their list.
-    @Test func noObjectIsMadeOfAPartThatWasFreed() async throws {
+    /// The part is replaced and freed after the parts are read, but before the manifest is stored.
+    @Test func completionWithFreedPartFails() async throws {
         try await S3Users(index: fixture.index).limit("alice", objects: 0, bytes: 0)
         let (gateway, upload) = (fixture.another(), try await fixture.beginUpload("/mails/a"))
         let tag = await gateway.ask("PUT", upload + "&partNumber=1", [1])["etag"]

@@ -5,11 +5,11 @@ import S3Format
 import Testing
 import Wire
 
-/// What gateways leave behind that end without a word.
+/// Cleanup after gateways that crash.
 @Suite struct RunTests {
-    /// A gateway dies after each number of its requests to the cluster: then every acknowledged object reads back, and no content is left that no
-    /// row has.
-    @Test func nothingIsLeftWithoutARow() async throws {
+    /// A gateway dies after each possible number of cluster requests. Every acknowledged object must be readable, and
+    /// no orphaned content may remain.
+    @Test func crashLeavesNoOrphans() async throws {
         for stop in 1...26 {
             let fixture = try await Fixture()
             #expect(await fixture.ask("PUT", "/mails").status == 200)
@@ -42,7 +42,7 @@ import Wire
         }
     }
 
-    @Test func aThousandNamesAreGivenBackWhenAllAreSettled() async throws {
+    @Test func settledBlockOfNumbersIsReleased() async throws {
         let fixture = try await Fixture()
         #expect(await fixture.ask("PUT", "/mails").status == 200)
         let content = [UInt8](repeating: 1, count: 2049)
@@ -51,8 +51,8 @@ import Wire
         #expect(!fixture.index.objects.names.contains("run.7"))
     }
 
-    /// A bucket is removed and made again while a gateway stores an object. The object is then in the new one.
-    @Test func aContentInABucketThatWasMadeAgainStays() async throws {
+    /// A bucket is removed and created again while a gateway stores an object. The object ends up in the new bucket.
+    @Test func contentInRecreatedBucketIsKept() async throws {
         let fixture = try await Fixture()
         #expect(await fixture.ask("PUT", "/mails").status == 200)
         let other = fixture.another()
@@ -66,8 +66,8 @@ import Wire
         #expect(try await other.ask("GET", "/mails/a").bytes == content)
     }
 
-    /// Only the first write of a content says what it is for.
-    @Test func aContentWithoutItsFirstWriteGoes() async throws {
+    /// Only the first write of content records its owner.
+    @Test func contentWithoutFirstWriteIsRemoved() async throws {
         let fixture = try await Fixture()
         #expect(await fixture.ask("PUT", "/mails").status == 200)
         #expect(await fixture.ask("PUT", "/mails/a", [UInt8](repeating: 1, count: 5000)).status == 200)
@@ -79,7 +79,7 @@ import Wire
     }
 
     /// New metadata leaves the content where it is. It must not count as settled twice.
-    @Test func newMetadataSettlesNothing() async throws {
+    @Test func metadataUpdateDoesNotSettleContentAgain() async throws {
         let fixture = try await Fixture()
         #expect(await fixture.ask("PUT", "/mails").status == 200)
         let content = [UInt8](repeating: 1, count: 3000)
@@ -95,7 +95,7 @@ import Wire
         #expect(!fixture.index.objects.names.contains("run.7"))
     }
 
-    @Test func quotasHold() async throws {
+    @Test func quotasAreEnforced() async throws {
         let fixture = try await Fixture()
         #expect(await fixture.ask("PUT", "/mails").status == 200)
         try await S3Users(index: fixture.index).limit("alice", objects: 3, bytes: 10_000)
@@ -118,8 +118,8 @@ import Wire
         #expect(await put("e", 10) == 200)
     }
 
-    /// A gateway has an answer that its object was not stored, and it was: the first attempt of the request was carried out.
-    @Test func whatIsStoredAfterAllStays() async throws {
+    /// The gateway gets an error although the object was stored, because the request's first attempt took effect.
+    @Test func contentCommittedDespiteErrorIsKept() async throws {
         let fixture = try await Fixture()
         #expect(await fixture.ask("PUT", "/mails").status == 200)
         let content = [UInt8](repeating: 1, count: 5000)
@@ -131,8 +131,8 @@ import Wire
         #expect(try await fixture.ask("GET", "/mails/a").bytes == content)
     }
 
-    /// What was stored in several pieces goes whole, also where removing it was cut off.
-    @Test(arguments: 1...6) func largeContentsGoWhole(stop: Int) async throws {
+    /// Content of several pieces is removed completely, even if an earlier removal was interrupted.
+    @Test(arguments: 1...6) func largeOrphanIsRemovedCompletely(stop: Int) async throws {
         let fixture = try await Fixture()
         #expect(await fixture.ask("PUT", "/mails").status == 200)
         let size = 20 << 20

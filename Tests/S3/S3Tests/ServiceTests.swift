@@ -3,7 +3,7 @@ import S3
 import Testing
 import Wire
 
-/// What clients are answered, over pools in memory.
+/// The service's responses, over pools in memory.
 @Suite struct ServiceTests {
     let fixture: Fixture
 
@@ -17,7 +17,7 @@ import Wire
     }
 
     @Test(arguments: [0, 1, 2048, 2049, 1 << 20, (1 << 20) + 1, (9 << 20) + 5])
-    func whatIsPutIsThere(size: Int) async throws {
+    func putObjectReadsBack(size: Int) async throws {
         let content = (0..<size).map { UInt8(truncatingIfNeeded: $0 &* 7 &+ $0 >> 11) }
         let put = await fixture.ask(
             "PUT", "/mails/a", content, ["x-amz-meta-note": "ü", "content-type": "text/plain"], pieces: 300_000)
@@ -37,7 +37,7 @@ import Wire
         #expect(await fixture.ask("GET", "/mails/a", [], ["range": "bytes=\(size)-"]).status == 416)
     }
 
-    @Test func whatIsReplacedAndRemovedLeavesNothing() async throws {
+    @Test func replacedAndRemovedObjectsLeaveNoData() async throws {
         for size in [3000, 4000, 10, 5000] {
             #expect(await fixture.ask("PUT", "/mails/a", [UInt8](repeating: 1, count: size)).status == 200)
         }
@@ -55,7 +55,7 @@ import Wire
         #expect(fixture.index.objects.object("bucket.mails") == nil)
     }
 
-    @Test func aBodyThatIsNotWholeLeavesNothing() async throws {
+    @Test func incompleteBodyCreatesNoObject() async throws {
         let content = [UInt8](repeating: 1, count: 100_000)
         #expect(
             await fixture.ask("PUT", "/mails/a", content, ["content-md5": "XUFAKrxLKna5cZ2REBfFkg=="]).status == 400)
@@ -63,7 +63,7 @@ import Wire
         #expect(await fixture.ask("GET", "/mails/a").status == 404)
     }
 
-    @Test func listsAreSortedAndCut() async throws {
+    @Test func listingsAreSortedAndPaginated() async throws {
         for name in ["b/2", "a", "b/1", "b", "c/x/1", "c/y", "%C3%BC", "z%20%2B"] {
             #expect(await fixture.ask("PUT", "/mails/\(name)", [1]).status == 200)
         }
@@ -89,14 +89,14 @@ import Wire
         #expect(try await keys(fixture.text("GET", "/mails?delimiter=/&marker=b/")) == ["z +", "ü", "c/"])
     }
 
-    @Test func signsOfXMLAreWrittenAsText() async throws {
+    @Test func xmlCharactersAreEscaped() async throws {
         #expect(await fixture.ask("PUT", "/mails/%22%3Ca%3E%26%01%C3%BC", [1]).status == 200)
         let list = try await fixture.text("GET", "/mails")
         #expect(list.contains("<Key>&quot;&lt;a&gt;&amp;&#1;ü</Key>"))
         #expect(list.contains("<ETag>&quot;55a54008ad1ba589aa210d2629c1df41&quot;</ETag>"))
     }
 
-    @Test func severalAreRemovedAtOnce() async throws {
+    @Test func multiDeleteRemovesObjects() async throws {
         for name in ["a", "b", "c"] { #expect(await fixture.ask("PUT", "/mails/\(name)", [1]).status == 200) }
         let answer = try await fixture.text(
             "POST", "/mails?delete",
@@ -107,7 +107,7 @@ import Wire
         #expect(await fixture.ask("POST", "/mails?delete", Array("<Delete></Delete>".utf8)).status == 400)
     }
 
-    @Test func copiesKeepOrReplaceWhatIsSaid() async throws {
+    @Test func copyKeepsOrReplacesMetadata() async throws {
         let content = [UInt8](repeating: 3, count: 3000)
         #expect(await fixture.ask("PUT", "/mails/a", content, ["x-amz-meta-x": "1"]).status == 200)
         let source = ["x-amz-copy-source": "/mails/a"]
@@ -123,7 +123,7 @@ import Wire
         #expect(await fixture.ask("PUT", "/mails/c", [], ["x-amz-copy-source": "mails/none"]).status == 404)
     }
 
-    @Test func conditionsAreKept() async throws {
+    @Test func conditionsApplyToPutAndGet() async throws {
         let new = ["if-none-match": "*"]
         let put = await fixture.ask("PUT", "/mails/a", [1], new)
         #expect(put.status == 200)
@@ -137,7 +137,7 @@ import Wire
         #expect(try await fixture.ask("GET", "/mails/a").bytes == [2])
     }
 
-    @Test func conditionsAreKeptByCopiesRemovalsAndRanges() async throws {
+    @Test func conditionsApplyToCopiesDeletesAndRanges() async throws {
         let tag = try #require(await fixture.ask("PUT", "/mails/a", Array("hello".utf8))["etag"])
         #expect(await fixture.ask("PUT", "/mails/b", [1]).status == 200)
         let copy = ["x-amz-copy-source": "/mails/a", "if-none-match": "*"]
@@ -160,15 +160,15 @@ import Wire
 
     static let long = String(repeating: "x", count: 5000)
 
-    /// An OSD would end the connection over such a name.
+    /// An OSD would close the connection on such a name.
     @Test(arguments: [
         "/mails?prefix=\(long)", "/mails?marker=\(long)", "/mails?list-type=2&start-after=\(long)",
         "/mails?list-type=2&continuation-token=\(long)", "/mails?versions&key-marker=\(long)",
         "/mails?uploads&key-marker=\(long)", "/mails?uploads&prefix=\(long)", "/?max-buckets=-1", "/?max-buckets=x",
     ])
-    func whatCannotBeAskedIsRefused(target: String) async { #expect(await fixture.ask("GET", target).status == 400) }
+    func badListQueryIsRejected(target: String) async { #expect(await fixture.ask("GET", target).status == 400) }
 
-    @Test func headersThatCannotBeKeptAreRefused() async {
+    @Test func oversizedHeadersAreRejected() async {
         let source = ["x-amz-copy-source": "/mails/\(Self.long)"]
         #expect(await fixture.ask("PUT", "/mails/a", [], source).status == 400)
         let long = String(repeating: "x", count: 15_000)
@@ -176,7 +176,7 @@ import Wire
         #expect(await fixture.ask("PUT", "/mails/a", [1], kept).status == 400)
     }
 
-    @Test func operationsThatAreNotThereDoNothingElse() async {
+    @Test func unimplementedOperationsHaveNoEffect() async {
         #expect(await fixture.ask("PUT", "/mails/a", [1]).status == 200)
         #expect(
             await fixture.ask("PUT", "/mails/b?renameObject", [], ["x-amz-rename-source": "/mails/a"]).status == 501)
@@ -187,7 +187,7 @@ import Wire
         #expect(await fixture.ask("PUT", "/mails?acl", [], ["x-amz-acl": "public-ready"]).status == 400)
     }
 
-    @Test func aFullClusterCanBeEmptied() async throws {
+    @Test func fullClusterCanBeEmptied() async throws {
         for name in ["a", "b"] {
             #expect(await fixture.ask("PUT", "/mails/\(name)", [UInt8](repeating: 1, count: 3000)).status == 200)
         }
@@ -201,8 +201,8 @@ import Wire
         #expect(fixture.data.objects.names.isEmpty)
     }
 
-    /// Its sender may have given up, and somebody may have changed the object since.
-    @Test func aChangeThatComesLateIsNotMade() async {
+    /// The sender may have given up, and the object may have been changed since.
+    @Test func lateChangeIsRejected() async {
         func arrive(after seconds: Int64) { fixture.clock.skew.withLock { $0 = seconds } }
         arrive(after: 31)
         #expect(await fixture.ask("PUT", "/mails/a", [1]).status == 503)
@@ -213,13 +213,13 @@ import Wire
         #expect(await fixture.ask("PUT", "/mails/a", [1]).status == 200)
     }
 
-    @Test func aCopyOfWhatIsLostFails() async {
+    @Test func copyOfLostContentFails() async {
         #expect(await fixture.ask("PUT", "/mails/a", [UInt8](repeating: 1, count: 3000)).status == 200)
         fixture.data.objects = MemoryObjects()
         #expect(await fixture.ask("PUT", "/mails/b", [], ["x-amz-copy-source": "/mails/a"]).status == 500)
     }
 
-    @Test func slowClientsKeepNobodyWaiting() async {
+    @Test func slowClientsDoNotBlockOthers() async {
         let (waits, waiting) = AsyncStream.makeStream(of: Void.self)
         let bodies = (0..<110).map { _ in StalledBody(waiting) }
         await withTaskGroup(of: Void.self) { group in
@@ -240,7 +240,7 @@ import Wire
         }
     }
 
-    @Test func othersGetNothing() async throws {
+    @Test func otherUsersAreDenied() async throws {
         var other = fixture
         other.key = S3Users.newKey()
         #expect(try await other.text("GET", "/mails").contains("InvalidAccessKeyId"))
@@ -255,7 +255,7 @@ import Wire
     }
 
     @Test(arguments: ["ab", "Mails", "a..b", "-ab", "1.2.3.4", "a_b", String(repeating: "a", count: 64)])
-    func someNamesAreNoBuckets(name: String) async throws {
+    func invalidBucketNamesAreRejected(name: String) async throws {
         #expect(try await fixture.text("PUT", "/\(name)").contains("InvalidBucketName"))
     }
 }

@@ -8,7 +8,7 @@ import Wire
 
     init() async throws { fixture = try await Fixture() }
 
-    /// What the service says of a request that is about nothing: NoSuchBucket when it takes the signature.
+    /// The error code for a request to a missing bucket: NoSuchBucket if the signature is accepted.
     private func answer(_ request: S3Request) async throws -> String {
         let text = try await fixture.service.answer(request, Pieces([], 1)).text
         return String(text.split(separator: "<Code>")[1].prefix { $0 != "<" })
@@ -21,7 +21,7 @@ import Wire
         return request
     }
 
-    @Test func aRequestWithOddSignsIsSignedAsBotocoreDoes() async throws {
+    @Test func specialCharactersAreSignedLikeBotocore() async throws {
         let request = request(
             "PUT", "/bucket/a%20b/%C3%BC%2B%281%29~x?partNumber=2&uploadId=00ff",
             [
@@ -36,7 +36,7 @@ import Wire
         #expect(try await answer(request) == "NoSuchBucket")
     }
 
-    @Test func aQueryIsSignedInItsOrder() async throws {
+    @Test func queryIsSignedInCanonicalOrder() async throws {
         var request = request(
             "GET", "/bucket/?list-type=2&prefix=a%2Fb%20c&delimiter=%2F&encoding-type=url",
             [
@@ -52,7 +52,7 @@ import Wire
         #expect(try await answer(request) == "SignatureDoesNotMatch")
     }
 
-    @Test func anAddressIsSigned() async throws {
+    @Test func presignedURLIsVerified() async throws {
         let address =
             "/bucket/key?response-content-type=text%2Fplain&X-Amz-Algorithm=AWS4-HMAC-SHA256&X-Amz-Credential=AKIDEXAMPLE12345678%2F20270131%2Feu-central-1%2Fs3%2Faws4_request&X-Amz-Date=20270131T120000Z&X-Amz-Expires=600&X-Amz-SignedHeaders=host&X-Amz-Signature=710b7eac705732bd4325021464dedd5c6bb9a77e5119afcf68bb4d440c996832"
         let request = request("GET", address, [])
@@ -60,14 +60,14 @@ import Wire
         fixture.clock.advance(seconds: 600)
         #expect(try await answer(request) == "NoSuchBucket")
         var another = request
-        // Whoever has the address must not make something else of it.
+        // The holder of a presigned URL must not be able to change its operation.
         another.fields.add("x-amz-copy-source", "/other/secret")
         #expect(try await answer(another) == "AccessDenied")
         fixture.clock.advance(seconds: 1)
         #expect(try await answer(request) == "AccessDenied")
     }
 
-    @Test func oldSignaturesAreTaken() async throws {
+    @Test func version2SignaturesAreVerified() async throws {
         let header = request(
             "PUT", "/bucket/a%20b/x%2By?partNumber=2&uploadId=00ff&x-id=UploadPart",
             [
@@ -85,7 +85,7 @@ import Wire
         #expect(try await answer(address) == "AccessDenied")
         address.target += "0"
         #expect(try await answer(address) == "SignatureDoesNotMatch")
-        // The text that is signed would be the same.
+        // The string to sign would be the same.
         var folded = header
         folded.target = "/bucket/a%20b/x%2By?partNumber=2%26uploadId=00ff&x-id=UploadPart"
         #expect(try await answer(folded) == "SignatureDoesNotMatch")
@@ -108,7 +108,7 @@ import Wire
         #expect(try await answer(bucket) == "SignatureDoesNotMatch")
     }
 
-    @Test func clocksMayDifferALittle() async throws {
+    @Test func smallClockSkewIsAccepted() async throws {
         var request = request("GET", "/", [])
         RequestSigner.sign(&request, fixture.key, at: fixture.clock.now, content: "UNSIGNED-PAYLOAD")
         fixture.clock.advance(seconds: 899)

@@ -3,7 +3,7 @@ import S3
 import Testing
 import Wire
 
-/// Uploads in parts of which something comes late, or twice.
+/// Multipart uploads with late or duplicate requests.
 @Suite struct UploadTests {
     private let fixture: Fixture
 
@@ -28,12 +28,12 @@ import Wire
             Array("<CompleteMultipartUpload>\(part)</CompleteMultipartUpload>".utf8))
     }
 
-    /// The client has sent a part again, since the first request hung; that one ends while the object is made.
-    @Test func aPartThatComesLateChangesNothing() async throws {
+    /// The client resent a part because the first request hung. That request finishes during the completion.
+    @Test func latePartChangesNothing() async throws {
         let upload = try await begin()
         let content = [UInt8](repeating: 1, count: 3000)
         let tag = try #require(await put(content, in: upload)["etag"])
-        // Before the request that makes the object, the sixth.
+        // Before the sixth request, which creates the object.
         fixture.index.interpose(before: 5) { [self] in
             #expect(await put([UInt8](repeating: 2, count: 3000), in: upload).status == 200)
         }
@@ -46,10 +46,10 @@ import Wire
         #expect(fixture.data.objects.names.isEmpty)
     }
 
-    @Test(arguments: 1...4) func twoWhoCompleteAnUploadGetTheSame(before: Int) async throws {
+    @Test(arguments: 1...4) func concurrentCompletionsBothSucceed(before: Int) async throws {
         let upload = try await begin()
         let tag = try #require(await put([1, 2, 3], in: upload)["etag"])
-        // One gateway sends the changes of a leaf one after the other.
+        // Use a second gateway, because one gateway serializes its changes to a shard.
         let other = fixture.another()
         fixture.index.interpose(before: before) { [self] in
             #expect(await complete(upload, tag, at: other).status == 200)
@@ -59,7 +59,7 @@ import Wire
         #expect(try await fixture.ask("GET", "/mails/a").bytes == [1, 2, 3])
     }
 
-    @Test func aBucketThatIsNotRemovedKeepsItsUploads() async throws {
+    @Test func failedBucketRemovalKeepsUploads() async throws {
         let upload = try await begin()
         #expect(await fixture.ask("PUT", "/mails/b", [1]).status == 200)
         #expect(await fixture.ask("DELETE", "/mails").status == 409)

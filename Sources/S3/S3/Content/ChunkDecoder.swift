@@ -2,10 +2,10 @@ import Authentication
 import SecureTransport
 import Wire
 
-/// Takes a body apart that came as `aws-chunked`: chunks with their lengths, and perhaps headers behind the last. Where chunks are signed,
-/// the data is given out before its signature has been looked at, so nothing may count before the end.
+/// Decodes an `aws-chunked` body: chunks with their lengths, and optional trailers. The data of a signed chunk is
+/// passed on before its signature is verified, so the caller must not commit anything before the end.
 package struct ChunkDecoder {
-    /// Checks the signatures of chunks, each of which is made over the one before.
+    /// Verifies chunk signatures. Each one covers the previous signature.
     package struct Signatures {
         var by: SignatureV4
         var previous: String
@@ -16,21 +16,21 @@ package struct ChunkDecoder {
     private enum State {
         /// The line before a chunk.
         case line
-        /// Data, with so many bytes to come.
+        /// Chunk data, with the number of bytes remaining.
         case data(Int)
-        /// The end of the line behind data.
+        /// The line ending after the data.
         case dataEnd
         /// All that follows the last chunk.
         case trailers
     }
 
     private var state = State.line
-    /// What has come of a line, or of the trailers.
+    /// The bytes received so far of a line, or of the trailers.
     private var text: [UInt8] = []
     private var signatures: Signatures?
     private let hasTrailers: Bool
     private var digest: Digest?
-    /// The signature that the present chunk has.
+    /// The signature that the client sent for the current chunk.
     private var claimed = ""
 
     init(_ signatures: Signatures?, hasTrailers: Bool) {
@@ -41,7 +41,7 @@ package struct ChunkDecoder {
     private static let wrong = S3Error(
         .signatureDoesNotMatch, "The signature of a part of the body does not match the signature you provided")
 
-    /// Gives `take` the data in `input`.
+    /// Decodes `input` and passes its data to `take`.
     mutating func decode(_ input: Bytes, _ take: (Bytes) -> Void) throws(S3Error) {
         var rest = input
         while !rest.isEmpty {
@@ -68,7 +68,7 @@ package struct ChunkDecoder {
         }
     }
 
-    /// The next line without its end; nil when that has not come.
+    /// The next line without its ending; nil if it is incomplete.
     private mutating func takeLine(_ rest: inout Bytes) throws(S3Error) -> String? {
         while !rest.isEmpty {
             let byte = rest[0]
@@ -112,7 +112,7 @@ package struct ChunkDecoder {
         self.digest = nil
     }
 
-    /// The body has ended: the headers that came behind it. Throws when something is missing.
+    /// Returns the trailers at the end of the body. Throws if the body is incomplete.
     func finish() throws(S3Error) -> HeaderFields {
         guard case .trailers = state else {
             throw S3Error(

@@ -4,7 +4,7 @@ import S3Format
 import SecureTransport
 import Wire
 
-/// The checksums that clients may send with a content.
+/// The checksum algorithms that clients may use.
 package enum ChecksumKind: String, CaseIterable, Sendable {
     case crc32 = "CRC32"
     case crc32c = "CRC32C"
@@ -12,13 +12,13 @@ package enum ChecksumKind: String, CaseIterable, Sendable {
     case sha1 = "SHA1"
     case sha256 = "SHA256"
 
-    /// The header that has it.
+    /// The header name.
     var field: String { "x-amz-checksum-" + rawValue.lowercased() }
 
-    /// The element of a document that has it.
+    /// The XML element name.
     var element: String { "Checksum" + rawValue }
 
-    /// Bytes of it.
+    /// The size in bytes.
     var size: Int {
         switch self {
         case .crc32, .crc32c: 4
@@ -54,10 +54,10 @@ extension ObjectDetails {
         ChecksumKind.allCases.first { kind in fields.contains { $0.name == kind.field } }
     }
 
-    /// Its value; empty for none.
+    /// The checksum's value; empty for none.
     var checksum: String { fields.first { $0.name == checksumKind?.field }?.value ?? "" }
 
-    /// Whether it is that of the content, or of the checksums of parts.
+    /// Whether the checksum covers the content or the checksums of the parts.
     var checksumType: String { checksum.contains("-") ? "COMPOSITE" : "FULL_OBJECT" }
 }
 
@@ -70,7 +70,7 @@ extension XMLDocument {
     }
 }
 
-/// A checksum of what comes piece by piece.
+/// Computes a checksum incrementally.
 struct ContentChecksum {
     let kind: ChecksumKind
     private var sum: UInt64 = 0
@@ -90,7 +90,7 @@ struct ContentChecksum {
         }
     }
 
-    /// As headers have it.
+    /// The checksum in header format.
     func finish() -> String {
         if let digest { return Base64.encode(digest.finish()) }
         return Base64.encode(

@@ -4,9 +4,9 @@ import S3Format
 import Storage
 import Wire
 
-/// A range of a stored content, read while it is sent. Used by one task at a time.
+/// Reads a range of stored content while it is being sent. Used by one task at a time.
 final class ContentReader: ContentSource, @unchecked Sendable {
-    /// A run of bytes of one body.
+    /// A contiguous range of one body.
     struct Extent: Sendable {
         var body: BodyID
         var order: UInt8
@@ -16,13 +16,13 @@ final class ContentReader: ContentSource, @unchecked Sendable {
 
     private let store: S3Store
     private var extents: ArraySlice<Extent>
-    /// What is read ahead, in its order: the cluster works while the client takes what came before.
+    /// The read-ahead, in order. The cluster works while the client receives earlier data.
     private var ahead: [Task<Result<Ahead, S3Error>, Never>] = []
     /// The memory of the bytes that were returned last. The client may take long to receive them.
     private var current: MemoryBudget.Lease?
     private var returned: Bytes?
 
-    /// Bytes that wait to be taken, and their memory.
+    /// Bytes that were read ahead, and their memory lease.
     private struct Ahead: Sendable {
         var bytes: Bytes
         var lease: MemoryBudget.Lease
@@ -50,7 +50,7 @@ final class ContentReader: ContentSource, @unchecked Sendable {
         return next.bytes
     }
 
-    /// Has `next` return what it has just returned.
+    /// Makes `next` return these bytes again.
     func putBack(_ bytes: Bytes) { returned = bytes }
 
     private func read(_ part: Extent, ahead lease: MemoryBudget.Lease) async -> Result<Ahead, S3Error> {
@@ -59,7 +59,7 @@ final class ContentReader: ContentSource, @unchecked Sendable {
         }
     }
 
-    /// The next bytes that one request reads, and their memory; nil at the end.
+    /// The extent for the next read, and its memory lease; nil at the end.
     private func takePart(mayBeSmall: Bool) -> (Extent, MemoryBudget.Lease)? {
         guard var part = extents.first else { return nil }
         let (_, start) = S3Store.place(of: part.offset, in: part.body, order: part.order)
@@ -88,7 +88,7 @@ final class ContentReader: ContentSource, @unchecked Sendable {
         return bytes
     }
 
-    /// The content was removed, since the object has another by now.
+    /// The content was removed because the object has been replaced.
     static let gone = {
         var error = S3Error(.internalError, "The content of the object is gone")
         error.isGone = true
@@ -101,12 +101,12 @@ extension S3Store {
     func body(of object: Object, _ range: Range<UInt64>) async throws(S3Error) -> RequestBody {
         let source: any ContentSource =
             object.entry.place == .leaf
-            ? SingleContent(object.inLeaf[Int(range.lowerBound)..<Int(range.upperBound)])
+            ? SingleContent(object.inlineData[Int(range.lowerBound)..<Int(range.upperBound)])
             : ContentReader(self, try await extents(of: object.entry, range))
         return RequestBody(copying: source, length: range.upperBound - range.lowerBound)
     }
 
-    /// Reads a part for its checksum.
+    /// Reads a part and computes its checksum.
     func checksum(_ kind: ChecksumKind, of part: PartRecord) async throws(S3Error) -> String {
         var extents: [ContentReader.Extent] = []
         if case .body(let body, let order) = part.place {

@@ -4,12 +4,12 @@ import S3Format
 import Storage
 import Wire
 
-/// Content that was stored and that no row names yet.
+/// Stored content that no row refers to yet.
 struct StoredContent: Sendable {
     var size: UInt64
     var place: ContentLocation
-    /// The bytes themselves, where the leaf is to have them.
-    var inLeaf = Bytes.empty
+    /// The data, if it is to be stored inline in the index shard.
+    var inlineData = Bytes.empty
     /// The MD5.
     var digest: Bytes
     var checksums: [ChecksumKind: String] = [:]
@@ -21,8 +21,8 @@ struct StoredContent: Sendable {
 }
 
 extension ContentOwner {
-    /// Parts are always stored on their own.
-    fileprivate var mayBeInLeaf: Bool { if case .object = self { true } else { false } }
+    /// Parts are never stored inline.
+    fileprivate var mayBeInline: Bool { if case .object = self { true } else { false } }
 }
 
 /// Bytes of a body, and their memory.
@@ -36,14 +36,14 @@ private struct Buffer: Sendable {
 private final class BodyBuffers: @unchecked Sendable {
     private let body: RequestBody
     private let memory: MemoryBudget
-    /// What has come behind the last buffer.
+    /// Received bytes that did not fit into the last buffer.
     private var rest = Bytes.empty
     /// Where the next buffer begins.
     private(set) var offset: UInt64 = 0
 
     init(_ body: RequestBody, _ memory: MemoryBudget) { (self.body, self.memory) = (body, memory) }
 
-    /// As many of the next bytes as there are, up to the end of their piece and to what memory allows; none at the end.
+    /// The next bytes, limited by the end of their piece and by available memory. Empty at the end of the body.
     func next() async throws(S3Error) -> Buffer {
         let piece: UInt64 = 1 << UInt64(S3Limits.pieceOrder)
         // A byte more than was announced, so that the end of the body is read and checked.
@@ -65,18 +65,18 @@ private final class BodyBuffers: @unchecked Sendable {
 }
 
 extension S3Store {
-    /// Stores what a request brings. Once this returns, it is on disk in all copies; when it throws, nothing of it is left, or the cluster
-    /// could not say so.
+    /// Stores a request's body. On return, it is on disk in all copies. On failure, its data is removed, unless the
+    /// cluster cannot confirm that.
     func store(
         _ body: RequestBody, for owner: ContentOwner, within reservation: Reservation
     ) async throws(S3Error) -> StoredContent {
         let buffers = BodyBuffers(body, memory)
         var first: Buffer? = try await buffers.next()
-        // What is shorter than its buffer is all there is.
-        if let bytes = first?.bytes, bytes.isEmpty || owner.mayBeInLeaf && bytes.count <= S3FormatLimits.content {
+        // A first buffer that is not full holds the whole body.
+        if let bytes = first?.bytes, bytes.isEmpty || owner.mayBeInline && bytes.count <= S3FormatLimits.content {
             try await reservation.cover(body.received)
             return StoredContent(
-                size: body.received, place: .leaf, inLeaf: bytes, digest: body.digest, checksums: body.checksums)
+                size: body.received, place: .leaf, inlineData: bytes, digest: body.digest, checksums: body.checksums)
         }
         let id = try await newBody()
         let place = ContentLocation.body(id, order: S3Limits.pieceOrder)
@@ -88,24 +88,24 @@ extension S3Store {
         return StoredContent(size: body.received, place: place, digest: body.digest, checksums: body.checksums)
     }
 
-    /// Writes a body while it comes, a few requests at a time. `next` has come already, and is taken so that its memory
-    /// is freed. Returns when all requests have been answered, with what went wrong.
+    /// Writes a body as it arrives, a few requests at a time. `next` is the first buffer; it is taken so that its
+    /// memory is freed. Returns the failure, if any, once all requests have been answered.
     private func write(
         _ next: inout Buffer?, _ buffers: BodyBuffers, of owner: ContentOwner, to id: BodyID,
         within reservation: Reservation
     ) async -> S3Error? {
         await withTaskGroup(of: S3Error?.self) { group in
-            var (underWay, failure): (Int, S3Error?) = (0, nil)
-            // A write that may still happen decides what is to be done afterwards.
+            var (inFlight, failure): (Int, S3Error?) = (0, nil)
+            // An error with an uncertain outcome takes precedence, because it determines the cleanup.
             func note(_ error: S3Error?) {
                 if let error, failure == nil || error.isUncertain { failure = error }
             }
             do throws(S3Error) {
                 while next?.bytes.isEmpty == false, failure == nil {
                     // The request's own memory covers one small buffer in flight.
-                    if underWay >= (next?.lease.isSmall == true ? 1 : S3Limits.transfersInFlight) {
+                    if inFlight >= (next?.lease.isSmall == true ? 1 : S3Limits.transfersInFlight) {
                         note(await group.next() ?? nil)
-                        underWay -= 1
+                        inFlight -= 1
                         continue
                     }
                     try await reservation.cover(buffers.offset)
@@ -116,7 +116,7 @@ extension S3Store {
                             return await self.write(
                                 buffer.bytes, at: start, to: object, of: buffer.offset == 0 ? owner : nil)
                         }
-                        underWay += 1
+                        inFlight += 1
                     }
                     next = try await buffers.next()
                 }
@@ -141,18 +141,18 @@ extension S3Store {
         }
     }
 
-    /// The object that has a byte of a content, and where.
+    /// The object that holds the byte at `offset`, and the byte's offset in that object.
     static func place(of offset: UInt64, in id: BodyID, order: UInt8) -> (ObjectName, offset: UInt64) {
         (id.object(piece: offset >> UInt64(order)), offset & ((1 << UInt64(order)) - 1))
     }
 
-    /// Removes a content of at most so many bytes. True when none of it is left.
+    /// Removes content of at most `size` bytes. Returns true if nothing is left.
     @discardableResult
     func remove(_ place: ContentLocation, size: UInt64) async -> Bool {
         switch place {
         case .leaf: return true
         case .body(let id, let order):
-            // The first piece goes last: where it is missing, nothing is left.
+            // Remove the first piece last, so that its absence means that nothing is left.
             for piece in (0...(max(size, 1) - 1) >> UInt64(order)).reversed() {
                 do throws(RADOSError) { _ = try await data.perform([.remove], on: id.object(piece: piece)) } catch {
                     if error.isAnswer, error.errno == Errno.noEntry { continue }

@@ -1,9 +1,9 @@
 import Authentication
 import Wire
 
-/// The checksum of an object that came in parts, from those of the parts.
+/// Computes a multipart object's checksum from the checksums of its parts.
 package enum JoinedChecksum {
-    /// That of all bytes. Nil for kinds where it cannot be had without them, and for what is no checksum.
+    /// The checksum of the whole content. Nil for algorithms that cannot be combined, and for malformed values.
     package static func ofWhole(_ parts: [(value: String, size: UInt64)], _ kind: ChecksumKind) -> String? {
         let (bits, polynomial): (UInt64, UInt64)
         switch kind {
@@ -12,12 +12,12 @@ package enum JoinedChecksum {
         case .crc64nvme: (bits, polynomial) = (64, 0x9a6c_9329_ac4b_c9b5)
         case .sha1, .sha256: return nil
         }
-        // Checksums are polynomials, whose highest bit has the lowest power. Bytes that follow multiply one by x for each of their bits.
+        // CRCs are polynomials whose highest bit is the lowest power. Each appended bit multiplies the CRC by x.
         let one: UInt64 = 1 << (bits - 1)
         func product(_ left: UInt64, _ right: UInt64) -> UInt64 {
             var (sum, shifted) = (UInt64(0), right)
-            for place in (0..<bits).reversed() {
-                if left >> place & 1 == 1 { sum ^= shifted }
+            for bit in (0..<bits).reversed() {
+                if left >> bit & 1 == 1 { sum ^= shifted }
                 shifted = shifted >> 1 ^ (shifted & 1 == 1 ? polynomial : 0)
             }
             return sum
@@ -37,7 +37,7 @@ package enum JoinedChecksum {
         return Base64.encode(Bytes(bytes))
     }
 
-    /// That of the parts' checksums, with the number of parts behind it. Nil for what is no checksum.
+    /// The checksum of the parts' checksums, followed by the number of parts. Nil for malformed values.
     package static func ofParts(_ parts: [(value: String, size: UInt64)], _ kind: ChecksumKind) -> String? {
         var checksum = ContentChecksum(kind)
         for part in parts {

@@ -2,9 +2,9 @@ import Synchronization
 
 /// The memory of a gateway's connections and requests, in both directions.
 ///
-/// One share is for what each connection and request needs at least, which includes a small buffer. The other share is
-/// for large buffers, which only make transfers faster, and for long documents. So clients that stall cannot keep others
-/// from going on, until there are too many for the first share.
+/// One share covers the minimum for each connection and request, including a small buffer. The other share is for large
+/// buffers, which only speed up transfers, and for long documents. So stalled clients cannot block others until they
+/// exhaust the first share.
 package final class MemoryBudget: Sendable {
     /// Memory that is in use as long as this exists.
     package final class Lease: Sendable {
@@ -29,9 +29,9 @@ package final class MemoryBudget: Sendable {
     }
 
     private struct State {
-        /// `buffers` is negative while answers have taken more.
+        /// `buffers` is negative while responses exceed their share.
         var free: Amounts
-        /// In the order in which they came.
+        /// In order of arrival.
         var waiting: [(number: UInt64, count: Int, continuation: CheckedContinuation<Bool, Never>)] = []
         var lastNumber: UInt64 = 0
     }
@@ -61,13 +61,13 @@ package final class MemoryBudget: Sendable {
         return isFree ? Lease(self, size: count, Amounts(clients: count)) : nil
     }
 
-    /// True when idle connections should make room.
+    /// True if idle connections should be closed to free memory.
     package var isCrowded: Bool { state.withLock { $0.free.clients < size.clients / 8 } }
 
     // MARK: Buffers
 
-    /// A buffer that may be held while a client is waited for. Buffers get smaller as memory runs out, down to the small
-    /// one, and leave a quarter of their share to documents.
+    /// A buffer that may be held while waiting for a client. Buffers shrink as memory runs out, down to the small size.
+    /// They leave a quarter of their share for documents.
     package func buffer(upTo wanted: Int) -> Lease {
         let count = state.withLock { state in
             let fair = state.waiting.isEmpty ? (state.free.buffers - size.buffers / 4) / 32 : 0
@@ -89,12 +89,12 @@ package final class MemoryBudget: Sendable {
     /// Memory for a document, as soon as it is free. Throws SlowDown when that takes too long.
     func lease(_ wanted: Int) async throws(S3Error) -> Lease {
         let count = min(wanted, size.buffers)
-        guard await isTurn(of: count) else { throw Self.slowDown }
+        guard await acquire(of: count) else { throw Self.slowDown }
         return Lease(self, size: wanted, Amounts(buffers: count))
     }
 
-    /// Waits for so much. False when that takes too long.
-    private func isTurn(of count: Int) async -> Bool {
+    /// Waits for `count` bytes. Returns false on timeout.
+    private func acquire(of count: Int) async -> Bool {
         let number = state.withLock { state in
             state.lastNumber += 1
             return state.lastNumber
@@ -112,15 +112,15 @@ package final class MemoryBudget: Sendable {
 
     private func giveUp(_ number: UInt64) {
         let given = state.withLock { state -> CheckedContinuation<Bool, Never>? in
-            guard let place = state.waiting.firstIndex(where: { $0.number == number }) else { return nil }
-            return state.waiting.remove(at: place).continuation
+            guard let index = state.waiting.firstIndex(where: { $0.number == number }) else { return nil }
+            return state.waiting.remove(at: index).continuation
         }
         given?.resume(returning: false)
-        // The next may want less.
+        // The next waiter may need less.
         release(Amounts())
     }
 
-    /// Those who wait get what is free. One that wants more than that does not hold up the others.
+    /// Gives free memory to the waiters. A waiter that needs more than is free does not block the others.
     private func release(_ amounts: Amounts) {
         let next = state.withLock { state -> [CheckedContinuation<Bool, Never>] in
             state.free.clients += amounts.clients

@@ -2,14 +2,14 @@ import Authentication
 import SecureTransport
 import Wire
 
-/// The content that a request brings: what is left when all that was put around it for the way is gone. At its end it has been compared with
-/// every length and checksum that the client has sent, and throws when one of them is another.
+/// A request's content, without its transfer encoding. At the end it is checked against every length and checksum that
+/// the client sent, and a mismatch throws.
 ///
 /// Used by one task at a time.
 package final class RequestBody: ContentSource, @unchecked Sendable {
-    /// What a request says of its body in `x-amz-content-sha256`.
+    /// The body format that `x-amz-content-sha256` declares.
     package enum Form: Hashable {
-        /// As it is; with its SHA-256 in hexadecimal digits, or without.
+        /// Not chunked, with an optional SHA-256 in hexadecimal.
         case whole(String?)
         case chunks(isSigned: Bool, hasTrailers: Bool)
 
@@ -30,9 +30,9 @@ package final class RequestBody: ContentSource, @unchecked Sendable {
     }
 
     private let source: any ContentSource
-    /// Bytes of the content; nil when the request does not say.
+    /// The content length; nil if the request does not declare it.
     let length: UInt64?
-    /// Bytes of it that have come.
+    /// Bytes received so far.
     private(set) var received: UInt64 = 0
     private var decoder: ChunkDecoder?
     private var ready: [Bytes] = []
@@ -43,14 +43,14 @@ package final class RequestBody: ContentSource, @unchecked Sendable {
     private let expectedSHA256: String?
     private let expectedMD5: Bytes?
     private var computing: [ContentChecksum] = []
-    /// The checksum that the client states. Its value is nil when it comes behind the content.
+    /// The checksum that the client states. Its value is nil if it comes in a trailer.
     private var stated: (kind: ChecksumKind, value: String?)?
     /// The memory of a long document.
     private var lease: MemoryBudget.Lease?
 
-    /// The content's MD5, once all of it has come.
+    /// The content's MD5, valid after the last byte.
     private(set) var digest = Bytes.empty
-    /// The checksum that the client has sent and those of `compute`, once all has come and it was right.
+    /// The client's checksum and those added by `compute`, valid once the whole body is verified.
     private(set) var checksums: [ChecksumKind: String] = [:]
 
     /// `signatures` are those of a request whose header was signed.
@@ -91,7 +91,7 @@ package final class RequestBody: ContentSource, @unchecked Sendable {
         if hasChecksum { try findChecksum(fields) }
     }
 
-    /// A content that comes from the cluster itself.
+    /// The body of a copy, read from the cluster.
     init(copying source: any ContentSource, length: UInt64) {
         (self.source, self.length) = (source, length)
         (sha256, expectedSHA256, expectedMD5) = (nil, nil, nil)
@@ -134,11 +134,11 @@ package final class RequestBody: ContentSource, @unchecked Sendable {
                 try finish()
                 return nil
             }
-            guard length ?? .max > S3Limits.digestedHere else {
+            guard length ?? .max > S3Limits.hashedInline else {
                 try decode(bytes)
                 continue
             }
-            // Digests of much would keep all others on this thread waiting.
+            // Hashing a large body here would block the other tasks on this thread.
             try await withTaskExecutorPreference(globalConcurrentExecutor) { () async throws(S3Error) in
                 try decode(bytes)
             }
@@ -196,7 +196,7 @@ package final class RequestBody: ContentSource, @unchecked Sendable {
         guard values.allSatisfy({ $0 == checksums[kind] }) else { throw kind.mismatch }
     }
 
-    /// All of it, where it is a document. Its memory is leased as long as this body exists.
+    /// Reads the whole body as a document. Its memory stays leased as long as this body exists.
     package func document(within memory: MemoryBudget) async throws(S3Error) -> Bytes {
         guard length ?? 0 <= S3Limits.document else { throw Self.tooLong }
         var parts: [UInt8] = []
@@ -204,7 +204,7 @@ package final class RequestBody: ContentSource, @unchecked Sendable {
             guard parts.count + part.count <= S3Limits.document else { throw Self.tooLong }
             if lease == nil, parts.count + part.count > S3Limits.smallBuffer {
                 let size = length.map { Int($0) } ?? S3Limits.document
-                // Its elements take about as much again.
+                // The parsed elements need about as much memory again.
                 lease = try await memory.lease(2 * size)
                 parts.reserveCapacity(size)
             }

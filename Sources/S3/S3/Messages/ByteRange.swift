@@ -1,9 +1,9 @@
-/// The bytes that a client wants of an object.
+/// The byte range that a client requests.
 struct ByteRange: Sendable {
     private let first: UInt64?
     private let last: UInt64?
 
-    /// Nil for what has no form that means one range: that is the same as no header.
+    /// Nil unless the header is a single valid range. Anything else is treated like no header.
     init?(_ header: String?) {
         guard let header, header.lowercased().hasPrefix("bytes=") else { return nil }
         let ends = header.dropFirst("bytes=".count).split(separator: "-", omittingEmptySubsequences: false)
@@ -14,13 +14,13 @@ struct ByteRange: Sendable {
         if let first, let last, first > last { return nil }
     }
 
-    /// Whether both ends are said.
+    /// Whether both ends are given.
     var isWhole: Bool { first != nil && last != nil }
 
-    /// Whether a content of this size has all of it.
+    /// Whether the range lies within content of this size.
     func isWithin(_ size: UInt64) -> Bool { last ?? 0 < size }
 
-    /// As much of it as a content of this size has. Throws InvalidRange when that is nothing.
+    /// The range, clamped to `size`. Throws InvalidRange if the result is empty.
     func range(of size: UInt64) throws(S3Error) -> Range<UInt64>? {
         let range: Range<UInt64>
         if let first {

@@ -2,18 +2,18 @@ import S3Format
 import SecureTransport
 import Wire
 
-/// What a client states when it completes an upload.
+/// The request that completes a multipart upload.
 struct Completion: Sendable {
     struct Part: Sendable {
         var number: UInt16
-        /// The MD5; empty if the client's tag is none.
+        /// The MD5; empty if the client's ETag is malformed.
         var digest: Bytes
         var checksums: [ChecksumKind: String] = [:]
     }
 
     private(set) var parts: [Part] = []
     private let size: UInt64?
-    /// Of the object.
+    /// The checksum of the whole object.
     let checksum: (kind: ChecksumKind, value: String)?
     /// FULL_OBJECT or COMPOSITE.
     let checksumType: String?
@@ -31,7 +31,7 @@ struct Completion: Sendable {
         }
         for element in elements {
             let part = try Self.part(element)
-            // Of two parts with one number the last is meant.
+            // If two parts have the same number, the last one wins.
             if parts.last?.number == part.number { parts.removeLast() }
             guard parts.last.map({ $0.number < part.number }) ?? true else {
                 throw S3Error(
@@ -70,7 +70,7 @@ struct Completion: Sendable {
         "One or more of the specified parts could not be found. The part may not have been uploaded, or the specified "
             + "entity tag may not match the part's entity tag.")
 
-    /// The stored parts that are meant, in the order of `parts`.
+    /// The stored parts that the client selected, in the order of `parts`.
     func choose(from stored: [(number: UInt16, part: PartRecord)]) throws(S3Error) -> [PartRecord] {
         let records = Dictionary(stored.map { ($0.number, $0.part) }) { $1 }
         let chosen = try parts.map { part throws(S3Error) in

@@ -1,15 +1,15 @@
 import Authentication
 import Wire
 
-/// Keeps the text of users from becoming a part of HTTP.
+/// Prevents user text from being interpreted as HTTP.
 enum HeaderText {
     /// True for what HTTP allows as the name of a header.
     static func isName(_ name: String) -> Bool {
         !name.isEmpty && name.utf8.allSatisfy { (0x21...0x7e).contains($0) && !"\"(),/:;<=>?@[\\]{}".utf8.contains($0) }
     }
 
-    /// Headers as an answer can carry them. Like S3, it encodes values with control characters as in RFC 2047, and only
-    /// counts metadata with an impossible name.
+    /// Makes headers safe to send. Like S3, it encodes values with control characters as in RFC 2047. Metadata with an
+    /// invalid name is omitted and counted.
     static func safe(_ fields: [(name: String, value: String)]) -> [(name: String, value: String)] {
         var safe = fields.filter { !$0.name.hasPrefix(S3Call.metadataPrefix) || isName($0.name) }
         if safe.count < fields.count { safe.append(("x-amz-missing-meta", "\(fields.count - safe.count)")) }

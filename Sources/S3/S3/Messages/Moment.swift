@@ -12,7 +12,7 @@ public struct Moment: Hashable, Comparable, Sendable {
     private static let months = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"]
     private static let weekdays = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"]
 
-    /// Year, month and day of a day since 1970. Years begin in March here, so that the odd day is at their end.
+    /// Year, month and day of a day since 1970. Years begin in March here, so that the leap day comes last.
     private static func date(ofDay day: Int64) -> (year: Int64, month: Int64, day: Int64) {
         let shifted = day + 719_468
         let era = shifted / 146_097
@@ -26,7 +26,7 @@ public struct Moment: Hashable, Comparable, Sendable {
         )
     }
 
-    /// Nil for a date that there is not, and for one before 1970.
+    /// Nil for an invalid date, or one before 1970.
     private init?(_ year: Int64, _ month: Int64, _ day: Int64, _ hour: Int64, _ minute: Int64, _ second: Int64) {
         guard (1970...9999).contains(year), (1...12).contains(month), (1...31).contains(day), (0...23).contains(hour),
             (0...59).contains(minute), (0...60).contains(second)
@@ -50,7 +50,7 @@ public struct Moment: Hashable, Comparable, Sendable {
         return (second / 3600, second / 60 % 60, second % 60)
     }
 
-    /// As documents have it: `2027-01-31T12:00:00.000Z`.
+    /// The format of XML documents: `2027-01-31T12:00:00.000Z`.
     package var text: String {
         let (date, clock) = (Self.date(ofDay: seconds / 86_400), clock)
         let day = "\(Self.padded(date.year, 4))-\(Self.padded(date.month))-\(Self.padded(date.day))"
@@ -58,10 +58,10 @@ public struct Moment: Hashable, Comparable, Sendable {
         return "\(day)T\(time).\(Self.padded(Int64(milliseconds % 1000), 3))Z"
     }
 
-    /// Without its milliseconds, which headers cannot show. Clients compare the times in documents with those.
+    /// Truncated to seconds, like the times in headers. Clients compare the times in documents with those.
     var inWholeSeconds: Moment { Moment(milliseconds: milliseconds - milliseconds % 1000) }
 
-    /// As headers have it: `Sun, 31 Jan 2027 12:00:00 GMT`.
+    /// The format of headers: `Sun, 31 Jan 2027 12:00:00 GMT`.
     package var header: String {
         let (date, clock) = (Self.date(ofDay: seconds / 86_400), clock)
         let day = "\(Self.padded(date.day)) \(Self.months[Int(date.month) - 1]) \(Self.padded(date.year, 4))"
@@ -69,10 +69,10 @@ public struct Moment: Hashable, Comparable, Sendable {
         return "\(Self.weekdays[Int(seconds / 86_400 % 7)]), \(day) \(time) GMT"
     }
 
-    /// As signatures have it: `20270131T120000Z`.
+    /// The format of signatures: `20270131T120000Z`.
     package var signed: String { text.prefix { $0 != "." }.filter { $0 != "-" && $0 != ":" } + "Z" }
 
-    /// What signatures have.
+    /// Parses the format of signatures.
     package init?(signed text: String) {
         let digits = Array(text.utf8)
         guard digits.count == 16, digits[8] == UInt8(ascii: "T"), digits[15] == UInt8(ascii: "Z") else { return nil }
@@ -82,7 +82,7 @@ public struct Moment: Hashable, Comparable, Sendable {
         self.init(number(0..<4), number(4..<6), number(6..<8), number(9..<11), number(11..<13), number(13..<15))
     }
 
-    /// What headers have, with the day of the week or without it, and with a zone that means UTC.
+    /// Parses the format of headers. The weekday is optional, and the zone must be UTC.
     package init?(header text: String) {
         var words = text.split { " ,-".contains($0) }
         if let first = words.first, first.first?.isLetter == true { words.removeFirst() }

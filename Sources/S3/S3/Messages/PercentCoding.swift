@@ -1,4 +1,4 @@
-/// Bytes in an address, where `%` and two digits stand for one.
+/// The percent-encoding of URLs.
 enum PercentCoding {
     private static func digit(_ character: UInt8) -> UInt8? {
         switch character {
@@ -9,7 +9,7 @@ enum PercentCoding {
         }
     }
 
-    /// The text that is meant; nil where a `%` has no digits behind it, and for what is not UTF-8. In a query, `+` may stand for a space.
+    /// Returns nil for an incomplete escape or invalid UTF-8. In a query, `+` may stand for a space.
     static func decode(_ text: some StringProtocol, plusIsSpace: Bool = false) -> String? {
         guard text.utf8.contains(where: { $0 == UInt8(ascii: "%") || $0 == UInt8(ascii: "+") || $0 > 127 }) else {
             return String(text)
@@ -36,7 +36,7 @@ enum PercentCoding {
         }.joined()
     }
 
-    /// The form that signatures are made over, where all stands for itself that never means anything else.
+    /// The canonical form for signatures: only unreserved characters stay unescaped.
     static func encode(_ text: String, keepsSlashes: Bool = false) -> String {
         func isPlain(_ byte: UInt8) -> Bool {
             switch byte {

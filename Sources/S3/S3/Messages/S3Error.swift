@@ -2,9 +2,9 @@ import Protocol
 import RADOS
 import Wire
 
-/// Why a request is refused, in the words that clients of S3 know.
+/// Why a request is refused, as an S3 error.
 public struct S3Error: Error, Sendable, CustomStringConvertible {
-    /// The words, with the status of HTTP that each has.
+    /// The S3 error codes, each with its HTTP status.
     public enum Code: String, Sendable {
         case accessDenied = "AccessDenied"
         case authorizationHeaderMalformed = "AuthorizationHeaderMalformed"
@@ -88,25 +88,25 @@ public struct S3Error: Error, Sendable, CustomStringConvertible {
 
     public let code: Code
     public let description: String
-    /// Headers that go with it.
+    /// Additional response headers.
     var fields: [(String, String)] = []
-    /// True where a content was missing that a row has named: the row may be another by now.
+    /// True if a row referred to missing content. The row may have been replaced since.
     var isGone = false
-    /// True where the cluster has not answered, so that what was asked for may still happen.
+    /// True if the cluster did not answer, so the request may still take effect.
     private(set) var isUncertain = false
 
     public init(_ code: Code, _ description: String) { (self.code, self.description) = (code, description) }
 
-    /// An answer of the cluster to a request that it may have carried out before, when it was sent for the first time.
+    /// An error for a resent request whose first attempt may have taken effect.
     init(uncertain code: Code, _ description: String) {
         self.init(code, description)
         isUncertain = true
     }
 
-    /// The same for a request that waited for this one and was not sent.
+    /// This error for a request that was queued behind the failed one and never sent.
     var ofWaiting: S3Error { S3Error(code, description) }
 
-    /// What the cluster answered to something that the client did not cause. `what` was to be done.
+    /// A cluster error that the client did not cause. `what` describes the operation.
     init(_ error: RADOSError, _ what: String) {
         switch error.errno {
         case Errno.noSpace: self.init(.insufficientStorage, "The cluster is full")
@@ -118,6 +118,6 @@ public struct S3Error: Error, Sendable, CustomStringConvertible {
         isUncertain = !error.isAnswer
     }
 
-    /// What is stored cannot be read.
+    /// Stored data cannot be decoded.
     init(_ error: WireError, _ what: String) { self.init(.internalError, "\(what): \(error)") }
 }

@@ -1,11 +1,10 @@
 import Wire
 
-/// Headers, or what stands for them.
+/// Headers, or their equivalents from a query or trailer.
 public struct HeaderFields: Sendable {
     /// Names in lower case.
     public private(set) var all: [(name: String, value: String)] = []
 
-    /// None.
     public init() {}
 
     public mutating func add(_ name: String, _ value: String) {
@@ -24,14 +23,14 @@ public struct HeaderFields: Sendable {
     }
 }
 
-/// What a client asks for, before its body.
+/// A request without its body.
 public struct S3Request: Sendable {
     /// Such as `GET`.
     public var method: String
-    /// Path and query as they came.
+    /// The path and query, still encoded.
     public var target: String
     public var fields: HeaderFields
-    /// Whether nobody else could read it on its way.
+    /// Whether the request arrived encrypted.
     public var isEncrypted = false
 
     public init(method: String, target: String, fields: HeaderFields) {
@@ -71,12 +70,12 @@ public struct S3Request: Sendable {
 
 /// The path and the query of a request, decoded.
 package struct Address: Sendable {
-    /// With the slash that it begins with.
+    /// Includes the leading slash.
     var path: String
-    /// In the order in which they came; those without a value have an empty one.
+    /// In their original order. Parameters without a value have an empty one.
     var query: [(name: String, value: String)]
 
-    /// Throws when it is not encoded as addresses are.
+    /// Throws if the target is not correctly percent-encoded.
     package init(_ target: String) throws(S3Error) {
         let parts = target.split(atByte: "?", maxSplits: 1, omittingEmptySubsequences: false)
         guard let path = PercentCoding.decode(parts[0]), path.utf8.first == UInt8(ascii: "/"), !path.utf8.contains(0)
@@ -114,7 +113,7 @@ package struct Address: Sendable {
         "x-amz-algorithm", "x-amz-credential", "x-amz-expires", "x-amz-signature", "x-amz-signedheaders",
     ]
 
-    /// A number that limits a list, or says where it begins; nil when it is not there.
+    /// A numeric limit or start position of a listing; nil if absent.
     func count(_ name: String) throws(S3Error) -> Int? {
         guard let text = self[name], !text.isEmpty else { return nil }
         guard let count = Int32(text), count >= 0 else {
@@ -123,7 +122,7 @@ package struct Address: Sendable {
         return Int(count)
     }
 
-    /// What is the name of an object, or the beginning of one; empty when it is not there. Throws KeyTooLongError when no name is that long.
+    /// A parameter that is an object name or a prefix of one; empty if absent. Throws KeyTooLongError.
     func key(_ name: String) throws(S3Error) -> Name {
         let key = Name(self[name] ?? "")
         try key.checkLengthOfKey()
@@ -132,20 +131,21 @@ package struct Address: Sendable {
 }
 
 extension Name {
-    /// Throws KeyTooLongError for what no object can be called. To be asked before the cluster is: OSDs refuse to look for it.
+    /// Throws KeyTooLongError if the name is too long. Call it before any request to the cluster, because OSDs reject
+    /// such names.
     func checkLengthOfKey() throws(S3Error) {
         guard utf8.count <= S3Limits.name else { throw S3Error(.keyTooLong, "Your key is too long") }
     }
 }
 
-/// What a request is about.
+/// The bucket and object that a request addresses.
 struct Resource: Hashable, Sendable {
     /// Nil for the service itself.
     var bucket: Name?
     /// Nil for a bucket.
     var key: Name?
 
-    /// What a path names: first the bucket, unless the host has named it, then the object.
+    /// Parses a path: first the bucket, unless the host name gave it, then the object.
     init(path: String, bucketOfHost: Name?) {
         let path = path.utf8.dropFirst()
         if let bucketOfHost {

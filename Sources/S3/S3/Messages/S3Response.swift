@@ -1,12 +1,12 @@
 import Wire
 
-/// Bytes that come piece by piece.
+/// A stream of bytes.
 public protocol ContentSource: AnyObject, Sendable {
-    /// The next of them, some at least; nil at the end.
+    /// The next bytes, never empty; nil at the end.
     func next() async throws(S3Error) -> Bytes?
 }
 
-/// Bytes that are all there.
+/// A source whose bytes are all in memory.
 public final class SingleContent: ContentSource, @unchecked Sendable {
     private var bytes: Bytes?
 
@@ -18,14 +18,13 @@ public final class SingleContent: ContentSource, @unchecked Sendable {
     }
 }
 
-/// What a client is answered.
 public struct S3Response: Sendable {
     /// What follows the headers.
     public enum Content: Sendable {
         case bytes(Bytes)
-        /// So many bytes that are read while they are sent.
+        /// A length, and a source that is read while it is sent.
         case stream(UInt64, any ContentSource)
-        /// Nothing, though the headers speak of so many bytes: an answer to HEAD.
+        /// A length without a body: the response to HEAD.
         case head(UInt64)
     }
 
@@ -42,7 +41,7 @@ public struct S3Response: Sendable {
         self.init(status, [("Content-Type", "application/xml")], .bytes(document.bytes))
     }
 
-    /// A refusal. `resource` is what the request was about.
+    /// An error response. `resource` is the request's path.
     public init(_ error: S3Error, resource: String, requestID: String, isHead: Bool) {
         let document = XMLDocument("Error", hasNamespace: false) { xml in
             xml.add("Code", error.code.rawValue)

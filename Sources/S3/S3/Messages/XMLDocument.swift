@@ -1,22 +1,22 @@
 import Wire
 
-/// A document for a client. It is written as bytes: that of a list has some 5000 elements.
+/// An XML response. It is written directly as bytes, because a listing has about 5000 elements.
 struct XMLDocument {
     private var text = Array("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n".utf8)
 
     private static let namespace = " xmlns=\"http://s3.amazonaws.com/doc/2006-03-01/\""
 
-    /// A document of one element, in the namespace of S3, which errors do not have.
+    /// A document with this root element. Error documents have no S3 namespace.
     init(_ name: String, hasNamespace: Bool = true, _ body: (inout XMLDocument) -> Void) {
         add(name, attributes: hasNamespace ? Self.namespace : "", body)
     }
 
-    /// A document that is a text.
+    /// A document whose root contains only text.
     init(_ name: String, text value: String) {
         add(name, attributes: Self.namespace) { $0.write(escaping: value) }
     }
 
-    /// An element with others in it. `attributes` stand in its first tag as they are.
+    /// Adds an element with children. `attributes` are written verbatim into its start tag.
     mutating func add(_ name: String, attributes: String = "", _ body: (inout XMLDocument) -> Void) {
         write("<")
         write(name)
@@ -33,7 +33,7 @@ struct XMLDocument {
     mutating func add(_ name: String, _ value: some BinaryInteger) { add(name) { $0.write(String(value)) } }
     mutating func add(_ name: String, _ value: Bool) { add(name) { $0.write(value ? "true" : "false") } }
 
-    /// An element that is there only with a value.
+    /// Adds an element unless `value` is nil.
     mutating func add(_ name: String, ifAny value: String?) { if let value { add(name, value) } }
 
     var bytes: Bytes { Bytes(text) }
@@ -47,7 +47,7 @@ struct XMLDocument {
             case UInt8(ascii: "<"): write("&lt;")
             case UInt8(ascii: ">"): write("&gt;")
             case UInt8(ascii: "\""): write("&quot;")
-            // XML has no way to write most of these. Clients that expect them ask for names as addresses have them.
+            // XML cannot represent most of these. Clients that expect them request URL-encoded names.
             case ..<0x20: write("&#\(byte);")
             default: text.append(byte)
             }

@@ -1,17 +1,17 @@
 import Wire
 
-/// An element of a document that a client has sent: as much of XML as S3's documents use. There are no entities but the five of XML itself,
-/// attributes mean nothing, and names have no prefix.
+/// An element of a client's XML document. Only the subset of XML that S3 uses is supported: the five predefined
+/// entities exist, attributes are ignored, and namespace prefixes are dropped.
 package struct XMLElement: Sendable {
     package var name: String
     /// The text between its elements, joined.
     package var text = ""
     package var children: [XMLElement] = []
 
-    /// The first element of this name in it.
+    /// The first child with this name.
     package subscript(name: String) -> XMLElement? { children.first { $0.name == name } }
 
-    /// The elements of this name in it.
+    /// The children with this name.
     func all(_ name: String) -> [XMLElement] { children.filter { $0.name == name } }
 
     /// The document in `bytes`. Throws MalformedXML.
@@ -26,11 +26,11 @@ package struct XMLElement: Sendable {
     fileprivate init(_ name: String) { self.name = name }
 }
 
-/// Goes through a document once. Whatever is wrong ends it with nil.
+/// A single-pass parser. Any error makes it return nil.
 private struct XMLParser {
     private let bytes: [UInt8]
     private var position = 0
-    /// The elements that have begun, outermost first.
+    /// The open elements, outermost first.
     private var open: [XMLElement] = []
     private var count = 0
 
@@ -68,7 +68,7 @@ private struct XMLParser {
         return nil
     }
 
-    /// The beginning of an element. Nil when it is none; gives the element when it is a whole document.
+    /// Parses a start tag. Returns nil on error, the element if it is the whole document, and `.some(nil)` otherwise.
     private mutating func begin() -> XMLElement?? {
         position += 1
         let start = position
@@ -78,7 +78,7 @@ private struct XMLParser {
         guard let first = name.unicodeScalars.first, first.properties.isAlphabetic || first == "_",
             open.count < S3Limits.documentDepth, count <= S3Limits.documentElements
         else { return nil }
-        // Attributes; what stands in quotes may have any sign but `<`.
+        // Skip the attributes. Quoted values may contain any character except `<`.
         var quote: UInt8?
         while position < bytes.count {
             let byte = bytes[position]
@@ -105,7 +105,7 @@ private struct XMLParser {
         return .some(nil)
     }
 
-    /// Text up to the next sign of an element.
+    /// Parses text up to the next `<`.
     private mutating func text() -> Bool {
         let end = bytes[position...].firstIndex(of: UInt8(ascii: "<")) ?? bytes.count
         defer { position = end }
@@ -164,7 +164,7 @@ private struct XMLParser {
         }
     }
 
-    // MARK: Signs
+    // MARK: Characters
 
     private static func isSpace(_ byte: UInt8) -> Bool { byte == 0x20 || (9...13).contains(byte) }
 
@@ -184,13 +184,13 @@ private struct XMLParser {
 
     private mutating func readText(behind start: String, until end: String) -> String? {
         let (first, sign) = (position + start.utf8.count, Array(end.utf8))
-        var place = first
-        while place + sign.count <= bytes.count {
-            if bytes[place] == sign[0], bytes[place...].starts(with: sign) {
-                position = place + sign.count
-                return String(decoding: bytes[first..<place], as: UTF8.self)
+        var cursor = first
+        while cursor + sign.count <= bytes.count {
+            if bytes[cursor] == sign[0], bytes[cursor...].starts(with: sign) {
+                position = cursor + sign.count
+                return String(decoding: bytes[first..<cursor], as: UTF8.self)
             }
-            place += 1
+            cursor += 1
         }
         return nil
     }

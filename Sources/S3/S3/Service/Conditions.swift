@@ -1,7 +1,7 @@
 import S3Format
 import Wire
 
-/// What must be true of an object for a request to be done, by headers that begin with `prefix`.
+/// A request's preconditions, from the headers that begin with `prefix`.
 struct Conditions: Sendable {
     static let headers = ["if-match", "if-none-match", "if-modified-since", "if-unmodified-since"]
 
@@ -20,7 +20,7 @@ struct Conditions: Sendable {
         isUnmodifiedSince = fields["\(prefix)if-unmodified-since"].flatMap { Moment(header: $0) }
     }
 
-    /// The conditions of a request that changes something. It must not go on without one that cannot be read.
+    /// The conditions of a write. Unlike a read, it fails if a date cannot be parsed.
     init(ofChange fields: HeaderFields, prefix: String = "") throws(S3Error) {
         self.init(fields, prefix: prefix)
         for name in ["\(prefix)if-modified-since", "\(prefix)if-unmodified-since"] {
@@ -44,7 +44,7 @@ struct Conditions: Sendable {
         }
     }
 
-    /// Throws PreconditionFailed, or NotModified where a reader has the object already.
+    /// Throws PreconditionFailed, or NotModified if a reader's copy is current.
     func check(_ entry: ObjectEntry, isRead: Bool = false) throws(S3Error) {
         let modified = Int64(entry.modified / 1000)
         if let matches {
@@ -69,34 +69,34 @@ struct Conditions: Sendable {
         throw error
     }
 
-    /// Whether an object is what `If-Range` names by its tag or its date; true without one.
+    /// Whether the object matches the ETag or date in `If-Range`; true without that header.
     static func isCurrent(_ header: String?, _ entry: ObjectEntry) -> Bool {
         guard let header else { return true }
         if let date = Moment(header: header) { return date.seconds == Int64(entry.modified / 1000) }
         return header.filter { $0 != "\"" && $0 != " " } == entry.tag.description
     }
 
-    /// Throws unless a writing request may take the place of what there is.
+    /// Throws unless a write may replace `old`.
     func checkWriting(over old: ObjectEntry?) throws(S3Error) {
         if let old { return try check(old) }
         if matches != nil { throw S3Store.noSuchKey }
     }
 }
 
-/// What an object must be to be removed. One that is not there may always be.
+/// The preconditions of a delete. They always hold for a missing object.
 struct RemovalConditions: Sendable {
     private let usual: Conditions
     private let modified: Moment?
     private let size: UInt64?
 
-    /// Those of a request's headers.
+    /// Reads the conditions from a request's headers.
     init(_ fields: HeaderFields) throws(S3Error) {
         try self.init(
             try Conditions(ofChange: fields), modified: fields["x-amz-if-match-last-modified-time"],
             size: fields["x-amz-if-match-size"])
     }
 
-    /// Those of an object in a request to remove several.
+    /// Reads the conditions of one object in a multi-object delete.
     init(_ object: XMLElement) throws(S3Error) {
         var fields = HeaderFields()
         if let tag = object["ETag"]?.text { fields.add("if-match", tag) }
@@ -107,7 +107,7 @@ struct RemovalConditions: Sendable {
         self.usual = usual
         self.modified = modified.flatMap { Moment(header: $0) }
         self.size = size.flatMap { UInt64($0) }
-        // What cannot be read must not count as no condition.
+        // A malformed condition must not be ignored.
         guard (self.modified == nil) == (modified == nil), (self.size == nil) == (size == nil) else {
             throw S3Error(.invalidArgument, "The date or the size that the object is to have is not valid")
         }

@@ -1,14 +1,14 @@
 import S3Format
 import Wire
 
-/// Who may do what: the owner of a bucket everything, and nobody else anything. Clients ask for it, and say it, in the form of lists of rights.
+/// ACLs. The owner of a bucket has full control, and other users have no access.
 extension S3Call {
-    /// What would give others rights.
+    /// Canned ACLs that grant access to other users.
     private static let sharedAccess: Set<String> = [
         "public-read", "public-read-write", "authenticated-read", "aws-exec-read", "log-delivery-write",
     ]
 
-    /// Throws when headers would give somebody else rights.
+    /// Throws if the headers would grant access to another user.
     func checkAccessHeaders() throws(S3Error) {
         if let access = request.fields["x-amz-acl"] {
             guard Self.sharedAccess.contains(access) else {
@@ -46,7 +46,7 @@ extension S3Call {
         return try await setAccess()
     }
 
-    /// Takes what comes to the rights that there are.
+    /// Accepts only an ACL that is equivalent to the fixed one.
     func setAccess() async throws(S3Error) -> S3Response {
         try checkAccessHeaders()
         let document = try await body.document(within: store.memory)

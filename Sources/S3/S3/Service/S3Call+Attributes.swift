@@ -1,7 +1,7 @@
 import S3Format
 import Wire
 
-/// What there is to know of an object, in a document.
+/// GetObjectAttributes.
 extension S3Call {
     func showAttributes(of key: Name, in bucket: S3Store.Bucket) async throws(S3Error) -> S3Response {
         var wanted: Set<String> = []
@@ -40,9 +40,9 @@ extension S3Call {
             if let last = parts.last { xml.add("NextPartNumberMarker", last.offset + 1) }
             xml.add("MaxParts", limit)
             xml.add("IsTruncated", parts.count < rest.count)
-            for (place, part) in parts {
+            for (index, part) in parts {
                 xml.add("Part") { xml in
-                    xml.add("PartNumber", place + 1)
+                    xml.add("PartNumber", index + 1)
                     xml.add("Size", part.size)
                     if let checksum, !part.checksum.isEmpty { xml.add(checksum.element, part.checksum) }
                 }

@@ -67,7 +67,7 @@ extension S3Call {
             }
         }
         do throws(S3Error) { try await store.create(name, owner: user, location: location) } catch {
-            // As the first region of S3 has it: there a bucket may be made again, and stays as it is.
+            // As in S3's first region, creating a bucket again succeeds and changes nothing.
             guard error.code == .bucketAlreadyOwnedByYou, location.isEmpty,
                 try await store.bucket(name).record.location.isEmpty
             else { throw error }
@@ -75,7 +75,7 @@ extension S3Call {
         return S3Response(200, [("Location", "/\(name)")])
     }
 
-    /// What a bucket has of settings that users can ask for: nothing that they could change.
+    /// Answers a request for a bucket setting. None of these settings can be changed.
     func setting(_ word: String, of bucket: S3Store.Bucket) throws(S3Error) -> S3Response {
         func document(_ name: String, _ body: (inout XMLDocument) -> Void = { _ in }) -> S3Response {
             S3Response(XMLDocument(name, body))

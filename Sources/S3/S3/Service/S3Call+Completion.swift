@@ -1,30 +1,30 @@
 import S3Format
 import Wire
 
-/// The request that makes an object of the parts of an upload.
+/// CompleteMultipartUpload.
 extension S3Call {
     func completeUpload(_ key: Name, in bucket: S3Store.Bucket) async throws(S3Error) -> S3Response {
         let number = try uploadNumber()
         let document = try XMLElement(document: try await body.document(within: store.memory))
         let completion = try Completion(document, request.fields)
-        // An answer may have been lost: then the object is there already.
+        // If an earlier response was lost, the object exists already.
         if let answer = try await answerOfCompleted(number, completion, key, in: bucket) { return answer }
         do throws(S3Error) { return try await complete(number, completion, key, in: bucket) } catch {
-            // The same request may be under way twice. Then the other one has ended the upload meanwhile.
+            // The same request may be in flight twice, and the other one may have completed the upload.
             guard !error.isUncertain, let answer = try await answerOfCompleted(number, completion, key, in: bucket)
             else { throw error }
             return answer
         }
     }
 
-    /// The answer to a request to complete an upload that is an object by now; nil when it is not.
+    /// The response for an upload that is already completed; nil if it is not.
     private func answerOfCompleted(
         _ number: UInt64, _ completion: Completion, _ key: Name, in bucket: S3Store.Bucket
     ) async throws(S3Error) -> S3Response? {
         guard let object = try await store.object(key, in: bucket, hasContent: false),
             case .upload(number, let attempt) = object.entry.place
         else { return nil }
-        // Whoever has made it may have ended before that.
+        // The gateway that completed it may have stopped before the cleanup.
         store.collector.run { [store] in await store.tidy(number, keeping: attempt) }
         guard object.entry.tag == completion.tag else { throw Completion.invalidPart }
         try completion.check(size: object.entry.size)
@@ -95,8 +95,8 @@ extension S3Call {
 
     // MARK: Checksums
 
-    /// Checks every checksum that the client states, and returns that of the object. The parts then have its kind. A
-    /// part is read again only where its stored checksum cannot tell.
+    /// Verifies every checksum that the client states, and returns the object's. The parts then have checksums of the
+    /// same kind. A part is read again only if its stored checksum is not sufficient.
     private func checksum(
         of parts: inout [PartRecord], _ completion: Completion, _ record: UploadRecord
     ) async throws(S3Error) -> ObjectDetails.Field? {

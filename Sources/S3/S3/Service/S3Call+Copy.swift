@@ -1,7 +1,7 @@
 import S3Format
 import Wire
 
-/// Copies of objects, made here from what the cluster has.
+/// Server-side copies of objects.
 extension S3Call {
     private static let invalid = S3Error(
         .invalidArgument, "Copy Source must mention the source bucket and key: sourcebucket/sourcekey")
@@ -21,7 +21,8 @@ extension S3Call {
         return (try await bucket(name, ownerField: "x-amz-source-expected-bucket-owner"), key)
     }
 
-    /// Calls `body` with the object to copy, and again if that is replaced while it is read. Also again after nil.
+    /// Calls `body` with the source object. Retries if the source is replaced while it is read, or if `body` returns
+    /// nil.
     func withSource<Result>(
         _ key: Name, in bucket: S3Store.Bucket, _ body: (S3Store.Object) async throws(S3Error) -> Result?
     ) async throws(S3Error) -> Result {
@@ -64,7 +65,7 @@ extension S3Call {
             }
             details.fields += object.details.fields.filter { $0.name.hasPrefix("x-amz-checksum-") }
             try conditions.checkWriting(over: object.entry)
-            return try await rename(object, key, details, in: bucket)
+            return try await replaceDetails(object, key, details, in: bucket)
         }
         return S3Response(
             XMLDocument("CopyObjectResult") { xml in
@@ -74,18 +75,18 @@ extension S3Call {
             })
     }
 
-    /// Gives an object other details. Nil when it has become another meanwhile.
-    private func rename(
+    /// Replaces an object's headers and metadata. Returns nil if the object has changed meanwhile.
+    private func replaceDetails(
         _ object: S3Store.Object, _ key: Name, _ details: ObjectDetails, in bucket: S3Store.Bucket
     ) async throws(S3Error) -> ObjectEntry? {
         let entry = object.entry
         let content = StoredContent(
-            size: entry.size, place: entry.place, inLeaf: object.inLeaf, digest: entry.tag.digest)
+            size: entry.size, place: entry.place, inlineData: object.inlineData, digest: entry.tag.digest)
         return try await store.put(
             key, content, tag: entry.tag, details, in: bucket, expecting: .exactly(object.row), isNew: false)
     }
 
-    /// Stores the content once more, and adds its checksum to `details`.
+    /// Stores a copy of the content, and adds its checksum to `details`.
     private func copy(
         _ object: S3Store.Object, to key: Name, _ details: inout ObjectDetails, _ kind: ChecksumKind?,
         in bucket: S3Store.Bucket, _ conditions: Conditions

@@ -1,16 +1,16 @@
 import S3Format
 import Wire
 
-/// What headers say of an object: what is kept with it, and what is asked of it.
+/// Converts between headers and an object's stored details.
 extension S3Call {
-    /// Headers that are kept as they are.
+    /// Headers that are stored verbatim.
     static let keptHeaders = [
         "cache-control", "content-disposition", "content-encoding", "content-language", "content-type", "expires",
         "x-amz-website-redirect-location",
     ]
     static let metadataPrefix = "x-amz-meta-"
 
-    /// What the headers of a request say of an object. Throws when they ask for what there is not.
+    /// The details to store for a request. Throws if the headers ask for an unsupported feature.
     func details() throws(S3Error) -> ObjectDetails {
         try checkAccessHeaders()
         guard request.fields["x-amz-storage-class"] == nil else {
@@ -20,7 +20,7 @@ extension S3Call {
         for name in Self.keptHeaders {
             guard var value = request.fields[name] else { continue }
             if name == "content-encoding" {
-                // That one is for the way only.
+                // `aws-chunked` applies only to the transfer.
                 value = value.split(separator: ",").map { $0.filter { $0 != " " } }.filter { $0 != "aws-chunked" }
                     .joined(separator: ", ")
             }
@@ -29,8 +29,8 @@ extension S3Call {
         var size = 0
         for (name, value) in request.fields.all where name.hasPrefix(Self.metadataPrefix) {
             size += name.utf8.count - Self.metadataPrefix.utf8.count + value.utf8.count
-            if let place = details.fields.firstIndex(where: { $0.name == name }) {
-                details.fields[place].value += ",\(value)"
+            if let index = details.fields.firstIndex(where: { $0.name == name }) {
+                details.fields[index].value += ",\(value)"
             } else {
                 details.fields.append(.init(name, value))
             }
@@ -54,13 +54,13 @@ extension S3Call {
         guard HeaderText.isName(field.name) else {
             throw S3Error(.invalidArgument, "'\(field.name)' cannot be the name of a header: use letters, digits and -")
         }
-        // The HTTP decoder has put this character in the place of bytes that are no UTF-8.
+        // The HTTP decoder substitutes this character for invalid UTF-8.
         guard !field.value.unicodeScalars.contains("\u{fffd}") else {
             throw S3Error(.invalidArgument, "The value of \(field.name) is no UTF-8: send UTF-8, or encode it as ASCII")
         }
     }
 
-    /// What an answer about an object has in its headers.
+    /// The response headers for an object.
     func fields(of object: S3Store.Object) -> [(name: String, value: String)] {
         var fields = [
             ("Last-Modified", Moment(milliseconds: object.entry.modified).header), ("ETag", "\"\(object.entry.tag)\""),
@@ -69,7 +69,7 @@ extension S3Call {
         let wantsChecksums = request.fields["x-amz-checksum-mode"]?.uppercased() == "ENABLED"
         for field in object.details.fields {
             if field.name.hasPrefix("x-amz-checksum-"), !wantsChecksums { continue }
-            // The query may have others for those that browsers go by.
+            // The query may override the headers that browsers use.
             if address.has("response-\(field.name)") { continue }
             fields.append((field.name, field.value))
             if field.name.hasPrefix("x-amz-checksum-") {

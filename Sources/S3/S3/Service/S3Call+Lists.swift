@@ -2,9 +2,9 @@ import Authentication
 import S3Format
 import Wire
 
-/// Lists of objects, in the forms that S3 has had.
+/// Object listings, in all versions of the API.
 extension S3Call {
-    /// What a client wants of a list, and how names are to be written.
+    /// The parameters of a listing, including the encoding of names.
     struct ListRequest {
         var listing = S3Store.Listing()
         /// The limit that the client has given. A page is shorter while memory is scarce.
@@ -30,15 +30,15 @@ extension S3Call {
             isEncoded ? PercentCoding.encode(name.text, keepsSlashes: true) : name.text
         }
 
-        /// What all forms tell of the question.
+        /// Adds the request parameters that all versions repeat.
         func begin(_ xml: inout XMLDocument, _ bucket: S3Store.Bucket, _ page: S3Store.Page, isFirst: Bool = false) {
             xml.add("Name", bucket.name.text)
-            // Clients do not decode it in the first form.
+            // In version 1, clients do not decode the prefix.
             xml.add("Prefix", isFirst ? PercentCoding.encodeForXML(listing.prefix.text) : text(listing.prefix))
             if !listing.delimiter.isEmpty { xml.add("Delimiter", text(listing.delimiter)) }
             xml.add("MaxKeys", limit)
             if isEncoded { xml.add("EncodingType", "url") }
-            xml.add("IsTruncated", page.isCut)
+            xml.add("IsTruncated", page.isTruncated)
         }
 
         /// The objects, with `more` in each, and then the common prefixes.
@@ -64,7 +64,7 @@ extension S3Call {
     func list(_ bucket: S3Store.Bucket) async throws(S3Error) -> S3Response {
         let type = address["list-type"] ?? ""
         guard ["", "1", "2"].contains(type) else { throw S3Error(.invalidArgument, "list-type must be 1 or 2") }
-        // A client whose position is ignored gets the first page for ever.
+        // If its position were ignored, the client would get the first page forever.
         for word in type == "2" ? ["marker"] : ["continuation-token", "start-after"] where address[word] ?? "" != "" {
             throw S3Error(.invalidArgument, "\(word) does not go with list-type \(type == "2" ? 2 : 1)")
         }
@@ -81,7 +81,7 @@ extension S3Call {
             XMLDocument("ListBucketResult") { [request] xml in
                 request.begin(&xml, bucket, page, isFirst: true)
                 xml.add("Marker", request.text(marker))
-                if page.isCut, !request.listing.delimiter.isEmpty, let last = page.items.last {
+                if page.isTruncated, !request.listing.delimiter.isEmpty, let last = page.items.last {
                     xml.add("NextMarker", request.text(last.name))
                 }
                 request.end(&xml, page, as: "Contents") { $0.addOwner(user, owner) }
@@ -107,7 +107,7 @@ extension S3Call {
                 xml.add("KeyCount", page.items.count)
                 xml.add("ContinuationToken", ifAny: address["continuation-token"])
                 if let start { xml.add("StartAfter", request.text(start)) }
-                if page.isCut, let last = page.items.last {
+                if page.isTruncated, let last = page.items.last {
                     xml.add("NextContinuationToken", Base64.encode(Bytes(last.name.text)))
                 }
                 request.end(&xml, page, as: "Contents") { xml in if let owner { xml.addOwner(user, owner) } }
@@ -126,7 +126,7 @@ extension S3Call {
                 request.begin(&xml, bucket, page)
                 xml.add("KeyMarker", request.text(marker))
                 xml.add("VersionIdMarker", address["version-id-marker"] ?? "")
-                if page.isCut, let last = page.items.last {
+                if page.isTruncated, let last = page.items.last {
                     xml.add("NextKeyMarker", request.text(last.name))
                     xml.add("NextVersionIdMarker", "null")
                 }

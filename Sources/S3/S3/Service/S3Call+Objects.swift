@@ -16,14 +16,14 @@ extension S3Call {
             var fields = fields(of: object)
             do throws(S3Error) { try Conditions(request.fields).check(entry, isRead: true) } catch {
                 var error = error
-                // A cache renews its copy by these.
+                // A cache uses these headers to refresh its copy.
                 if error.code == .notModified {
                     error.fields += fields.filter { ["cache-control", "expires"].contains($0.name) }
                 }
                 throw error
             }
             var range: Range<UInt64>?
-            // Who goes on with what the object was before gets all of it.
+            // A client that resumes the download of an older version gets the whole object.
             if Conditions.isCurrent(request.fields["if-range"], entry) {
                 range = try ByteRange(request.fields["range"]).flatMap { wanted throws(S3Error) in
                     try wanted.range(of: entry.size)
@@ -43,7 +43,7 @@ extension S3Call {
                 if !range.isEmpty {
                     fields.append(("Content-Range", "bytes \(range.lowerBound)-\(range.upperBound - 1)/\(entry.size)"))
                 }
-                // It is that of the whole, unless a part was asked for.
+                // The stored checksum covers the whole object. Only a part has its own.
                 fields.removeAll { $0.name.hasPrefix("x-amz-checksum-") }
                 if let checksum, !checksum.value.isEmpty {
                     fields.append((checksum.name, checksum.value))
@@ -54,7 +54,7 @@ extension S3Call {
             let count = bytes.upperBound - bytes.lowerBound
             if isHead { return S3Response(status, fields, .head(count)) }
             guard entry.place != .leaf else {
-                let part = object.inLeaf[Int(bytes.lowerBound)..<Int(bytes.upperBound)]
+                let part = object.inlineData[Int(bytes.lowerBound)..<Int(bytes.upperBound)]
                 return S3Response(status, fields, .bytes(part))
             }
             let reader = ContentReader(store, try await store.extents(of: entry, bytes))
@@ -65,7 +65,7 @@ extension S3Call {
                 reader.putBack(first)
                 return S3Response(status, fields, .stream(count, reader))
             } catch {
-                // Somebody has replaced the object since its row was read.
+                // The object was replaced after its row was read.
                 guard error.isGone, try await isReplaced(key, object, in: bucket) else {
                     throw error
                 }
@@ -73,7 +73,7 @@ extension S3Call {
         }
     }
 
-    /// The part that a client wants, by its place among them.
+    /// The index of the requested part, starting at 1.
     private func wantedPart() throws(S3Error) -> Int? {
         guard let text = address["partNumber"] else { return nil }
         guard let number = Int(text), (1...Manifest.partLimit).contains(number), request.fields["range"] == nil else {
@@ -83,7 +83,7 @@ extension S3Call {
         return number
     }
 
-    /// Whether an object is another by now, or gone.
+    /// Whether the object has been replaced or removed.
     func isReplaced(_ key: Name, _ old: S3Store.Object, in bucket: S3Store.Bucket) async throws(S3Error) -> Bool {
         try await store.object(key, in: bucket, hasContent: false)?.row != old.row
     }
@@ -99,7 +99,7 @@ extension S3Call {
         if let kind { body.compute(kind) }
         let reservation = try await store.reserve(body.length ?? 0, for: .object(key), in: bucket)
         defer { withExtendedLifetime(reservation) {} }
-        // Who sends a content that is there already need not send all of it.
+        // Check the conditions first, so that a rejected client need not send the whole body.
         let expected = try await expectation(conditions, key, in: bucket)
         let content = try await store.store(body, for: owner(key, in: bucket), within: reservation)
         if let kind, let value = content.checksums[kind] { details.fields.append(.init(kind.field, value)) }
@@ -110,7 +110,7 @@ extension S3Call {
         return S3Response(200, fields)
     }
 
-    /// Makes an object of a stored content while the conditions hold. Otherwise the content is removed.
+    /// Commits stored content as an object if the conditions still hold. Otherwise removes the content.
     func enter(
         _ content: StoredContent, _ details: ObjectDetails, as key: Name, in bucket: S3Store.Bucket,
         expecting expected: S3Store.ExpectedEntry, _ conditions: Conditions
@@ -145,19 +145,19 @@ extension S3Call {
         }
     }
 
-    /// For whom a content is stored that is to be an object.
+    /// The owner to record with an object's content.
     func owner(_ key: Name, in bucket: S3Store.Bucket) -> ContentOwner {
         .object(bucket: bucket.name, key: key)
     }
 
-    /// Refuses a request that does not say where its body ends: there is none then.
+    /// Rejects a request with neither a length nor a transfer encoding, which has no body.
     func checkLength() throws(S3Error) {
         guard body.length != nil || request.fields["transfer-encoding"] != nil else {
             throw S3Error(.missingContentLength, "You must provide the Content-Length HTTP header.")
         }
     }
 
-    /// What an object must be still when it is written. Throws when the conditions do not hold now.
+    /// The entry that the write must still find. Throws if the conditions do not hold now.
     func expectation(
         _ conditions: Conditions, _ key: Name, in bucket: S3Store.Bucket
     ) async throws(S3Error) -> S3Store.ExpectedEntry {
@@ -179,7 +179,7 @@ extension S3Call {
         return S3Response(204)
     }
 
-    /// Removes an object if that is right for what it is then.
+    /// Removes an object if the conditions hold at the time of removal.
     private func remove(
         _ key: Name, in bucket: S3Store.Bucket, _ conditions: RemovalConditions
     ) async throws(S3Error) {

@@ -1,7 +1,7 @@
 import S3Format
 import Wire
 
-/// Uploads in parts.
+/// Multipart uploads.
 extension S3Call {
     func uploadNumber() throws(S3Error) -> UInt64 {
         guard let text = address["uploadId"], text.utf8.count == 16, let number = UInt64(text, radix: 16) else {
@@ -185,7 +185,7 @@ extension S3Call {
                 xml.add("Bucket", bucket.name.text)
                 xml.add("KeyMarker", request.text(keyMarker))
                 xml.add("UploadIdMarker", uploadMarker)
-                if page.isCut, let last = page.items.last {
+                if page.isTruncated, let last = page.items.last {
                     xml.add("NextKeyMarker", text(last.name))
                     xml.add("NextUploadIdMarker", last.upload.map { Self.text($0.number) } ?? "")
                 }
@@ -193,7 +193,7 @@ extension S3Call {
                 if !request.listing.delimiter.isEmpty { xml.add("Delimiter", request.text(request.listing.delimiter)) }
                 xml.add("MaxUploads", request.limit)
                 if request.isEncoded { xml.add("EncodingType", "url") }
-                xml.add("IsTruncated", page.isCut)
+                xml.add("IsTruncated", page.isTruncated)
                 for case (let name, let upload?) in page.items {
                     xml.add("Upload") { xml in
                         xml.add("Key", text(name))

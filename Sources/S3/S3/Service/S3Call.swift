@@ -38,7 +38,7 @@ struct S3Call: Sendable {
         case .getACL: return try await showAccess()
         case .putACL: return try await setAccess()
         case .getSetting(let word): return try setting(word, of: bucket)
-        // No bucket has the setting.
+        // No bucket has this setting.
         case .deleteSetting: return S3Response(204)
         }
     }

@@ -1,5 +1,5 @@
-/// What a request asks for. `table` says which query words and headers each operation understands. A request with any
-/// other that could change its meaning is refused.
+/// The operation that a request selects. `table` lists the query parameters and headers that each operation supports. A
+/// request is refused if it has any other that could change its meaning.
 enum S3Operation: Sendable {
     case listBuckets
     case createBucket
@@ -20,7 +20,7 @@ enum S3Operation: Sendable {
     private struct Row: Sendable {
         var operation: S3Operation
         var method: String
-        /// The query word that selects it; nil for the plain operation of its method.
+        /// The query parameter that selects the operation; nil for the default operation of its method.
         var selector: String?
         var words: Set<String>
         var headers: Set<String>
@@ -119,12 +119,12 @@ enum S3Operation: Sendable {
             Row(.onBucket(.deleteSetting), "DELETE", $0)
         }
 
-    /// With those of S3's reads that are not implemented. They select their operation with any value.
+    /// Includes the selectors of unimplemented S3 reads. A selector applies whatever its value is.
     private static let selectors = Set(table.compactMap(\.selector)).union([
         "analytics", "annotation", "intelligent-tiering", "inventory", "legal-hold", "metrics", "retention", "session",
         "torrent",
     ])
-    /// Words that a read may have without a value. Links to downloads often have the last one.
+    /// Parameters that a read may have without a value. Download links often have the last one.
     private static let parameters = Set(table.flatMap(\.words) + ["download"])
     private static let signatureWords: Set<String> = ["AWSAccessKeyId", "Expires", "Signature"]
 
@@ -138,7 +138,7 @@ enum S3Operation: Sendable {
     ]
     private static let commonPrefixes = [S3Call.metadataPrefix, "x-amz-sdk-"]
 
-    /// Values, in lower case, that ask for what happens anyway.
+    /// Header values, in lower case, that request the default behaviour.
     private static let defaults: [String: Set<String>] = [
         "x-amz-acl": ["private", "bucket-owner-full-control", "bucket-owner-read"],
         "x-amz-bucket-namespace": ["global"],
@@ -154,8 +154,8 @@ enum S3Operation: Sendable {
 
     // MARK: Requests
 
-    /// True for a header that asks for nothing, or for the default. An empty copy source is no such header: without it,
-    /// the request would replace its object by an empty one.
+    /// True for a header that is empty or requests the default. An empty copy source does not count: ignoring it would
+    /// replace the object with an empty one.
     static func asksForNothing(_ name: String, _ value: String) -> Bool {
         guard name.hasPrefix("x-amz-"), !name.hasPrefix(S3Call.metadataPrefix), name != copySource,
             !name.hasPrefix("x-amz-if-match"), name != "x-amz-copy-source-if-match"
@@ -163,7 +163,7 @@ enum S3Operation: Sendable {
         return value.isEmpty || defaults[name]?.contains(value.lowercased()) == true
     }
 
-    /// The operation of a request from which the headers that ask for nothing were removed.
+    /// Finds a request's operation. Headers for which `asksForNothing` is true must have been removed.
     init(of request: S3Request, _ address: Address, on resource: Resource) throws(S3Error) {
         let rows = Self.table.filter { $0.method == request.method && $0.applies(to: resource) }
         let selected = rows.filter { $0.selector.map(address.has) ?? false }
@@ -187,7 +187,7 @@ enum S3Operation: Sendable {
         self = row.operation
     }
 
-    /// S3 ignores words that begin with `x-`, and those with `x-amz-` are checked as headers.
+    /// S3 ignores parameters that begin with `x-`. Those with `x-amz-` are checked as headers.
     private static func isCommon(_ word: String) -> Bool {
         word.hasPrefix("x-") || word.hasPrefix("X-") || signatureWords.contains(word) || Address.isHeader(word)
     }
@@ -195,7 +195,7 @@ enum S3Operation: Sendable {
     private static func accepts(_ word: String, _ value: String, in row: Row) -> Bool {
         if word == row.selector || row.words.contains(word) || isCommon(word) { return true }
         guard row.isRead, !selectors.contains(word) else { return false }
-        // S3 selects operations by words without a value. Links have other words, for example to bypass caches.
+        // S3 selects operations by parameters without a value. Links carry others, for example to bypass caches.
         return !value.isEmpty || parameters.contains(word) || word.first?.isLetter != true
     }
 
@@ -204,7 +204,7 @@ enum S3Operation: Sendable {
         if name.hasPrefix("x-amz-") {
             return commonHeaders.contains(name) || commonPrefixes.contains(where: name.hasPrefix)
         }
-        // A complete answer is also right for a cache that asks for less.
+        // A full response is also valid for a cache that asks for less.
         if row.isRead { return name != "if-match" && name != "if-unmodified-since" }
         return name != "content-range" && !conditions.contains(name)
     }

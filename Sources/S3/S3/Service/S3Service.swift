@@ -2,11 +2,10 @@ import S3Format
 import Synchronization
 import Wire
 
-/// Answers requests of S3, whatever has brought them.
+/// Handles S3 requests, independently of the transport.
 public final class S3Service: Sendable {
-    /// How it is reached.
     public struct Options: Sendable {
-        /// Names of hosts before which the name of a bucket may stand, as in `mails.s3.example.com`.
+        /// Domains for virtual-hosted bucket names, as in `mails.s3.example.com`.
         public var domains: [String] = []
 
         public init() {}
@@ -14,25 +13,25 @@ public final class S3Service: Sendable {
 
     let store: S3Store
     private let options: Options
-    /// What the numbers of requests begin with, and the next one.
-    private let run: String
+    /// The prefix of request IDs, and the next request number.
+    private let requestIDPrefix: String
     private let nextRequest = Atomic<UInt64>(1)
 
     public init(_ store: S3Store, _ options: Options = Options()) {
         (self.store, self.options) = (store, options)
-        run = String(store.now().milliseconds, radix: 16, uppercase: true)
+        requestIDPrefix = String(store.now().milliseconds, radix: 16, uppercase: true)
     }
 
-    /// Now, as headers have it.
+    /// The current time in header format.
     public var dateHeader: String { store.now().header }
 
     /// The memory of all requests and connections.
     package var memory: MemoryBudget { store.memory }
 
-    /// Does what a request asks for. `body` is read as far as that takes; who has not sent it yet need not before.
+    /// Handles a request. `body` is read only when and as far as needed, so the client may hold it back until then.
     public func answer(_ request: S3Request, _ body: any ContentSource) async -> S3Response {
         let number = nextRequest.add(1, ordering: .relaxed).oldValue
-        let requestID = "\(run)-\(String(number, radix: 16, uppercase: true))"
+        let requestID = "\(requestIDPrefix)-\(String(number, radix: 16, uppercase: true))"
         let request = request.inOriginForm
         var response: S3Response
         do throws(S3Error) {
@@ -93,7 +92,7 @@ public final class S3Service: Sendable {
 
     // MARK: Authentication
 
-    /// The bucket that stands before the name of this service.
+    /// The bucket in a virtual-hosted host name.
     private func bucket(ofHost host: String?) -> Name? {
         guard let host = host?.lowercased(), !options.domains.isEmpty else { return nil }
         let name = host.hasPrefix("[") ? host : String(host.prefix { $0 != ":" })
@@ -115,7 +114,7 @@ public final class S3Service: Sendable {
         return key
     }
 
-    /// Whose request it is, and what the signatures of its body go on from.
+    /// Returns the request's user, and the seed for the chunk signatures of its body.
     private func authenticate(
         _ request: S3Request, _ address: Address, _ bucketOfHost: Name?
     ) async throws(S3Error) -> (Name, ChunkDecoder.Signatures?) {

@@ -1,16 +1,16 @@
 import Wire
 
-/// The signature of a request in version 4: what it says of itself. Whether it is right, `SignatureV4` finds out with the secret.
+/// The parsed version 4 signature of a request. `SignatureV4` verifies it with the secret.
 struct RequestSignature: Sendable {
     var accessKey: String
     /// `DAY/REGION/s3/aws4_request`.
     var scope: String
-    /// The headers that it is made over, in its order.
+    /// The signed headers, in order.
     var names: [String]
     var signature: String
-    /// When it was made, as it says.
+    /// The time of signing, as the client states it.
     var date: String
-    /// Seconds for which a signed address is good; nil for a signature in a header.
+    /// The lifetime of a presigned URL in seconds; nil for a signature in a header.
     var life: Int64?
 
     static let algorithm = "AWS4-HMAC-SHA256"
@@ -60,17 +60,17 @@ struct RequestSignature: Sendable {
                 "Query-string authentication version 4 requires the X-Amz-Algorithm, X-Amz-Credential, X-Amz-Signature, "
                     + "X-Amz-Date, X-Amz-SignedHeaders, and X-Amz-Expires parameters")
         }
-        guard (1...S3Limits.addressLife).contains(life) else {
+        guard (1...S3Limits.presignedLifetime).contains(life) else {
             throw S3Error(
                 .accessDenied,
-                "X-Amz-Expires must be between 1 and \(S3Limits.addressLife) seconds")
+                "X-Amz-Expires must be between 1 and \(S3Limits.presignedLifetime) seconds")
         }
         (accessKey, scope) = try Self.split(credential, .authorizationQueryParametersError)
         (self.names, self.signature, self.date) = (names.split(separator: ";").map(String.init), signature, date)
         self.life = life
     }
 
-    /// The access key and the scope. Any region will do: it is part of the signature, and means nothing here.
+    /// The access key and the scope. Any region is accepted: it is signed, but has no meaning here.
     private static func split(_ credential: String, _ code: S3Error.Code) throws(S3Error) -> (String, String) {
         let parts = credential.split(separator: "/", omittingEmptySubsequences: false)
         guard parts.count >= 5, parts[parts.count - 2] == "s3", parts[parts.count - 1] == "aws4_request" else {
@@ -79,7 +79,7 @@ struct RequestSignature: Sendable {
         return (parts.dropLast(4).joined(separator: "/"), parts.suffix(4).joined(separator: "/"))
     }
 
-    /// Throws when it is too old, or made by a clock that is wrong.
+    /// Throws if the signature has expired or the client's clock is wrong.
     func checkTime(_ now: Moment) throws(S3Error) {
         guard let made = Moment(signed: date) else {
             throw S3Error(.accessDenied, "AWS authentication requires a valid Date or x-amz-date header")
@@ -96,7 +96,8 @@ struct RequestSignature: Sendable {
         guard age >= -S3Limits.clockSkew else { throw S3Error(.accessDenied, "Request is not valid yet") }
     }
 
-    /// Throws when a header that S3 goes by could have been added by somebody else: so a signed address for one thing would do another.
+    /// Throws if a header that affects the request is unsigned. A third party could have added it to make a presigned
+    /// URL do something else.
     func checkHeaders(_ fields: HeaderFields) throws(S3Error) {
         guard names.contains("host") else {
             throw S3Error(.accessDenied, "There were headers present in the request which were not signed: host")

@@ -2,11 +2,12 @@ import Authentication
 import SecureTransport
 import Wire
 
-/// A signature of version 2, which old programs make: over the method, a few headers, and the resource. It says nothing of the body.
+/// A version 2 signature, as old clients make it. It covers the method, a few headers and the resource, but not the
+/// body.
 struct SignatureV2: Sendable {
     let accessKey: String
     private let signature: String
-    /// When a signed address ends, in seconds since 1970; nil for a signature in a header.
+    /// The expiry of a presigned URL, in seconds since 1970; nil for a signature in a header.
     private let end: String?
 
     /// The signature of a request; nil when there is none of this version.
@@ -25,7 +26,7 @@ struct SignatureV2: Sendable {
         }
     }
 
-    /// Words of the query that belong to the resource.
+    /// The query parameters that are part of the signed resource.
     private static let words: Set<String> = [
         "accelerate", "acl", "analytics", "cors", "defaultObjectAcl", "delete", "inventory", "lifecycle", "location",
         "logging", "metrics", "notification", "object-lock", "partNumber", "policy", "replication", "requestPayment",
@@ -34,7 +35,7 @@ struct SignatureV2: Sendable {
         "storageClass", "tagging", "torrent", "uploadId", "uploads", "versionId", "versioning", "versions", "website",
     ]
 
-    /// Throws when it is too old, or made by a clock that is wrong.
+    /// Throws if the signature has expired or the client's clock is wrong.
     func checkTime(_ request: S3Request, _ now: Moment) throws(S3Error) {
         if let end {
             guard let end = Int64(end), end >= now.seconds else { throw S3Error(.accessDenied, "Request has expired") }
@@ -50,7 +51,7 @@ struct SignatureV2: Sendable {
         }
     }
 
-    /// Whether the owner of a secret has made it. `bucketOfHost` is the bucket that the host names.
+    /// Whether the signature was made with `secret`. `bucketOfHost` is the bucket in the host name.
     func isRight(for request: S3Request, _ address: Address, secret: String, bucketOfHost: Name?) -> Bool {
         var fields = request.fields
         for (name, value) in address.headers.all where request.fields[name] == nil { fields.add(name, value) }
@@ -61,12 +62,12 @@ struct SignatureV2: Sendable {
         }
         let path = (bucketOfHost.map { "/\($0)" } ?? "") + request.target.prefix { $0 != "?" }
         let signed = address.query.filter { Self.words.contains($0.name) }
-        // The text has values as they are meant, so one with `&` could stand for several.
+        // The signed text has decoded values, so a value with `&` could stand for several parameters.
         guard signed.allSatisfy({ $0.name.hasPrefix("response-") || !$0.value.contains("&") }) else { return false }
         let words = signed.sorted { $0.name < $1.name }
             .map { $0.value.isEmpty ? $0.name : "\($0.name)=\($0.value)" }
         let query = words.isEmpty ? "" : "?" + words.joined(separator: "&")
-        // boto3 asks for `/bucket` and signs `/bucket/`, which is the same.
+        // boto3 requests `/bucket` but signs the equivalent `/bucket/`.
         let paths = path.dropFirst().contains("/") ? [path] : [path, path + "/"]
         return paths.contains { path in
             let expected = Base64.encode(Digest.hmac(Bytes(text + path + query), key: Bytes(secret), .sha1))

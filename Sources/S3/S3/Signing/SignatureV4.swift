@@ -2,7 +2,7 @@ import Authentication
 import SecureTransport
 import Wire
 
-/// Computes signatures of version 4 with a secret: of requests, and of what their bodies consist of.
+/// Computes version 4 signatures of requests, chunks and trailers.
 package struct SignatureV4: Sendable {
     private let key: Bytes
     private let date: String
@@ -18,7 +18,7 @@ package struct SignatureV4: Sendable {
         Digest.hmac(Bytes(lines.joined(separator: "\n")), key: key).hexadecimal
     }
 
-    /// That of a request. `content` is what it says of its body.
+    /// The signature of a request. `content` is the declared payload hash.
     package func signature(of request: S3Request, _ address: Address, names: [String], content: String) -> String {
         var items: [(name: String, value: String)] = []
         for (name, value) in address.query where name != "X-Amz-Signature" {
@@ -35,7 +35,7 @@ package struct SignatureV4: Sendable {
         return sign(RequestSignature.algorithm, date, scope, Digest.of(Bytes(lines)).hexadecimal)
     }
 
-    /// Without space around it, and with one space where there were several.
+    /// Trims whitespace, and collapses each sequence of it into one space.
     private static func trimmed(_ value: String) -> String {
         value.utf8.contains(UInt8(ascii: " ")) || value.utf8.contains(UInt8(ascii: "\t"))
             ? value.split { $0 == " " || $0 == "\t" }.joined(separator: " ") : value
@@ -43,18 +43,18 @@ package struct SignatureV4: Sendable {
 
     private static let emptyDigest = Digest.of(.empty).hexadecimal
 
-    /// That of a chunk of a body, with the signature before it.
+    /// The signature of a chunk, chained to the previous signature.
     func signature(ofChunk digest: Bytes, after previous: String) -> String {
         sign("\(RequestSignature.algorithm)-PAYLOAD", date, scope, previous, Self.emptyDigest, digest.hexadecimal)
     }
 
-    /// That of what follows the last chunk, a line for each header.
+    /// The signature of the trailers, given as one line per header.
     func signature(ofTrailers lines: String, after previous: String) -> String {
         sign("\(RequestSignature.algorithm)-TRAILER", date, scope, previous, Digest.of(Bytes(lines)).hexadecimal)
     }
 }
 
 extension String {
-    /// Equality in a time that depends on the lengths alone.
+    /// Compares in constant time: the duration depends only on the lengths.
     func isSameSecret(as other: String) -> Bool { Bytes(self).isSameSecret(as: Bytes(other)) }
 }

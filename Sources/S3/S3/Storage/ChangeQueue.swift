@@ -1,13 +1,13 @@
 import S3Format
 import Synchronization
 
-/// Collects the changes of a leaf that arrive while a request to it is in flight, and has them sent together in the next one. An OSD begins a
-/// request to a leaf only when the one before it is on all disks.
+/// Batches the changes that arrive for an index shard while a request to it is in flight. An OSD starts a request to a
+/// shard only when the previous one is on all disks.
 final class ChangeQueue: Sendable {
     /// The result for changes that another task has sent.
     enum Outcome: Sendable {
         case done
-        /// They could not all be made together, so each task must send its own.
+        /// The batch failed as a whole, so each task must send its own changes.
         case alone
         case failed(S3Error)
     }
@@ -15,21 +15,21 @@ final class ChangeQueue: Sendable {
     /// Changes that wait for a task to send them.
     struct Member: Sendable {
         var changes: [IndexShardChange]
-        /// When they were asked for.
+        /// When the changes were requested.
         var since: Moment
         fileprivate var continuation: CheckedContinuation<Turn, Never>
 
         func end(_ outcome: Outcome) { continuation.resume(returning: .ended(outcome)) }
     }
 
-    /// What a task must do that has joined.
+    /// What a task must do after `join`.
     enum Turn: Sendable {
-        /// Send its own changes with these, tell the others the outcome, and then `leave`.
+        /// Send its own changes with these, report the outcome to the members, and then call `leave`.
         case send([Member])
         case ended(Outcome)
     }
 
-    /// The changes that wait, for each leaf with a request in flight.
+    /// The waiting changes of each shard with a request in flight.
     private let waiting = Mutex<[Collector.Place: [Member]]>([:])
 
     func join(_ place: Collector.Place, _ changes: [IndexShardChange], since: Moment) async -> Turn {
@@ -46,8 +46,8 @@ final class ChangeQueue: Sendable {
         }
     }
 
-    /// A request has ended. The first task that waits sends the next one. If the leaf did not answer, all tasks fail: each
-    /// would wait for as long, one after the other.
+    /// Ends a request, and lets the first waiting task send the next one. If the shard did not answer, all tasks fail,
+    /// because otherwise each would wait for the same timeout in turn.
     func leave(_ place: Collector.Place, after outcome: Outcome) {
         if case .failed(let error) = outcome {
             let members = waiting.withLock { $0.removeValue(forKey: place) ?? [] }

@@ -5,10 +5,10 @@ import Storage
 import Synchronization
 import Wire
 
-/// Removes contents that no object has any more, behind the answers to those who caused it. What it does not come to, or not yet, stands in the
-/// leaves as garbage, and is found by the sweep.
+/// Removes unreferenced content in the background. Content that it skips or that is not due yet keeps its garbage row
+/// in the index shard, where the sweep finds it.
 package final class Collector: Sendable {
-    /// The leaf that has the rows.
+    /// The shard that holds the garbage rows.
     struct Place: Hashable, Sendable {
         var leaf: ObjectName
         var bucket: UniqueID
@@ -17,13 +17,13 @@ package final class Collector: Sendable {
     private struct State {
         var waiting: [Place: [Garbage]] = [:]
         var count = 0
-        /// Leaves whose garbage is being removed: what comes meanwhile goes together afterwards.
+        /// Shards whose garbage is being removed. Garbage that arrives meanwhile forms the next batch.
         var busy: Set<Place> = []
-        /// What `run` was given and is not done.
+        /// The number of unfinished jobs passed to `run`.
         var jobs = 0
         var idle: [CheckedContinuation<Void, Never>] = []
 
-        /// Those who wait for the end, once it is there.
+        /// Takes the callers waiting in `finish`, if the collector is idle.
         mutating func takeIdle() -> [CheckedContinuation<Void, Never>] {
             guard busy.isEmpty, jobs == 0 else { return [] }
             defer { idle = [] }
@@ -33,7 +33,7 @@ package final class Collector: Sendable {
 
     private let state = Mutex(State())
 
-    /// Takes what may be removed at once.
+    /// Queues the garbage that is already due.
     func add(_ garbage: [Garbage], of place: Place, in store: S3Store) {
         let now = store.now().milliseconds
         let due = garbage.filter { $0.due <= now }
@@ -47,7 +47,7 @@ package final class Collector: Sendable {
         if isFirst { Task { await work(on: place, in: store) } }
     }
 
-    /// Does something else behind an answer.
+    /// Runs another job in the background.
     func run(_ job: @escaping @Sendable () async -> Void) {
         state.withLock { $0.jobs += 1 }
         Task {
@@ -68,7 +68,7 @@ package final class Collector: Sendable {
         }
     }
 
-    /// What has come for a leaf. Nil when that is nothing, and nobody works on it any more.
+    /// The queued garbage of a shard. If there is none, marks the shard as idle and returns nil.
     private func next(of place: Place) -> [Garbage]? {
         let (garbage, idle) = state.withLock { state -> ([Garbage]?, [CheckedContinuation<Void, Never>]) in
             if let garbage = state.waiting.removeValue(forKey: place) {
@@ -82,7 +82,7 @@ package final class Collector: Sendable {
         return garbage
     }
 
-    /// Returns when nothing waits to be removed, or is being done.
+    /// Waits until no removal or job is queued or running.
     package func finish() async {
         await withCheckedContinuation { continuation in
             let isIdle = state.withLock { state in
@@ -96,7 +96,7 @@ package final class Collector: Sendable {
 }
 
 extension S3Store {
-    /// Removes contents, some at a time; those of which nothing is left.
+    /// Removes content, a few items at a time. Returns those that were removed completely.
     func remove(_ garbage: [Garbage]) async -> [Garbage] {
         await withTaskGroup(of: Garbage?.self) { group in
             var (gone, rest): ([Garbage], ArraySlice<Garbage>) = ([], garbage[...])
@@ -113,7 +113,7 @@ extension S3Store {
         }
     }
 
-    /// Removes contents, and then the rows that name them.
+    /// Removes content, and then its garbage rows.
     func remove(_ garbage: [Garbage], of place: Collector.Place) async throws(S3Error) {
         var keys = await remove(garbage).map(\.row.key)[...]
         while !keys.isEmpty {
@@ -123,13 +123,13 @@ extension S3Store {
                 bucket: place.bucket, now: now().milliseconds, changes: [.forget(keys: part)])
             let call = ClassCall(
                 IndexShardRequest.className, IndexShardRequest.method, input: request.encoded, changes: true)
-            // The bucket may be gone, or the rows may be in another leaf by now: then they are come to there.
+            // The bucket may be gone, or the rows may have moved to another shard, where they are collected later.
             _ = try await perform(
                 [.tryWhenFull, .call(call)], on: place.leaf, unless: [Errno.noEntry, Errno.stale], "removing garbage")
         }
     }
 
-    /// Removes all garbage of a leaf that may go before a moment. False when there is no such leaf.
+    /// Removes all garbage of a shard that is due before `end`. Returns false if there is no such shard.
     @discardableResult
     func collectGarbage(of leaf: ObjectName, dueBefore end: UInt64) async throws(S3Error) -> Bool {
         let what = "looking for garbage in \(leaf)"

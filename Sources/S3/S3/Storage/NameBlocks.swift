@@ -1,19 +1,19 @@
-/// The numbers that a run of a gateway gives to contents.
+/// Allocates the content numbers of a gateway instance.
 ///
-/// They are reserved by the thousand. A thousand is given back once each of its contents has a row or is removed. So what a gateway has left
-/// without a row is found among few numbers.
+/// Numbers are reserved in blocks of 1000. A block is released once all of its content has a row or is removed. So only
+/// a few numbers must be searched for the orphans that a gateway leaves.
 struct NameBlocks {
     static let size: UInt64 = 1000
 
     private struct Block {
         var start: UInt64
         var next: UInt64
-        /// Contents that have no row yet and are not removed either.
+        /// Numbers whose content has no row yet and is not removed.
         var open: Set<UInt64> = []
     }
 
     private var nextStart: UInt64 = 0
-    /// The reserved ones, oldest first.
+    /// The reserved blocks, oldest first.
     private var blocks: [Block] = []
 
     /// A new number; nil if some must be reserved first.
@@ -25,16 +25,16 @@ struct NameBlocks {
         return number
     }
 
-    /// The first of a thousand numbers that must be reserved now.
+    /// Returns the start of the next block, which the caller must reserve on disk.
     mutating func reserve() -> UInt64 {
         defer { nextStart += Self.size }
         return nextStart
     }
 
-    /// A thousand numbers are reserved on disk.
+    /// Adds a block that is now reserved on disk.
     mutating func reserved(_ start: UInt64) { blocks.append(Block(start: start, next: start)) }
 
-    /// A content has a row, or is removed. Returns the first of a thousand numbers that need not be reserved any more.
+    /// Records that content has a row or is removed. Returns the start of its block if that can be released.
     mutating func settle(_ number: UInt64) -> UInt64? {
         guard let index = blocks.firstIndex(where: { $0.open.contains(number) }) else { return nil }
         blocks[index].open.remove(number)
@@ -42,6 +42,6 @@ struct NameBlocks {
         return blocks.remove(at: index).start
     }
 
-    /// True when no content is open.
+    /// True if no number is open.
     var isSettled: Bool { blocks.allSatisfy { $0.open.isEmpty } }
 }

@@ -2,7 +2,7 @@ import S3Format
 import Synchronization
 import Wire
 
-/// What a gateway knows of the use of quotas: the last count in the cluster, what it has stored since, and what its
+/// A gateway's estimate of quota usage: the last count in the cluster, plus what it has stored since, plus what its
 /// requests are about to store. It never subtracts, so it errs on the high side until the next count.
 final class QuotaLedger: Sendable {
     struct Amount: Sendable {
@@ -13,7 +13,7 @@ final class QuotaLedger: Sendable {
             Amount(objects: one.objects + other.objects, bytes: one.bytes + other.bytes)
         }
 
-        /// Never less than nothing.
+        /// Saturates at zero.
         static func - (one: Amount, other: Amount) -> Amount {
             Amount(
                 objects: one.objects - min(one.objects, other.objects), bytes: one.bytes - min(one.bytes, other.bytes))
@@ -28,7 +28,7 @@ final class QuotaLedger: Sendable {
 
     private struct Account {
         var count: (amount: Amount, began: Mark)?
-        /// All that ended requests have reserved.
+        /// The sum of the reservations of finished requests.
         var stored = Amount()
         var reserved = Amount()
     }
@@ -46,21 +46,21 @@ final class QuotaLedger: Sendable {
     /// True if the last count is recent enough.
     func isCounted(_ user: Name, at now: Moment) -> Bool {
         let time = accounts.withLock { $0[user]?.count?.began.time }
-        return time.map { now.milliseconds < $0.milliseconds + S3Limits.memoryLife } ?? false
+        return time.map { now.milliseconds < $0.milliseconds + S3Limits.cacheLifetime } ?? false
     }
 
-    /// Reserves an amount for a request that replaces another one, or returns why the quota does not allow that.
+    /// Reserves `amount` for a request that replaces `old`. Returns an error if the quota does not allow it.
     func reserve(_ amount: Amount, replacing old: Amount, for user: Name, within quota: StorageQuota) -> S3Error? {
         accounts.withLock { accounts in
             let account = accounts[user] ?? Account()
             let known = account.count.map { $0.amount + (account.stored - $0.began.stored) } ?? account.stored
-            if let objection = quota.objection(to: amount, beside: known + account.reserved - old) { return objection }
+            if let violation = quota.violation(to: amount, beside: known + account.reserved - old) { return violation }
             accounts[user, default: account].reserved = account.reserved + amount
             return nil
         }
     }
 
-    /// A request has ended. It may have stored what it has reserved.
+    /// Ends a request. Its reservation counts as stored, because it may have been.
     func end(_ amount: Amount, for user: Name) {
         accounts.withLock { accounts in
             guard var account = accounts[user] else { return }
@@ -71,7 +71,7 @@ final class QuotaLedger: Sendable {
 }
 
 extension StorageQuota {
-    fileprivate func objection(to new: QuotaLedger.Amount, beside used: QuotaLedger.Amount) -> S3Error? {
+    fileprivate func violation(to new: QuotaLedger.Amount, beside used: QuotaLedger.Amount) -> S3Error? {
         if let limit = objects, new.objects > 0, used.objects + new.objects > limit {
             return S3Error(.quotaExceeded, "You may store \(limit) objects: remove some first")
         }

@@ -4,11 +4,11 @@ import S3Format
 import Storage
 import Wire
 
-/// Which buckets there are.
+/// Creates, finds and removes buckets.
 extension S3Store {
     static let noSuchBucket = S3Error(.noSuchBucket, "The specified bucket does not exist")
 
-    /// A bucket by its name, as it is or was a moment ago.
+    /// Looks up a bucket. The result may come from the cache unless `isFresh`.
     func bucket(_ name: Name, isFresh: Bool = false) async throws(S3Error) -> Bucket {
         if !isFresh, let known = buckets.value(of: name, at: now()) { return known }
         guard Self.mayBeBucket(name), let bucket = try await findBucket(name) else {
@@ -29,7 +29,7 @@ extension S3Store {
         return bucket
     }
 
-    /// Letters, digits, hyphens and dots, and nothing that reads as an address.
+    /// A valid name has letters, digits, hyphens and dots, and does not look like an IP address.
     static func mayBeBucket(_ name: Name) -> Bool {
         let bytes = Array(name.utf8)
         guard S3Limits.bucketName.contains(bytes.count), let first = bytes.first, let last = bytes.last else {
@@ -49,10 +49,10 @@ extension S3Store {
 
     private static func row(_ bucket: Name) -> Bytes { Bytes("b" + bucket.text) }
 
-    /// Makes a bucket. Throws BucketAlreadyOwnedByYou or BucketAlreadyExists.
+    /// Creates a bucket. Throws BucketAlreadyOwnedByYou or BucketAlreadyExists.
     ///
-    /// The owner's list names it first, as one that only the bucket itself can vouch for, and then as settled. So whatever is cut off, a list
-    /// shows every bucket that there is, and no other.
+    /// The bucket is first added to its owner's list as unsettled, and marked as settled once it exists. So a listing
+    /// shows exactly the existing buckets, wherever this is interrupted.
     func create(_ name: Name, owner: Name, location: String) async throws(S3Error) {
         guard Self.mayBeBucket(name) else {
             throw S3Error(.invalidBucketName, "The specified bucket is not valid.")
@@ -98,8 +98,8 @@ extension S3Store {
             : S3Error(.bucketAlreadyExists, "The requested bucket name is not available.")
     }
 
-    /// Takes a bucket off a user's list, unless it was made again since it was noted so. Where that is not possible it stays there as one that
-    /// is looked for.
+    /// Removes a bucket from a user's list, unless it was created again since it was marked as unsettled. On failure
+    /// the row stays unsettled, so listings check the bucket itself.
     private func forgetBucket(_ name: Name, of user: Name, notedAs unsettled: Bytes) async {
         let steps: [ObjectOperation] = [
             .assertExists, .compareOmap(key: Self.row(name), expected: unsettled), .removeOmap(keys: [Self.row(name)]),
@@ -145,12 +145,12 @@ extension S3Store {
         await forgetBucket(bucket.name, of: bucket.record.owner, notedAs: unsettled)
     }
 
-    /// Gives up uploads, and puts leaves together that have nothing. False when there is neither, and while there are objects: then nothing
-    /// changes.
+    /// Aborts uploads, or merges empty shards. Returns false and changes nothing if there is neither to do, or if the
+    /// bucket has objects.
     private func isEmptied(_ bucket: Bucket) async throws(S3Error) -> Bool {
         guard try await list(Listing(limit: 1), in: bucket).items.isEmpty else { return false }
         if try await abandonUploads(of: bucket) { return true }
-        return try await mergeLeaves(of: bucket)
+        return try await mergeShards(of: bucket)
     }
 
     /// The buckets of a user, by name.

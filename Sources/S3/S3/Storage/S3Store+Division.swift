@@ -5,51 +5,53 @@ import Storage
 import Synchronization
 import Wire
 
-/// How much a leaf may have.
+/// The size thresholds of an index shard.
 package struct IndexShardSizes: Sendable {
-    /// Objects, and bytes of their rows, above which a leaf is divided: what moves then goes into few requests to the cluster.
+    /// The numbers of objects and of row bytes above which a shard is split. They keep a move to a few requests.
     package var objects: UInt64 = 10_000
     package var bytes: UInt64 = 6 << 20
 
     package init() {}
 
-    func isTooMuch(_ sums: IndexShardUsage) -> Bool { sums.objects > objects || sums.rows > bytes }
+    func needsSplit(_ sums: IndexShardUsage) -> Bool { sums.objects > objects || sums.rows > bytes }
 
-    /// Whether two leaves with so much together are to be one.
-    func isLittle(_ sums: IndexShardUsage) -> Bool { sums.objects < objects / 4 && sums.rows < bytes / 6 }
+    /// Whether two shards with these combined totals should be merged.
+    func needsMerge(_ sums: IndexShardUsage) -> Bool { sums.objects < objects / 4 && sums.rows < bytes / 6 }
 }
 
-/// Leaves that have too much are divided, and those that have little are put together.
+/// Splits large index shards and merges small ones.
 ///
-/// A part of a leaf moves in steps, each of which is one request and can be repeated:
-/// 1. The part is changed no more. The leaf says so, and where the part goes.
+/// A part of a shard moves in steps. Each step is one idempotent request:
+/// 1. The part is frozen. The shard records this, and the destination.
 /// 2. Its rows are copied.
-/// 3. The new place serves the part.
-/// 4. The old place does not any more.
+/// 3. The new shard serves the part.
+/// 4. The old shard stops serving it.
 ///
-/// Until the last step nobody changes the part, so it is the same in both places and can be read in either. Whoever wants to change it meanwhile
-/// finishes the move. A copy that comes late finds that the new place serves already, or is gone, and does nothing.
+/// The part stays frozen until the last step, so both shards have the same rows and either can be read. A gateway that
+/// wants to change it meanwhile finishes the move. A late copy finds that the new shard is already serving, or is gone,
+/// and does nothing.
 ///
-/// A move that cannot be finished, as in a full cluster, is given up: first no copy can be made any more, then the part may be changed again.
+/// A move that cannot be finished, as in a full cluster, is aborted: first further copies are made impossible, then the
+/// part is unfrozen.
 extension S3Store {
-    struct DividedLeaf: Hashable, Sendable {
+    struct BucketShard: Hashable, Sendable {
         var bucket: UniqueID
         var leaf: IndexShardID
     }
 
-    /// Divides a leaf behind the answers to others.
+    /// Splits a shard in the background.
     func divide(_ leaf: IndexShardID, of bucket: Bucket) {
-        let place = DividedLeaf(bucket: bucket.record.id, leaf: leaf)
+        let place = BucketShard(bucket: bucket.record.id, leaf: leaf)
         guard dividing.withLock({ $0.insert(place).inserted }) else { return }
         Task {
-            do throws(S3Error) { try await divideNow(leaf, of: bucket) } catch {
+            do throws(S3Error) { try await splitNow(leaf, of: bucket) } catch {
                 report("bucket \(bucket.name) has a leaf that is too large for now: \(error)")
             }
             dividing.withLock { _ = $0.remove(place) }
         }
     }
 
-    /// The range of a leaf, and how much it has; nil when it is not there any more.
+    /// The range and totals of a shard; nil if it no longer exists.
     func state(of leaf: IndexShardID, in bucket: Bucket) async throws(S3Error) -> (
         range: IndexShardRange, sums: IndexShardUsage
     )? {
@@ -69,23 +71,23 @@ extension S3Store {
         }
     }
 
-    /// What became of a request that was to change a leaf.
+    /// The result of a request to change a shard's range.
     private enum Reshaping {
         case done(IndexShardRange)
-        /// The leaf is not as it was any more, or not there.
+        /// The shard has changed or is gone.
         case changed
-        /// There is no room for the rows.
+        /// There is no space for the rows.
         case isFull
     }
 
-    /// Gives a leaf another range, with rows that come to it.
+    /// Changes a shard's range, and adds `rows` to it.
     private func reshape(
         _ leaf: IndexShardID, of bucket: Bucket, _ change: IndexShardReshape, adding rows: [KeyValue] = []
     ) async throws(S3Error) -> Reshaping {
         var change = change
         change.new.changes = change.old.changes + 1
         let call = ClassCall(IndexShardRequest.className, IndexShardReshape.method, input: change.input, changes: true)
-        // Also in a full cluster: leaves are put together before a bucket can be removed.
+        // This must work in a full cluster, because shards are merged before a bucket can be removed.
         let steps: [ObjectOperation] =
             [.tryWhenFull, .assertExists] + (rows.isEmpty ? [] : [.setOmap(entries: rows)]) + [.call(call)]
         switch try await outcome(of: steps, on: leaf, in: bucket, [Errno.noEntry, Errno.noData, Errno.canceled]) {
@@ -97,7 +99,7 @@ extension S3Store {
         }
     }
 
-    /// Does steps of a move. Returns 0, or which of these errnos the answer was, or that there is no room.
+    /// Performs steps of a move. Returns 0, one of `errnos`, ENOSPC or EDQUOT, and throws on any other error.
     private func outcome(
         of steps: [ObjectOperation], on leaf: IndexShardID, in bucket: Bucket, _ errnos: Set<Int32>
     ) async throws(S3Error) -> Int32 {
@@ -109,20 +111,20 @@ extension S3Store {
         return 0
     }
 
-    // MARK: Dividing
+    // MARK: Splitting
 
-    /// Divides a leaf of the bucket with this name, if it has too much.
-    package func divideNow(_ leaf: IndexShardID, of name: Name) async throws(S3Error) {
-        try await divideNow(leaf, of: try await bucket(name))
+    /// Splits a shard of the named bucket, if it is too large.
+    package func splitNow(_ leaf: IndexShardID, of name: Name) async throws(S3Error) {
+        try await splitNow(leaf, of: try await bucket(name))
     }
 
-    private func divideNow(_ leaf: IndexShardID, of bucket: Bucket) async throws(S3Error) {
+    private func splitNow(_ leaf: IndexShardID, of bucket: Bucket) async throws(S3Error) {
         guard let (range, sums) = try await state(of: leaf, in: bucket), range.bucket == bucket.record.id else {
             return
         }
         guard range.moving == nil else { return try await finishMove(of: leaf, in: bucket) }
-        guard leafSizes.isTooMuch(sums), let middle = try await middle(of: leaf, in: bucket) else { return }
-        // It is there before anybody could copy to it: so it cannot come back after it was removed.
+        guard shardSizes.needsSplit(sums), let middle = try await middle(of: leaf, in: bucket) else { return }
+        // Create the new shard before any gateway can copy to it, so that a late copy cannot recreate it after removal.
         let heir = IndexShardID(UInt64.random(in: 1 ... .max))
         _ = try await perform([.create(exclusive: true)], on: heir.object(of: bucket.name), "dividing a bucket")
         var frozen = range
@@ -134,14 +136,14 @@ extension S3Store {
         try await finishMove(of: leaf, in: bucket)
     }
 
-    /// The name in the middle of a leaf; nil when it has fewer than two.
+    /// The median name of a shard; nil if it has fewer than two.
     private func middle(of leaf: IndexShardID, in bucket: Bucket) async throws(S3Error) -> Bytes? {
         let rows = try await rows(
             of: leaf.object(of: bucket.name), prefix: IndexShardRow.entry.prefix, "dividing a bucket")
         return rows.count < 2 ? nil : IndexShardRow.name(in: rows[rows.count / 2].key).compacted()
     }
 
-    /// All rows of a leaf that belong to names from one on, and what they come to.
+    /// All rows of a shard for the names from `start` on, and their totals.
     private func rows(
         of leaf: IndexShardID, in bucket: Bucket, from start: Bytes, _ kinds: [IndexShardRow]
     ) async throws(S3Error) -> (rows: [KeyValue], sums: IndexShardUsage) {
@@ -162,15 +164,15 @@ extension S3Store {
         return (found, sums)
     }
 
-    /// A key before this one, with no row of a leaf in between: no text has a byte of only ones.
+    /// A key before `key`, with no row in between. This relies on UTF-8 never containing 0xff.
     private static func justBefore(_ key: Bytes) -> Bytes {
         guard let last = key.array.last, last > 0 else { return .empty }
         return Bytes(key.array.dropLast() + [last - 1, 0xff, 0xff])
     }
 
-    /// Does what is left of a move that a leaf is in. All who meet it wait for one of them: each would copy all rows.
+    /// Finishes a shard's move. Concurrent callers share one attempt, because each would copy all rows.
     func finishMove(of leaf: IndexShardID, in bucket: Bucket) async throws(S3Error) {
-        try await moves.answer(DividedLeaf(bucket: bucket.record.id, leaf: leaf)) { [self] () throws(S3Error) in
+        try await moves.answer(BucketShard(bucket: bucket.record.id, leaf: leaf)) { [self] () throws(S3Error) in
             try await finishMoveNow(of: leaf, in: bucket)
         }
     }
@@ -178,14 +180,14 @@ extension S3Store {
     private func finishMoveNow(of leaf: IndexShardID, in bucket: Bucket) async throws(S3Error) {
         guard let (range, _) = try await state(of: leaf, in: bucket), let move = range.moving else { return }
         if move.isArriving { return try await endMerge(into: leaf, range, move, in: bucket) }
-        // All of a leaf goes to the one before it.
+        // The whole shard is merging into the preceding one.
         if move.start == range.start {
             _ = try await merge(leaf, range, into: move.other, in: bucket)
             return
         }
         let (rows, sums) = try await rows(of: leaf, in: bucket, from: move.start, IndexShardRow.ofNames)
         guard let heir = try await copy(rows, sums, of: range, move, in: bucket) else {
-            // Nobody can copy there any more, and nobody has: so the part stays, and may be changed again.
+            // No copy has completed and none can any more, so the part stays here and is unfrozen.
             var whole = range
             whole.moving = nil
             _ = try await reshape(leaf, of: bucket, IndexShardReshape(range, to: whole))
@@ -200,14 +202,14 @@ extension S3Store {
         await note([(leaf, rest.end), (move.other, heir.end)], in: bucket)
     }
 
-    /// Makes the new leaf of a part that serves it. Nil when it is not there any more, or has no room and was removed.
+    /// Fills the new shard and makes it serve. Returns nil if that shard is gone, or was removed for lack of space.
     private func copy(
         _ rows: [KeyValue], _ sums: IndexShardUsage, of range: IndexShardRange, _ move: IndexShardRange.Move,
         in bucket: Bucket
     ) async throws(S3Error) -> IndexShardRange? {
         var heir = IndexShardRange(of: bucket.record.id)
         (heir.start, heir.end, heir.next) = (move.start, range.end, range.next)
-        // Rows of a leaf that serves already must not be written: they may be others by now.
+        // Never write to a shard that is already serving: its rows may be newer.
         let isNew = ObjectOperation.compareAttribute(name: IndexShardRange.attribute, .equal, value: .bytes(.empty))
         let begin: [ObjectOperation] = [
             .setOmap(entries: [KeyValue(IndexShardRow.sums.prefix, sums.encoded)]),
@@ -220,7 +222,7 @@ extension S3Store {
             case Errno.canceled: return heir
             case Errno.noEntry: return nil
             default:
-                // Unless somebody else has found room.
+                // Remove the new shard, unless another gateway found space and completed it.
                 let errno = try await outcome(of: [.assertExists, isNew, .remove], on: move.other, in: bucket, errnos)
                 return errno == Errno.canceled ? heir : nil
             }
@@ -228,7 +230,7 @@ extension S3Store {
         return heir
     }
 
-    /// Rows that fit into a request each.
+    /// Cuts rows into batches that each fit into a request.
     private static func parts(of rows: [KeyValue]) -> [[KeyValue]] {
         var (parts, size): ([[KeyValue]], Int) = ([], 0)
         for row in rows {
@@ -245,10 +247,10 @@ extension S3Store {
         return parts
     }
 
-    // MARK: Putting together
+    // MARK: Merging
 
-    /// Puts leaves that have little together with the ones before them. True when there was something to do.
-    func mergeLeaves(of bucket: Bucket) async throws(S3Error) -> Bool {
+    /// Merges small shards into their predecessors. Returns true if there was any work.
+    func mergeShards(of bucket: Bucket) async throws(S3Error) -> Bool {
         var (leaf, hasMerged) = (IndexShardID.first, false)
         while let (range, sums) = try await state(of: leaf, in: bucket), range.bucket == bucket.record.id {
             if range.moving != nil {
@@ -264,7 +266,7 @@ extension S3Store {
                 hasMerged = true
                 continue
             }
-            guard leafSizes.isLittle(both) else {
+            guard shardSizes.needsMerge(both) else {
                 leaf = next
                 continue
             }
@@ -282,7 +284,7 @@ extension S3Store {
         return hasMerged
     }
 
-    /// Moves all of a leaf, which nobody changes any more, to the one before it. False when the leaf goes on as it was.
+    /// Moves all rows of a frozen shard to the preceding one. Returns false if the merge was aborted.
     private func merge(
         _ leaf: IndexShardID, _ range: IndexShardRange, into heir: IndexShardID, in bucket: Bucket
     ) async throws(S3Error) -> Bool {
@@ -295,7 +297,7 @@ extension S3Store {
         guard let old, old.changes == range.moving?.otherChanges, old.next == leaf, old.moving == nil,
             Self.parts(of: rows).count <= 1
         else {
-            // The one before it is another by now, or is divided, or there is too much garbage for one request.
+            // The preceding shard has changed or is being split, or there is too much garbage for one request.
             return try await release(leaf, range, from: heir, old, in: bucket)
         }
         var new = old
@@ -307,14 +309,14 @@ extension S3Store {
         case .done(let new):
             if let move = new.moving { try await endMerge(into: heir, new, move, in: bucket) }
             return true
-        // Somebody else was faster: the next look tells.
+        // Another gateway was faster. The next pass sees the result.
         case .changed: return true
         case .isFull: return try await release(leaf, range, from: heir, old, in: bucket)
         }
     }
 
-    /// Has a leaf go on as it was that was to go to `heir`. That one must have changed since the move began, or is changed now:
-    /// whoever has read the rows must not copy them there any more. False, or true when another look is needed.
+    /// Aborts the merge of a shard into `heir`. First changes `heir`, unless it has changed since the move began, so
+    /// that a gateway that has read the rows can no longer copy them. Returns true if the caller must check again.
     private func release(
         _ leaf: IndexShardID, _ range: IndexShardRange, from heir: IndexShardID, _ old: IndexShardRange?,
         in bucket: Bucket
@@ -328,7 +330,7 @@ extension S3Store {
         return false
     }
 
-    /// The leaf has the rows of the one behind it: that one goes, and then they may be changed again.
+    /// Ends a merge once the shard has the rows of the next one: removes that shard, then unfreezes the rows.
     private func endMerge(
         into leaf: IndexShardID, _ range: IndexShardRange, _ move: IndexShardRange.Move, in bucket: Bucket
     ) async throws(S3Error) {
@@ -343,10 +345,10 @@ extension S3Store {
 
     // MARK: Hints
 
-    /// The key under which a bucket notes the leaf with this end.
+    /// The key of the hint for the shard with this end.
     private static func hintKey(_ end: Bytes?) -> Bytes { IndexShardRow.leaf.key(end ?? Bytes([0xff])) }
 
-    /// Notes where leaves are, so that others need not go through all of them. Where that is not possible, they do.
+    /// Stores hints, which save other gateways a walk through all shards. Failures are ignored.
     private func note(_ found: [(leaf: IndexShardID, end: Bytes?)], without end: Bytes? = nil, in bucket: Bucket) async
     {
         let rows = found.map { leaf, end in
@@ -361,7 +363,7 @@ extension S3Store {
         _ = try? await perform(steps, on: BucketRecord.object(bucket.name), unless: [Errno.canceled], "")
     }
 
-    /// The leaf that a bucket has noted for a name.
+    /// The shard that the bucket's hints give for a name.
     func hint(for name: Bytes, in bucket: Bucket) async throws(S3Error) -> IndexShardID? {
         let what = "looking for a leaf of bucket \(bucket.name)"
         let step = ObjectOperation.listOmap(

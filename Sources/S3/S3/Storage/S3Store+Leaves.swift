@@ -5,37 +5,37 @@ import Storage
 import Synchronization
 import Wire
 
-/// Which leaves buckets are known to have.
+/// Caches the known index shards of buckets.
 final class IndexShardMaps: Sendable {
     private let maps = Mutex<[UniqueID: IndexShardMap]>([:])
 
-    /// The leaf that probably has a name.
+    /// The shard that probably holds a name.
     func leaf(of name: Bytes, in bucket: UniqueID) -> IndexShardID {
         maps.withLock { $0[bucket]?.leaf(of: name) } ?? .first
     }
 
-    /// A leaf was found to begin there.
+    /// Records that a shard begins at `start`.
     func note(_ leaf: IndexShardID, from start: Bytes, in bucket: UniqueID) {
         guard leaf != .first else { return }
         maps.withLock { maps in
-            if maps.count >= S3Limits.remembered || maps[bucket]?.count ?? 0 >= S3Limits.rememberedLeaves { maps = [:] }
+            if maps.count >= S3Limits.remembered || maps[bucket]?.count ?? 0 >= S3Limits.cachedShards { maps = [:] }
             maps[bucket, default: IndexShardMap()].note(leaf, from: start)
         }
     }
 
-    /// A leaf is not there any more.
+    /// Forgets a shard that no longer exists.
     func forget(_ leaf: IndexShardID, in bucket: UniqueID) { maps.withLock { $0[bucket]?.forget(leaf) } }
 
     func forget(_ bucket: UniqueID) { maps.withLock { $0[bucket] = nil } }
 }
 
-/// Leaves of one bucket, by the first name of each, in order. It is asked for every request, and there may be thousands.
+/// The shards of one bucket, sorted by first name. Every request searches them, and there may be thousands.
 private struct IndexShardMap {
     private var leaves: [(start: Bytes, leaf: IndexShardID)] = []
 
     var count: Int { leaves.count }
 
-    /// How many begin with this name or before it.
+    /// The number of shards that begin at or before `name`.
     private func count(upTo name: Bytes) -> Int {
         var (low, high) = (0, leaves.count)
         while low < high {
@@ -62,23 +62,23 @@ private struct IndexShardMap {
     mutating func forget(_ leaf: IndexShardID) { leaves.removeAll { $0.leaf == leaf } }
 }
 
-/// Requests to the leaf that has an object's rows.
+/// Requests to the index shard that holds an object's rows.
 extension S3Store {
-    /// What a leaf has answered.
-    struct LeafAnswer: Sendable {
+    /// A shard's reply to a read.
+    struct ShardAnswer: Sendable {
         var leaf: IndexShardID
         var range: IndexShardRange
         var outputs: [Bytes]
     }
 
-    /// Does steps that change nothing at the leaf of a name.
-    func read(_ steps: [ObjectOperation], at name: Bytes, of bucket: Bucket) async throws(S3Error) -> LeafAnswer {
+    /// Performs read-only steps on the shard that holds `name`.
+    func read(_ steps: [ObjectOperation], at name: Bytes, of bucket: Bucket) async throws(S3Error) -> ShardAnswer {
         let what = "reading bucket \(bucket.name)"
         let steps = [.getAttribute(name: IndexShardRange.attribute)] + steps
         var bucket = bucket
         var leaf = leaves.leaf(of: name, in: bucket.record.id)
         var missing: Set<IndexShardID> = []
-        for round in 0..<S3Limits.leavesAsked {
+        for round in 0..<S3Limits.shardLookups {
             guard
                 let outputs = try await perform(
                     steps, on: leaf.object(of: bucket.name), unless: [Errno.noEntry, Errno.noData], what)
@@ -95,11 +95,12 @@ extension S3Store {
                 leaf = .first
             } else if range.contains(name) {
                 leaves.note(leaf, from: range.start, in: bucket.record.id)
-                return LeafAnswer(leaf: leaf, range: range, outputs: Array(outputs.dropFirst()))
+                return ShardAnswer(leaf: leaf, range: range, outputs: Array(outputs.dropFirst()))
             } else if round == 1 || leaf == .first, let hint = try await hint(for: name, in: bucket), hint != leaf,
                 !missing.contains(hint)
             {
-                // What the bucket notes of its leaves may be out of date, so it is asked only where this one and the next do not have the name.
+                // Hints may be stale, so they are used only if neither the cached shard nor the next one holds the
+                // name.
                 leaf = hint
             } else {
                 leaf = name >= range.start ? range.next ?? .first : .first
@@ -108,18 +109,18 @@ extension S3Store {
         throw Self.contended
     }
 
-    /// Changes rows at the leaf of a name; it is on disk in all copies then. False when the entry of the object is not `expected` any more, where
-    /// that is asked for. When this throws ServiceUnavailable, it may still happen.
+    /// Changes rows in the shard that holds `name`. On return, the change is on disk in all copies. Returns false if
+    /// the object's entry no longer matches `expected`. After ServiceUnavailable, the change may still take effect.
     @discardableResult
     func apply(
         _ changes: [IndexShardChange], at name: Bytes, of bucket: Bucket, expecting expected: ExpectedEntry = .any
     ) async throws(S3Error) -> Bool {
-        // A request that has waited for too long must not replace what its client has asked for since.
+        // A request that has waited too long must not overwrite its client's later changes.
         let began = now()
         let what = "changing bucket \(bucket.name)"
         var bucket = bucket
-        for _ in 0..<S3Limits.leavesAsked {
-            // Also after a division, which many have waited for: one by one, the last of them would come too late.
+        for _ in 0..<S3Limits.shardLookups {
+            // Batch after a split too. Many changes wait for a split, and sent one by one, the last would time out.
             if case .any = expected, try await isAppliedTogether(changes, at: name, of: bucket, since: began) {
                 return true
             }
@@ -140,7 +141,7 @@ extension S3Store {
                 case Errno.noEntry where leaf == .first: throw forgotten(bucket)
                 case Errno.stale: bucket = try await successor(of: bucket)
                 case Errno.range where changes.count > 1:
-                    // They belong to several leaves by now.
+                    // The changes now belong to several shards.
                     for change in changes { try await apply([change], at: change.name ?? name, of: bucket) }
                     return true
                 case Errno.noEntry, Errno.range: _ = try await read([], at: name, of: bucket)
@@ -159,12 +160,12 @@ extension S3Store {
     private static func steps(of request: IndexShardRequest) -> [ObjectOperation] {
         let call = ObjectOperation.call(
             ClassCall(IndexShardRequest.className, IndexShardRequest.method, input: request.encoded, changes: true))
-        // A full cluster can be emptied.
+        // Removals must work in a full cluster.
         return request.changes.contains(where: \.needsRoom) ? [call] : [.tryWhenFull, call]
     }
 
-    /// Sends changes together with those of other tasks, if a request to the leaf is in flight. False if they must be sent
-    /// alone.
+    /// Batches changes with those of other tasks, if a request to the shard is in flight. Returns false if they must be
+    /// sent alone.
     private func isAppliedTogether(
         _ changes: [IndexShardChange], at name: Bytes, of bucket: Bucket, since: Moment
     ) async throws(S3Error) -> Bool {
@@ -184,7 +185,7 @@ extension S3Store {
         do throws(RADOSError) {
             followUp(try await index.perform(Self.steps(of: request), on: place.leaf), from: leaf, of: bucket)
         } catch {
-            // What is wrong with one change need not be wrong with the others. Without an answer, all may have been made.
+            // An error may concern only one of the changes. Without an answer, all may have been applied.
             outcome = error.isAnswer ? .alone : .failed(S3Error(error, "changing bucket \(bucket.name)"))
         }
         changing.leave(place, after: outcome)
@@ -196,15 +197,16 @@ extension S3Store {
         }
     }
 
-    /// Goes by what a leaf has answered to changes. One that was sent again has no output: then the sweep finds what it has left.
+    /// Collects garbage and starts a split, as the shard's reply requires. A resent request has no output, so the sweep
+    /// finds its garbage.
     private func followUp(_ outputs: [Bytes], from leaf: IndexShardID, of bucket: Bucket) {
         guard let output = outputs.last, let outcome = try? IndexShardOutcome(decoding: output) else { return }
         let place = Collector.Place(leaf: leaf.object(of: bucket.name), bucket: bucket.record.id)
         collector.add(outcome.garbage, of: place, in: self)
-        if leafSizes.isTooMuch(outcome.sums) { divide(leaf, of: bucket) }
+        if shardSizes.needsSplit(outcome.sums) { divide(leaf, of: bucket) }
     }
 
-    /// What the entry of an object must be for a change to happen.
+    /// The entry that an object must have for a change to be applied.
     enum ExpectedEntry: Sendable {
         case any
         /// These bytes; nil for no object.
@@ -212,7 +214,7 @@ extension S3Store {
     }
 
     private static let contended = S3Error(.slowDown, "The bucket is changing too much: try again")
-    /// The client may have asked for something else since: so it has to say whether it still wants this.
+    /// The client may have sent a newer request since, so only the client may retry.
     private static let late = S3Error(
         uncertain: .slowDown,
         "The change came too late to the cluster and was not made, or the clocks of its hosts differ: try again")
@@ -221,14 +223,14 @@ extension S3Store {
         "The specified multipart upload does not exist. The upload ID might be invalid, or the multipart upload might have "
             + "been aborted or completed.")
 
-    /// The bucket is not there any more.
+    /// Drops a removed bucket from the caches, and returns NoSuchBucket.
     private func forgotten(_ bucket: Bucket) -> S3Error {
         buckets.forget(bucket.name)
         leaves.forget(bucket.record.id)
         return Self.noSuchBucket
     }
 
-    /// The bucket that has the name now: it was removed and made again. Throws when it is somebody else's.
+    /// The bucket that was created again under the same name. Throws if it has another owner.
     private func successor(of bucket: Bucket) async throws(S3Error) -> Bucket {
         let gone = forgotten(bucket)
         guard let new = try await findBucket(bucket.name) else { throw gone }

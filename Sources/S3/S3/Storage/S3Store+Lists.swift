@@ -5,36 +5,36 @@ import Wire
 
 /// Lists of objects.
 extension S3Store {
-    /// What a list is to have.
+    /// The parameters of a listing.
     struct Listing: Sendable {
         var prefix: Name = ""
-        /// What stands behind the first of these is not shown, only that there is something.
+        /// Names that contain this after the prefix are grouped into common prefixes.
         var delimiter: Name = ""
-        /// Only names behind this one.
+        /// Lists only names after this one.
         var after = Bytes.empty
-        /// Names and common prefixes at most.
+        /// The maximum number of names and common prefixes.
         var limit = S3Limits.listed
 
         init(limit: Int = S3Limits.listed) { self.limit = limit }
 
-        /// What a name begins with, up to the first delimiter behind the prefix; nil when it has none there.
+        /// The name up to and including the first delimiter after the prefix; nil if there is no such delimiter.
         func commonPrefix(of name: Bytes) -> Bytes? {
             guard !delimiter.isEmpty else { return nil }
             let (start, length) = (prefix.utf8.count, delimiter.utf8.count)
             guard name.count >= start + length else { return nil }
             return name.withUnsafeBytes { bytes in
                 guard bytes.starts(with: prefix.utf8) else { return nil }
-                let place = (start...bytes.count - length).first { bytes[$0...].starts(with: delimiter.utf8) }
-                return place.map { name[0..<$0 + length] }
+                let position = (start...bytes.count - length).first { bytes[$0...].starts(with: delimiter.utf8) }
+                return position.map { name[0..<$0 + length] }
             }
         }
     }
 
-    /// A part of a list, in the order of names as bytes.
+    /// A page of a listing, sorted bytewise by name.
     struct Page: Sendable {
         enum Item: Sendable {
             case object(Name, ObjectEntry)
-            /// What several names begin with, up to a delimiter.
+            /// A common prefix, up to a delimiter.
             case prefix(Name)
 
             var name: Name {
@@ -45,42 +45,42 @@ extension S3Store {
         }
         var items: [Item] = []
         /// Whether there are more.
-        var isCut = false
+        var isTruncated = false
     }
 
-    /// Behind all names that begin so: no text has this byte.
+    /// A key after all names with this prefix. UTF-8 never contains 0xff.
     static func end(of prefix: Bytes) -> Bytes { Bytes(prefix.array + [0xff]) }
 
-    /// A page of a list: leaf by leaf, each from where the one before has ended. A common prefix is seen once, and then jumped over.
+    /// Reads a page shard by shard. A common prefix is listed once, and its other names are skipped.
     func list(_ listing: Listing, in bucket: Bucket) async throws(S3Error) -> Page {
         let what = "listing bucket \(bucket.name)"
         let prefix = Bytes(listing.prefix.text)
         var collection = PageCollection(listing)
         guard listing.limit > 0 else { return collection.page }
-        var place = max(collection.after, prefix)
+        var position = max(collection.after, prefix)
         var count = listing.limit + 1
         while true {
             let step = ObjectOperation.listOmap(
                 after: IndexShardRow.entry.key(collection.after), prefix: IndexShardRow.entry.key(prefix),
                 limit: UInt32(count))
-            let answer = try await read([step], at: place, of: bucket)
+            let answer = try await read([step], at: position, of: bucket)
             let rows = try decode(what) { () throws(WireError) in
                 let rows = try Self.page(answer.outputs[0])
-                for row in rows.rows where !collection.page.isCut {
+                for row in rows.rows where !collection.page.isTruncated {
                     try collection.add(IndexShardRow.name(in: row.key), row.value)
                 }
                 return rows
             }
-            if collection.page.isCut { return collection.page }
+            if collection.page.isTruncated { return collection.page }
             if rows.hasMore {
-                place = collection.after
+                position = collection.after
             } else {
                 guard let end = answer.range.end, prefix.isEmpty || end < Self.end(of: prefix) else {
                     return collection.page
                 }
-                place = max(end, collection.after)
+                position = max(end, collection.after)
             }
-            // Behind a prefix that many names have there may be another of that kind.
+            // Read few rows after a common prefix, because another large one may follow.
             count = collection.isJumping ? S3Limits.listedBehindPrefix : min(4 * count, S3Limits.listed + 1)
         }
     }
@@ -90,22 +90,22 @@ extension S3Store {
 private struct PageCollection {
     private let listing: S3Store.Listing
     private(set) var page = S3Store.Page()
-    /// All up to here has been looked at.
+    /// All names up to this one have been processed.
     private(set) var after: Bytes
-    /// What comes next has the common prefix that was seen last, up to `after`.
+    /// True if the last item was a common prefix. Its names, up to `after`, are skipped.
     private(set) var isJumping = false
 
     init(_ listing: S3Store.Listing) {
         (self.listing, after) = (listing, listing.after)
-        // Whoever goes on behind a common prefix does not want to see it again.
+        // A listing that resumes after a common prefix must not repeat it.
         if let common = listing.commonPrefix(of: after), common == after { after = S3Store.end(of: common) }
     }
 
-    /// Takes the next name of the leaf.
+    /// Adds the shard's next name.
     mutating func add(_ name: Bytes, _ value: Bytes) throws(WireError) {
         guard name > after else { return }
         guard page.items.count < listing.limit else {
-            page.isCut = true
+            page.isTruncated = true
             return
         }
         if let common = listing.commonPrefix(of: name) {

@@ -4,7 +4,7 @@ import S3Format
 import Storage
 import Wire
 
-/// What clients are told of a part of an object.
+/// The size and checksum of an object's part.
 struct PartSum: Sendable {
     var size: UInt64
     /// Empty for none.
@@ -16,11 +16,11 @@ extension S3Store {
     /// An object as it was read.
     struct Object: Sendable {
         var entry: ObjectEntry
-        /// The bytes of its entry, by which a later change knows whether it is the same still.
+        /// The encoded entry, which a later change compares to detect a replacement.
         var row: Bytes
         var details: ObjectDetails
-        /// What the leaf has of its content.
-        var inLeaf: Bytes
+        /// The content, if it is stored in the index shard.
+        var inlineData: Bytes
     }
 
     static let noSuchKey = S3Error(.noSuchKey, "The specified key does not exist.")
@@ -37,7 +37,7 @@ extension S3Store {
             guard let row = value(.entry) else { return nil }
             return Object(
                 entry: try ObjectEntry(decoding: row), row: row,
-                details: try ObjectDetails(decoding: value(.details) ?? .empty), inLeaf: value(.content) ?? .empty)
+                details: try ObjectDetails(decoding: value(.details) ?? .empty), inlineData: value(.content) ?? .empty)
         }
     }
 
@@ -46,8 +46,8 @@ extension S3Store {
         try await object(key, in: try await self.bucket(bucket), hasContent: false)?.entry.place
     }
 
-    /// Gives a name to a content that is stored. Nil if the object is not `expected` any more. What the content replaces is
-    /// removed. `isNew` is false for a content that the object has already.
+    /// Commits stored content under a name, and removes the content that it replaces. Returns nil if the object no
+    /// longer matches `expected`. `isNew` is false if the object already has this content.
     func put(
         _ key: Name, _ content: StoredContent, tag: EntityTag? = nil, _ details: ObjectDetails, in bucket: Bucket,
         expecting expected: ExpectedEntry = .any, upload: UInt64? = nil, isNew: Bool = true
@@ -57,13 +57,13 @@ extension S3Store {
             modified: now().milliseconds, size: content.size, tag: tag ?? EntityTag(content.digest),
             place: content.place)
         let change = IndexShardChange.put(
-            name: name, entry: entry, details: details.encoded, content: content.inLeaf, upload: upload)
+            name: name, entry: entry, details: details.encoded, content: content.inlineData, upload: upload)
         guard try await apply([change], at: name, of: bucket, expecting: expected) else { return nil }
         if isNew { settle(content.place) }
         return entry
     }
 
-    /// Removes objects, whether there are any of these names or not. Those that could not be are given back with the reason.
+    /// Removes objects, whether or not they exist. Returns the failures with their reasons.
     func remove(_ keys: [Name], in bucket: Bucket) async throws(S3Error) -> [(key: Name, reason: S3Error)] {
         var failed: [(key: Name, reason: S3Error)] = []
         for group in groups(of: keys, in: bucket) {
@@ -78,14 +78,14 @@ extension S3Store {
         return failed
     }
 
-    /// Names that go into one request, since they probably belong to one leaf.
+    /// Groups names by their probable shard, for one request each.
     private func groups(of keys: [Name], in bucket: Bucket) -> [[Name]] {
         var groups: [IndexShardID: [Name]] = [:]
         for key in keys { groups[leaves.leaf(of: Bytes(key.text), in: bucket.record.id), default: []].append(key) }
         return groups.sorted { $0.key < $1.key }.map(\.value)
     }
 
-    /// The parts of an object; nil if it came as a whole.
+    /// The parts of an object; nil unless it is multipart.
     func parts(of entry: ObjectEntry) async throws(S3Error) -> [PartSum]? {
         guard case .upload(let upload, let attempt) = entry.place else { return nil }
         let parts = try await manifest(ofUpload: upload, attempt).parts.map {
@@ -95,7 +95,7 @@ extension S3Store {
         return parts.count < entry.tag.parts ? parts + [PartSum(size: 0, checksum: "")] : parts
     }
 
-    /// The bytes that are a part of an object, and how many parts it has, if it came in parts.
+    /// The byte range of a part, and the number of parts if the object is multipart.
     func part(
         _ number: Int, of entry: ObjectEntry
     ) async throws(S3Error) -> (range: Range<UInt64>, count: Int?, checksum: String) {
@@ -109,7 +109,7 @@ extension S3Store {
         return (start..<start + part.size, parts.count, part.checksum)
     }
 
-    /// The runs of bytes that a range of a content has; none for what is in the leaf.
+    /// The extents of a range of content; empty for inline content.
     func extents(of entry: ObjectEntry, _ range: Range<UInt64>) async throws(S3Error) -> [ContentReader.Extent] {
         switch entry.place {
         case .leaf: []

@@ -6,7 +6,7 @@ import Wire
 
 /// The parts of uploads.
 extension S3Store {
-    /// An upload that takes parts.
+    /// An upload that accepts parts.
     struct Upload: Sendable {
         var number: UInt64
         var record: UploadRecord
@@ -16,7 +16,7 @@ extension S3Store {
         let number = UInt64.random(in: 1..<1 << 63)
         let name = Bytes(record.key.text)
         let entry = UploadEntry(number: number, began: record.began)
-        // First the row: an object that no row names would stay for ever.
+        // Write the row first: an object without a row would never be removed.
         try await apply([.begin(name: name, entry)], at: name, of: bucket)
         let steps: [ObjectOperation] = [
             .create(exclusive: true), .setAttribute(name: UploadRecord.attribute, value: record.encoded),
@@ -41,8 +41,8 @@ extension S3Store {
         return Upload(number: number, record: record)
     }
 
-    /// Enters a part that is stored, in the place of one that had its number. That one stays as garbage: a request that comes late may have
-    /// replaced a part of which an object is being made.
+    /// Records a stored part, replacing any part with the same number. The old part is kept as garbage, because a late
+    /// request may replace a part that a completion is using.
     func enter(_ part: PartRecord, as number: UInt16, of upload: Upload) async throws(S3Error) {
         let (object, key, what) = (UploadRecord.object(upload.number), PartRecord.key(number), "entering a part")
         while true {
@@ -62,7 +62,7 @@ extension S3Store {
                 settle(part.place)
                 return
             }
-            // Another part of this number has come, or the upload has ended.
+            // Another part with this number has arrived, or the upload has ended.
             _ = try await self.upload(upload.number, of: upload.record.key, in: upload.record.bucket)
         }
     }
@@ -89,8 +89,8 @@ extension S3Store {
         }
     }
 
-    /// Keeps the list of the parts that are to be an object, and returns the number of this attempt. Nil if one of them was
-    /// replaced before that, since `removeReplacedParts` may have missed the list.
+    /// Stores the manifest of the chosen parts, and returns the number of this attempt. Returns nil if one of them was
+    /// replaced before that, since `removeReplacedParts` may have missed the manifest.
     func keep(_ chosen: [(number: UInt16, part: PartRecord)], of upload: UInt64) async throws(S3Error) -> UInt32? {
         let manifest = Manifest(
             chosen.compactMap { number, part in
@@ -109,7 +109,7 @@ extension S3Store {
         return chosen.allSatisfy { present.contains($0.part.place) } ? attempt : nil
     }
 
-    /// The garbage rows of a leaf or an upload.
+    /// The garbage rows of a shard or an upload.
     func garbage(of object: ObjectName) async throws(S3Error) -> [Garbage] {
         let what = "looking for garbage in \(object)"
         return try await rows(of: object, prefix: IndexShardRow.garbage.prefix, what).map { row throws(S3Error) in
@@ -117,7 +117,7 @@ extension S3Store {
         }
     }
 
-    /// The contents of which attempts to complete an upload make objects.
+    /// The bodies in the manifests of all attempts to complete an upload.
     func keptBodies(of upload: UInt64) async throws(S3Error) -> Set<BodyID> {
         let what = "reading the parts of an object"
         var bodies: Set<BodyID> = []
@@ -128,7 +128,7 @@ extension S3Store {
         return bodies
     }
 
-    /// Removes parts that were replaced before this call, unless an object is being made of them.
+    /// Removes parts that were replaced before this call, unless a manifest lists them.
     func removeReplacedParts(_ replaced: [Garbage], of upload: UInt64) async throws(S3Error) {
         let kept = try await keptBodies(of: upload)
         let unused = replaced.filter { if case .body(let body, _) = $0.place { !kept.contains(body) } else { false } }
@@ -141,7 +141,7 @@ extension S3Store {
         }
     }
 
-    /// An object was made of an upload: what is not part of it goes.
+    /// Removes the parts of a completed upload that its object does not use.
     func tidy(_ upload: UInt64, keeping attempt: UInt32) async {
         let (object, what) = (UploadRecord.object(upload), "removing parts that no object has")
         do throws(S3Error) {

@@ -1,7 +1,7 @@
 import S3Format
 import Wire
 
-/// Keeps users within their quotas. What other gateways store counts some seconds later.
+/// Enforces quotas. Data stored through other gateways counts after a few seconds.
 extension S3Store {
     /// What a request stores.
     enum Addition: Sendable {
@@ -9,7 +9,7 @@ extension S3Store {
         case part(UInt16, of: Upload)
     }
 
-    /// The part of a quota that a request may use, as long as this exists. Used by one task at a time.
+    /// A request's share of a quota, held as long as this object exists. Used by one task at a time.
     final class Reservation: @unchecked Sendable {
         private let store: S3Store
         private let addition: Addition
@@ -17,7 +17,7 @@ extension S3Store {
         /// Nil for a user without a quota.
         private let quota: StorageQuota?
         private var amount = QuotaLedger.Amount()
-        /// What the request replaces; nil until that matters.
+        /// The amount that the request replaces; nil until it is needed.
         private var old: QuotaLedger.Amount?
 
         fileprivate init(_ addition: Addition, in bucket: Bucket, _ quota: StorageQuota?, of store: S3Store) {
@@ -27,7 +27,7 @@ extension S3Store {
 
         deinit { if quota != nil { store.ledger.end(amount, for: bucket.record.owner) } }
 
-        /// Grows to so many bytes, for a body of unknown length. Throws QuotaExceeded.
+        /// Grows the reservation to `bytes`, for a body of unknown length. Throws QuotaExceeded.
         func cover(_ bytes: UInt64) async throws(S3Error) {
             if bytes > amount.bytes { try await add(QuotaLedger.Amount(bytes: bytes - amount.bytes)) }
         }
@@ -42,13 +42,13 @@ extension S3Store {
                 try await store.count(user, within: quota)
                 let old = try await store.amount(replacedBy: addition, in: bucket)
                 self.old = old
-                if let objection = ledger.reserve(more, replacing: old, for: user, within: quota) { throw objection }
+                if let violation = ledger.reserve(more, replacing: old, for: user, within: quota) { throw violation }
             }
             amount = amount + more
         }
     }
 
-    /// Throws QuotaExceeded if the owner of the bucket may not store so much more.
+    /// Throws QuotaExceeded if the bucket's owner may not store `bytes` more.
     func reserve(_ bytes: UInt64, for addition: Addition, in bucket: Bucket) async throws(S3Error) -> Reservation {
         let reservation = Reservation(addition, in: bucket, try await user(bucket.record.owner)?.quota, of: self)
         let objects: UInt64 = if case .object = addition { 1 } else { 0 }
@@ -70,7 +70,7 @@ extension S3Store {
         }
     }
 
-    /// A part is also to replace the object of its upload.
+    /// For a part, this includes the object that its upload will replace.
     private func amount(replacedBy addition: Addition, in bucket: Bucket) async throws(S3Error) -> QuotaLedger.Amount {
         switch addition {
         case .object(let key):

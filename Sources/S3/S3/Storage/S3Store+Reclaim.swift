@@ -16,22 +16,22 @@ extension [Replaced] {
     var bytes: UInt64 { reduce(0) { $0 + $1.garbage.size } }
 }
 
-/// When a gateway looks at all replaced data again. That data takes more space only as something else is stored.
+/// Decides when a gateway scans all replaced data. That data grows only when other data is stored.
 struct ReclaimSchedule {
-    /// Bytes until the next look.
+    /// Bytes until the next scan.
     private var remaining = S3Limits.storedBetweenReclaims
     private var isRunning = false
-    /// At most so many bytes were replaced at the last look, or stored since; nil before the first look.
+    /// An upper bound on replaced data: the last scan's result plus the bytes stored since. Nil before the first scan.
     private(set) var bound: UInt64?
 
-    /// True if a look is due.
+    /// Returns true if a scan is due.
     mutating func stored(_ bytes: UInt64) -> Bool {
         remaining -= min(remaining, bytes)
         bound = bound.map { $0 + bytes }
         return remaining == 0 && !isRunning
     }
 
-    /// False if a look is running already.
+    /// Returns false if a scan is already running.
     mutating func begin() -> Bool {
         defer { isRunning = true }
         return !isRunning
@@ -47,9 +47,9 @@ struct ReclaimSchedule {
     }
 }
 
-/// Frees replaced data before it is due, when there is too much of it. That cuts off its downloads.
+/// Frees replaced data before it is due, if there is too much of it. This interrupts its downloads.
 extension S3Store {
-    /// Removes the oldest until at most so many bytes are left, and all that is due.
+    /// Removes the oldest data until at most `limit` bytes are left, and all that is due.
     func reclaim(_ replaced: [Replaced], downTo limit: UInt64) async throws(S3Error) {
         var (left, chosen): (UInt64, [Replaced.Holder: [Garbage]]) = (replaced.bytes, [:])
         for item in replaced.sorted(by: { $0.garbage.due < $1.garbage.due }) {
@@ -66,7 +66,7 @@ extension S3Store {
         }
     }
 
-    /// A content was written to the cluster.
+    /// Records that content was written to the cluster.
     func noteStored(_ bytes: UInt64) {
         if reclaiming.withLock({ $0.stored(bytes) }) { collector.run { [self] in await reclaimForCluster() } }
     }

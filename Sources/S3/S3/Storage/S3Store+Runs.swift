@@ -4,9 +4,9 @@ import S3Format
 import Storage
 import Wire
 
-/// The names of contents that gateways have in use. So what a gateway has left without a row can be found when it is gone.
+/// Tracks the content IDs that gateway instances have in use, so that a dead gateway's orphans can be found.
 extension S3Store {
-    /// A name for a content that no other content has had.
+    /// Allocates a unique content ID.
     func newBody() async throws(S3Error) -> BodyID {
         while true {
             if let number = names.withLock({ $0.allocate() }) { return BodyID(run: run, number: number) }
@@ -20,7 +20,7 @@ extension S3Store {
         }
     }
 
-    /// A content has a row now, or is removed.
+    /// Records that content now has a row, or is removed.
     func settle(_ place: ContentLocation) {
         guard case .body(let body, _) = place, body.run == run,
             let start = names.withLock({ $0.settle(body.number) })
@@ -32,7 +32,7 @@ extension S3Store {
         }
     }
 
-    /// Creates the object by which other gateways see that this one runs. The gateway must watch it.
+    /// Creates the object that shows other gateways that this one is alive. The gateway must watch it.
     public func beginRun() async throws(S3Error) -> ObjectName {
         // A full cluster can be emptied only through a gateway.
         let steps: [ObjectOperation] = [.tryWhenFull, .create(exclusive: false)]
@@ -40,15 +40,15 @@ extension S3Store {
         return RunRecord.object(run)
     }
 
-    /// Ends the run. Contents that are not settled are left to other gateways.
+    /// Ends this instance. Unsettled content is left to other gateways.
     public func endRun() async {
         await collector.finish()
         guard names.withLock({ $0.isSettled }) else { return }
         _ = try? await perform([.remove], on: RunRecord.object(run), unless: [Errno.noEntry], "")
     }
 
-    /// Removes a content of this run that a request has not completed, unless a row names it after all: a request may have been
-    /// carried out although its answer says otherwise.
+    /// Removes the content of a failed request of this instance, unless a row refers to it. A request may have taken
+    /// effect although it returned an error.
     package func abandon(_ place: ContentLocation, after error: S3Error) {
         guard case .body(let body, _) = place, body.run == run else { return }
         collector.run { [self] in
@@ -62,8 +62,8 @@ extension S3Store {
         }
     }
 
-    /// Looks after contents of this run that could not be judged at first.
-    func settleDoubtful() async {
+    /// Retries the cleanup of this instance's content whose state was uncertain.
+    func settleUncertain() async {
         for (place, since) in doubtful.withLock({ $0 }) {
             guard case .body(let body, _) = place, since.milliseconds + S3Limits.doubt <= now().milliseconds else {
                 continue
@@ -74,7 +74,7 @@ extension S3Store {
         }
     }
 
-    /// Looks after the runs of gateways that have crashed. Returns why one could not be completed.
+    /// Cleans up after crashed gateways. Returns the first error.
     func sweepRuns() async throws(S3Error) -> S3Error? {
         var failure: S3Error?
         for object in try await objects(RunRecord.prefix) {
@@ -87,18 +87,18 @@ extension S3Store {
                 var reader = ByteReader(outputs[0])
                 return (try reader.readU32() > 0, try ObjectStatus(decoding: outputs[1]))
             }
-            // A gateway that starts watches its run a moment later.
-            guard !isWatched, status.modified / 1_000_000 + S3Limits.runPatience < now().milliseconds else { continue }
+            // A starting gateway watches its object shortly after creating it.
+            guard !isWatched, status.modified / 1_000_000 + S3Limits.instanceTimeout < now().milliseconds else { continue }
             do throws(S3Error) { try await recover(other) } catch { failure = failure ?? error }
         }
         return failure
     }
 
-    /// Removes the contents that a run has left without a row.
+    /// Removes the content that a gateway instance left without a row.
     package func recover(_ other: UInt64) async throws(S3Error) {
         let object = RunRecord.object(other)
-        // The gateway may still run, and only be cut off. None of its requests may be carried out later.
-        do throws(RADOSError) { try await index.blocklist(other, seconds: S3Limits.runBlocklisted) } catch {
+        // The gateway may be alive but partitioned. None of its requests may take effect later.
+        do throws(RADOSError) { try await index.blocklist(other, seconds: S3Limits.instanceBlocklistSeconds) } catch {
             throw S3Error(error, "blocklisting a gateway that has ended")
         }
         for row in try await rows(of: object, prefix: RunRecord.rows, "looking after a gateway that has ended") {
@@ -113,16 +113,16 @@ extension S3Store {
         let step = ObjectOperation.getAttribute(name: ContentOwner.attribute)
         do throws(RADOSError) { output = try await data.perform([step], on: body.object(piece: 0))[0] } catch {
             if error.isAnswer, error.errno == Errno.noEntry { return }
-            // Its first write never came, so it is not complete, and no row names it.
+            // The first write never arrived, so the content is incomplete and no row refers to it.
             guard error.isAnswer, error.errno == Errno.noData else { throw S3Error(error, "sweeping") }
             return try await removePieces(of: body)
         }
         let owner = try decode("sweeping") { () throws(WireError) in try ContentOwner(decoding: output) }
-        if try await !isNamed(body, by: owner) { try await removePieces(of: body) }
+        if try await !isReferenced(body, by: owner) { try await removePieces(of: body) }
     }
 
-    /// Removes a content of unknown size. A piece is begun when most of the one before it is on disk, and the last one is
-    /// removed first, so there is never one after a missing piece.
+    /// Removes content of unknown size. A piece is started when most of the previous one is on disk, and pieces are
+    /// removed from the end, so there are no gaps.
     private func removePieces(of body: BodyID) async throws(S3Error) {
         do throws(RADOSError) {
             var count: UInt64 = 0
@@ -145,19 +145,19 @@ extension S3Store {
         return true
     }
 
-    /// Whether a row names a content. Rows are read in the order in which a content passes from one to the next.
-    private func isNamed(_ body: BodyID, by owner: ContentOwner) async throws(S3Error) -> Bool {
-        func isIt(_ place: ContentLocation) -> Bool { if case .body(body, _) = place { true } else { false } }
+    /// Whether any row refers to the content. Rows are read in the order in which content moves between them.
+    private func isReferenced(_ body: BodyID, by owner: ContentOwner) async throws(S3Error) -> Bool {
+        func isThisBody(_ place: ContentLocation) -> Bool { if case .body(body, _) = place { true } else { false } }
         func isGarbage(of object: ObjectName) async throws(S3Error) -> Bool {
-            try await garbage(of: object).contains { isIt($0.place) }
+            try await garbage(of: object).contains { isThisBody($0.place) }
         }
         switch owner {
         case .object(let name, let key):
             guard let bucket = try await findBucket(name) else { return false }
-            if let object = try await object(key, in: bucket, hasContent: false), isIt(object.entry.place) {
+            if let object = try await object(key, in: bucket, hasContent: false), isThisBody(object.entry.place) {
                 return true
             }
-            // Readers of a content that was replaced may not have finished. Its garbage stays where it was when a leaf is divided.
+            // Downloads of replaced content may still be running. Its garbage row does not move when a shard is split.
             var next: IndexShardID? = .first
             while let leaf = next {
                 if try await isGarbage(of: leaf.object(of: name)) { return true }
@@ -165,7 +165,7 @@ extension S3Store {
             }
             return false
         case .part(let upload):
-            if try await parts(of: upload).contains(where: { isIt($0.part.place) }) { return true }
+            if try await parts(of: upload).contains(where: { isThisBody($0.part.place) }) { return true }
             if try await keptBodies(of: upload).contains(body) { return true }
             return try await isGarbage(of: UploadRecord.object(upload))
         }

@@ -4,26 +4,26 @@ import S3Format
 import Storage
 import Wire
 
-/// Looks through all leaves for garbage that is due. One gateway does it for all of them.
+/// Scans all index shards for garbage that is due. One gateway does this for all.
 extension S3Store {
     private static let sweeping = ObjectName("sweep")
     private static let begun: Name = "begun"
 
-    /// Sweeps again and again, until the task is cancelled.
+    /// Sweeps periodically until the task is cancelled.
     public func keepSweeping() async {
         while !Task.isCancelled {
-            await settleDoubtful()
+            await settleUncertain()
             await reclaimForCluster()
-            if let reason = await sweepInTurn() {
+            if let reason = await sweepIfDue() {
                 report("contents that are no more in use were not all found: \(reason)")
             }
-            // Others do it meanwhile, or nobody: each looks often enough that it is not left out for long.
+            // Another gateway may or may not sweep meanwhile. Each checks often enough that no sweep is long overdue.
             do { try await Task.sleep(for: .milliseconds(S3Limits.sweepPeriod / 4)) } catch { return }
         }
     }
 
-    /// Sweeps unless somebody has begun to not long ago. Gives the reason when it could not be done.
-    private func sweepInTurn() async -> S3Error? {
+    /// Sweeps unless some gateway started a sweep recently. Returns the error, if any.
+    private func sweepIfDue() async -> S3Error? {
         do throws(S3Error) {
             let what = "sweeping"
             let output = try await perform(
@@ -44,13 +44,13 @@ extension S3Store {
         }
     }
 
-    /// Removes all garbage that is due, and what gateways have left that have crashed. With `isAll` also what downloads may
-    /// still read.
+    /// Removes all garbage that is due, and the orphans of crashed gateways. `isAll` includes data that downloads may
+    /// still be reading.
     public func sweep(isAll: Bool = false) async throws(S3Error) {
         var failure: S3Error?
         for prefix in ["bucket.", "leaf."] {
             for leaf in try await objects(prefix) {
-                // What is wrong with one leaf must not keep the others full.
+                // An error in one shard must not stop the sweep of the others.
                 do throws(S3Error) { try await sweep(leaf, prefix, isAll: isAll) } catch { failure = failure ?? error }
             }
         }
@@ -60,19 +60,19 @@ extension S3Store {
     }
 
     private func sweep(_ leaf: ObjectName, _ prefix: String, isAll: Bool) async throws(S3Error) {
-        let isLeaf = try await collectGarbage(of: leaf, dueBefore: isAll ? .max : now().milliseconds)
-        if !isLeaf { try await removeStray(leaf) }
+        let isShard = try await collectGarbage(of: leaf, dueBefore: isAll ? .max : now().milliseconds)
+        if !isShard { try await removeStray(leaf) }
         guard prefix == "bucket.", let name = Name(leaf.description).dropping(prefix) else { return }
-        if let bucket = try await findBucket(name) { _ = try await mergeLeaves(of: bucket) }
+        if let bucket = try await findBucket(name) { _ = try await mergeShards(of: bucket) }
     }
 
-    /// Removes an object that was to be a leaf, when nobody can be about to make it one.
+    /// Removes the object of a shard that never started serving, once no gateway can still be filling it.
     private func removeStray(_ leaf: ObjectName) async throws(S3Error) {
         guard let output = try await perform([.stat], on: leaf, unless: [Errno.noEntry], "sweeping") else { return }
         let modified = try decode("sweeping") { () throws(WireError) in try ObjectStatus(decoding: output[0]).modified }
         guard modified / 1_000_000 + S3Limits.strayAge < now().milliseconds else { return }
-        let isNoLeaf = ObjectOperation.compareAttribute(name: IndexShardRange.attribute, .equal, value: .bytes(.empty))
+        let isStray = ObjectOperation.compareAttribute(name: IndexShardRange.attribute, .equal, value: .bytes(.empty))
         _ = try await perform(
-            [.assertExists, isNoLeaf, .remove], on: leaf, unless: [Errno.noEntry, Errno.canceled], "sweeping")
+            [.assertExists, isStray, .remove], on: leaf, unless: [Errno.noEntry, Errno.canceled], "sweeping")
     }
 }

@@ -5,7 +5,7 @@ import Storage
 import Wire
 
 extension Manifest {
-    /// The runs of bytes that a range of the whole has.
+    /// The extents for a range of the whole object.
     static func extents(of manifest: Manifest, _ range: Range<UInt64>) -> [ContentReader.Extent] {
         var start: UInt64 = 0
         return manifest.parts.compactMap { part in
@@ -18,11 +18,11 @@ extension Manifest {
     }
 }
 
-/// Uploads in parts.
+/// Multipart uploads.
 extension S3Store {
     /// The parts of an object.
     func manifest(ofUpload number: UInt64, _ attempt: UInt32) async throws(S3Error) -> Manifest {
-        let place = ManifestPlace(upload: number, attempt: attempt)
+        let place = ManifestKey(upload: number, attempt: attempt)
         if let known = manifests.value(of: place, at: now()) { return known }
         let what = "reading the parts of an object"
         let step = ObjectOperation.getOmap(keys: [Manifest.key(attempt)])
@@ -39,17 +39,17 @@ extension S3Store {
         return manifest
     }
 
-    struct ManifestPlace: Hashable, Sendable {
+    struct ManifestKey: Hashable, Sendable {
         var upload: UInt64
         var attempt: UInt32
     }
 
-    /// Removes an upload with all parts that it has, and has had. True when nothing is left.
+    /// Removes an upload with all its parts, including replaced ones. Returns true if nothing is left.
     func removeUpload(_ number: UInt64) async -> Bool {
         let object = UploadRecord.object(number)
         let what = "removing an upload"
         do throws(S3Error) {
-            // Parts that come from now on are refused, so those that are there are all.
+            // New parts are refused from now on, so the rows below are complete.
             let close = ObjectOperation.setAttribute(name: UploadRecord.closed, value: Bytes("1"))
             let closing: [ObjectOperation] = [.tryWhenFull, .assertExists, close]
             guard try await perform(closing, on: object, unless: [Errno.noEntry], what) != nil else { return true }
@@ -81,7 +81,7 @@ extension S3Store {
         }
     }
 
-    /// Gives up all uploads of a bucket that is to be removed. False when there are none.
+    /// Aborts all uploads of a bucket that is being removed. Returns false if there are none.
     func abandonUploads(of bucket: Bucket) async throws(S3Error) -> Bool {
         let uploads = try await uploads(of: bucket, after: .empty, prefix: "", limit: S3Limits.listed).found
         for (name, upload) in uploads {
@@ -90,7 +90,7 @@ extension S3Store {
         return !uploads.isEmpty
     }
 
-    /// Whether an upload has begun and not ended. It may have nothing else yet, if the gateway that began it has crashed.
+    /// Whether an upload is in progress. If its gateway crashed, it may have only its row.
     func isListed(_ upload: UInt64, of name: Bytes, in bucket: Bucket) async throws(S3Error) -> Bool {
         let answer = try await read([.getOmap(keys: [UploadEntry.key(name, upload)])], at: name, of: bucket)
         return try decode("reading an upload") { () throws(WireError) in
@@ -102,7 +102,7 @@ extension S3Store {
     /// A page of a list of uploads. An item without an upload is a common prefix.
     func uploads(
         of bucket: Bucket, _ listing: Listing, afterUpload: UInt64?
-    ) async throws(S3Error) -> (items: [(name: Bytes, upload: UploadEntry?)], isCut: Bool) {
+    ) async throws(S3Error) -> (items: [(name: Bytes, upload: UploadEntry?)], isTruncated: Bool) {
         var items: [(name: Bytes, upload: UploadEntry?)] = []
         var after = listing.after.isEmpty ? .empty : UploadEntry.key(listing.after, afterUpload ?? .max)
         if listing.commonPrefix(of: listing.after) == listing.after {
@@ -122,7 +122,7 @@ extension S3Store {
         }
     }
 
-    /// Uploads behind one of them, by the key of its row, and whether there are more.
+    /// The uploads after the row key `after`, and whether there are more.
     private func uploads(
         of bucket: Bucket, after: Bytes, prefix: Name, limit: Int
     ) async throws(S3Error) -> (found: [(name: Bytes, entry: UploadEntry)], hasMore: Bool) {
@@ -140,7 +140,7 @@ extension S3Store {
                 return page
             }
             if page.hasMore { break }
-            // The next leaf may be put together with this one before it is read.
+            // The next shard may be merged into this one before it is read.
             after = page.rows.last?.key ?? after
             guard let end = answer.range.end, prefix.isEmpty || end < Self.end(of: prefix) else { break }
             place = end

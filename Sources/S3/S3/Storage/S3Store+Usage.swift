@@ -4,7 +4,6 @@ import Wire
 
 /// How much buckets and users have stored.
 extension S3Store {
-    /// What a bucket has.
     public struct BucketUsage: Sendable {
         public var bucket: Name
         public var objects: UInt64 = 0
@@ -18,7 +17,7 @@ extension S3Store {
         public var replacedBytes: UInt64 { replaced.bytes }
     }
 
-    /// What each bucket of a user has, by name.
+    /// The usage of each of a user's buckets, sorted by name.
     public func usage(of user: Name) async throws(S3Error) -> [BucketUsage] {
         var found: [BucketUsage] = []
         for (name, _) in try await buckets(of: user) {

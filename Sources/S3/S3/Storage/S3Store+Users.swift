@@ -4,7 +4,7 @@ import S3Format
 import Storage
 import Wire
 
-/// Who may use the gateways.
+/// Looks up users and access keys.
 extension S3Store {
     /// An access key with its secret; nil when there is none.
     func key(_ accessKey: String) async throws(S3Error) -> KeyRecord? {
@@ -38,7 +38,6 @@ extension S3Store {
         return record
     }
 
-    /// How a user is shown to people.
     func displayName(of user: Name) async throws(S3Error) -> String {
         try await self.user(user)?.displayName ?? user.text
     }

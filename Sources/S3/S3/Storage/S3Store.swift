@@ -5,18 +5,19 @@ import Storage
 import Synchronization
 import Wire
 
-/// Buckets, objects and users as the cluster has them. What this remembers are hints: the cluster's objects say when one is out of date.
+/// The buckets, objects and users in the cluster. Cached values are only hints: the cluster's objects reveal when one
+/// is stale.
 public final class S3Store: Sendable {
-    /// Leaves, buckets, users and uploads.
+    /// The pool of index shards, buckets, users and uploads.
     let index: any ObjectPool
-    /// Contents.
+    /// The pool of object content.
     let data: any ObjectPool
-    /// The run of a gateway: the names of contents begin with it.
+    /// The number of this gateway instance, which is the first part of its content IDs.
     public let run: UInt64
-    /// The numbers that follow in the names.
+    /// Allocates the second part of content IDs.
     let names = Mutex(NameBlocks())
     let reservations = SharedAnswers<UInt64, Void>()
-    /// Contents of this run that may have a row or not, since a request was not answered.
+    /// Content of this instance that may or may not have a row, because a request was not answered.
     let doubtful = Mutex<[ContentLocation: Moment]>([:])
     let now: @Sendable () -> Moment
 
@@ -26,16 +27,16 @@ public final class S3Store: Sendable {
     let ledger = QuotaLedger()
     let counts = SharedAnswers<Name, Void>()
     let reclaiming = Mutex(ReclaimSchedule())
-    /// Bytes that the pool of contents can still take; nil when that is not known.
+    /// Free bytes in the data pool; nil if unknown.
     let freeSpace: @Sendable () async -> UInt64?
     private let probes = SharedAnswers<UInt64, Void>()
     let leaves = IndexShardMaps()
-    let manifests = Memory<ManifestPlace, Manifest>(limit: S3Limits.rememberedManifests)
-    let leafSizes: IndexShardSizes
-    /// Leaves that are being divided.
-    let dividing = Mutex<Set<DividedLeaf>>([])
-    /// Moves between leaves that are being finished.
-    let moves = SharedAnswers<DividedLeaf, Void>()
+    let manifests = Memory<ManifestKey, Manifest>(limit: S3Limits.cachedManifests)
+    let shardSizes: IndexShardSizes
+    /// Shards that are being split.
+    let dividing = Mutex<Set<BucketShard>>([])
+    /// Moves between shards that are being finished.
+    let moves = SharedAnswers<BucketShard, Void>()
     let changing = ChangeQueue()
     package let memory: MemoryBudget
     package let collector = Collector()
@@ -46,20 +47,20 @@ public final class S3Store: Sendable {
     /// The names of the pools.
     public static let (indexPool, dataPool): (Name, Name) = ("s3.index", "s3.data")
 
-    /// `run` is a number that no other run has had. `executor` should run tasks where the answers of the cluster arrive. `report` gets lines for
-    /// the log.
+    /// `run` must be unique to this instance. `executor` should run tasks where the cluster's replies arrive. `report`
+    /// receives log lines.
     package init(
         index: any ObjectPool, data: any ObjectPool, run: UInt64, now: @escaping @Sendable () -> Moment,
-        leafSizes: IndexShardSizes = IndexShardSizes(), memory: MemoryBudget = MemoryBudget(),
+        shardSizes: IndexShardSizes = IndexShardSizes(), memory: MemoryBudget = MemoryBudget(),
         executor: (any TaskExecutor)? = nil,
         freeSpace: @escaping @Sendable () async -> UInt64? = { nil },
         report: @escaping @Sendable (String) -> Void = { _ in }
     ) {
         (self.index, self.data, self.run, self.now, reporting) = (index, data, run, now, report)
-        (self.leafSizes, self.memory, self.executor, self.freeSpace) = (leafSizes, memory, executor, freeSpace)
+        (self.shardSizes, self.memory, self.executor, self.freeSpace) = (shardSizes, memory, executor, freeSpace)
     }
 
-    /// Whether the cluster answers in time. However many ask, one request is in flight.
+    /// Whether the cluster answers in time. Concurrent callers share one request.
     func isReachable() async -> Bool {
         let (results, result) = AsyncStream.makeStream(of: Bool.self)
         let timeout = Task {
@@ -78,7 +79,7 @@ public final class S3Store: Sendable {
 
     func report(_ line: String) { reporting(line) }
 
-    /// The names of the index's objects that begin so.
+    /// The names of the objects in the index pool with this prefix.
     func objects(_ prefix: String) async throws(S3Error) -> [ObjectName] {
         var (names, next): ([ObjectName], ListingPosition?) = ([], ListingPosition(0))
         while let position = next {
@@ -93,7 +94,6 @@ public final class S3Store: Sendable {
         return names
     }
 
-    /// A bucket, as it was found.
     struct Bucket: Hashable, Sendable {
         var name: Name
         var record: BucketRecord
@@ -101,7 +101,7 @@ public final class S3Store: Sendable {
 
     // MARK: Requests
 
-    /// Does steps on an object of the index. Nil when one of these errnos is the answer.
+    /// Performs steps on an object in the index pool. Returns nil if it answers with one of `errnos`.
     func perform(
         _ steps: [ObjectOperation], on object: ObjectName, unless errnos: Set<Int32> = [], _ what: String
     ) async throws(S3Error) -> [Bytes]? {
@@ -140,7 +140,7 @@ public final class S3Store: Sendable {
     }
 }
 
-/// Has tasks that need the same answer wait for one of them to find it.
+/// Lets concurrent tasks that need the same result share one computation.
 final class SharedAnswers<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     private let tasks = Mutex<[Key: Task<Result<Value, S3Error>, Never>]>([:])
 
@@ -164,7 +164,7 @@ final class SharedAnswers<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     private func forget(_ key: Key) { tasks.withLock { $0[key] = nil } }
 }
 
-/// Values that are taken for true for a while.
+/// A cache whose entries expire.
 final class Memory<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     private let known = Mutex<[Key: (value: Value, until: Moment)]>([:])
     private let limit: Int
@@ -180,9 +180,9 @@ final class Memory<Key: Hashable & Sendable, Value: Sendable>: Sendable {
 
     func keep(_ value: Value, for key: Key, at now: Moment) {
         known.withLock { known in
-            // Whoever is asked for again comes back at the cost of one request.
+            // Each evicted entry costs one request to load again.
             if known.count >= limit { known = [:] }
-            known[key] = (value, Moment(milliseconds: now.milliseconds + S3Limits.memoryLife))
+            known[key] = (value, Moment(milliseconds: now.milliseconds + S3Limits.cacheLifetime))
         }
     }
 

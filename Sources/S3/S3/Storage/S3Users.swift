@@ -5,7 +5,7 @@ import SecureTransport
 import Storage
 import Wire
 
-/// Users of the S3 gateways, for administrators.
+/// Administers the users of the S3 gateways.
 public struct S3Users: Sendable {
     /// A user with the keys.
     public struct User: Hashable, Sendable {
@@ -24,7 +24,6 @@ public struct S3Users: Sendable {
 
     private let index: any ObjectPool
 
-    /// The users in the pool of the index.
     public init(index: any ObjectPool) { self.index = index }
 
     private func perform(
@@ -45,15 +44,15 @@ public struct S3Users: Sendable {
         }
     }
 
-    /// Twenty letters and digits, and forty.
+    /// A random key: 20 letters and digits for the access key, and 40 for the secret.
     public static func newKey() -> User.Key {
-        func draw(_ count: Int, from signs: String) -> String {
-            let signs = Array(signs.utf8)
+        func draw(_ count: Int, from alphabet: String) -> String {
+            let alphabet = Array(alphabet.utf8)
             var text: [UInt8] = []
             while text.count < count {
-                // Bytes that would make some signs likelier are left out.
-                for byte in Bytes.unguessable(count).array where Int(byte) < 256 / signs.count * signs.count {
-                    text.append(signs[Int(byte) % signs.count])
+                // Skip bytes that would bias the choice of characters.
+                for byte in Bytes.unguessable(count).array where Int(byte) < 256 / alphabet.count * alphabet.count {
+                    text.append(alphabet[Int(byte) % alphabet.count])
                 }
             }
             return String(decoding: text.prefix(count), as: UTF8.self)
@@ -85,7 +84,7 @@ public struct S3Users: Sendable {
         }
     }
 
-    /// Makes a user with a key. Throws EEXIST when there is one of this name, or one who has the access key.
+    /// Creates a user with a key. Throws EEXIST if the name or the access key is in use.
     public func create(
         _ name: Name, displayName: String, key: User.Key, at now: Moment
     ) async throws(RADOSError) -> User {
@@ -95,7 +94,7 @@ public struct S3Users: Sendable {
             throw RADOSError(errno: Errno.invalid, "the display name has more than \(S3FormatLimits.text) bytes")
         }
         let record = UserRecord(displayName: displayName, created: now.milliseconds, keys: [key.access])
-        // A key without a user is of no use to anybody, while a user's key must work: so the key comes first.
+        // Add the key first: a key without a user is useless, but a user's key must work.
         try await add(key, to: name)
         do throws(RADOSError) {
             _ = try await perform(
@@ -133,7 +132,7 @@ public struct S3Users: Sendable {
         }
     }
 
-    /// The record as it is, and its bytes.
+    /// The current record, and its encoding.
     private func record(of user: Name) async throws(RADOSError) -> (record: UserRecord, bytes: Bytes) {
         try Self.check(user)
         let outputs: [Bytes]
@@ -146,7 +145,7 @@ public struct S3Users: Sendable {
         return (try read(user) { () throws(WireError) in try UserRecord(decoding: outputs[0]) }, outputs[0])
     }
 
-    /// A user with all that belongs to it. Throws ENOENT.
+    /// A user with its keys, buckets and quota. Throws ENOENT.
     public func user(_ name: Name) async throws(RADOSError) -> User {
         let record = try await record(of: name).record
         var user = User(name: name, displayName: record.displayName, keys: [])
@@ -202,7 +201,7 @@ public struct S3Users: Sendable {
         try await change(user) { $0.keys.append(key.access) }
     }
 
-    /// Removes one of a user's keys. Gateways take it for some seconds more.
+    /// Removes one of a user's keys. Gateways accept it for a few more seconds.
     public func removeKey(_ accessKey: String, from user: Name) async throws(RADOSError) {
         guard try await record(of: user).record.keys.contains(accessKey) else {
             throw RADOSError(errno: Errno.noEntry, "S3 user '\(user)' has no access key '\(accessKey)'")
@@ -231,7 +230,7 @@ public struct S3Users: Sendable {
                     ], on: UserRecord.object(user), user)
                 return
             } catch {
-                // Somebody else has changed the user meanwhile.
+                // The user was changed concurrently.
                 guard error.isAnswer, error.errno == Errno.canceled else { throw error }
             }
         }
