@@ -3,10 +3,10 @@ import ObjectClass
 import Protocol
 import Wire
 
-/// The object classes that Ceph's clients call, over what is stored for ours. They stand beside those of ours, under
-/// names of their own.
+/// The object classes that Ceph's clients call, implemented on Nacre's stored format. They are registered next to
+/// Nacre's own classes, under prefixed names.
 public enum CephClasses {
-    /// What the names begin with.
+    /// The prefix of the class names.
     private static let prefix = "ceph."
 
     /// These classes, together with the standard ones.
@@ -38,7 +38,7 @@ public enum CephClasses {
     /// True for a method that clients can call.
     public static func has(_ className: String, _ method: String) -> Bool { all.has(prefix + className, method) }
 
-    /// A client's call of a method as a step of ours.
+    /// Translates a Ceph client's method call into a Nacre operation.
     public static func call(_ className: String, _ method: String, _ input: Bytes) -> ObjectOperation {
         let name = prefix + className
         return .call(ClassCall(name, method, input: input, changes: all.mayChange(name, method)))

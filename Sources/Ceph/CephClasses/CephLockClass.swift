@@ -3,10 +3,10 @@ import ObjectClass
 import Protocol
 import Wire
 
-/// The object class `ceph.lock`: the locks of the class `lock`, in the words of Ceph's clients.
+/// The object class `ceph.lock`: the locks of the class `lock`, in Ceph's encoding.
 ///
-/// The lock by which they decide who writes to an image is no lock of its own, see `ImageLock`. It has the same name as
-/// the advisory locks of `rbd lock add`, and each kind excludes the other.
+/// The lock that decides who writes to an image is not stored as a lock; see `ImageLock`. It has the same name as the
+/// advisory locks of `rbd lock add`, and each kind excludes the other.
 enum CephLockClass {
     private static let name = "ceph.lock"
 
@@ -25,7 +25,7 @@ enum CephLockClass {
             let (name, cookie) = try arguments(input) { r throws(WireError) in
                 (try ObjectLock.name(&r), try ObjectLock.name(&r))
             }
-            if let lock = try ImageLock(name, of: context), try lock.isCallers(cookie) { return try lock.giveUp() }
+            if let lock = try ImageLock(name, of: context), try lock.isCallers(cookie) { return try lock.unlock() }
             return try run("unlock", names([name, cookie]), on: context)
         }
         classes.register(name, "set_cookie", changes: true) { context, input throws(ClassFailure) in
@@ -45,7 +45,7 @@ enum CephLockClass {
                 (try ObjectLock.name(&r), try CephEntity(from: &r), try ObjectLock.name(&r))
             }
             if let lock = try ImageLock(name, of: context), try !lock.state.holders.isEmpty {
-                return try lock.takeAway(from: holder, cookie)
+                return try lock.breakLock(from: holder, cookie)
             }
             let state = try state(name, context)
             guard let found = state.holders.first(where: { $0.entity == holder && $0.cookie == cookie }) else {
@@ -94,16 +94,16 @@ enum CephLockClass {
         return try state(name, context)
     }
 
-    // MARK: Words
+    // MARK: Encoding
 
-    /// How a caller says that it holds a lock.
+    /// A caller's claim to hold a lock.
     private struct Holding {
         let name: Name
         let kind: UInt8
         let cookie: Name
         let tag: Name
 
-        /// The caller's place among the holders; nil if it does not hold the lock in this way.
+        /// The caller's index among the holders; nil if it does not hold the lock as claimed.
         func index(in state: ObjectLock.State, of client: UInt64) -> Int? {
             guard state.kind?.rawValue == kind, state.tag == tag else { return nil }
             return state.holders.firstIndex { $0.client == client && $0.cookie == cookie }
@@ -140,7 +140,7 @@ enum CephLockClass {
 
     private static func names(_ names: [Name]) -> Bytes { .encoding { w in for name in names { w.writeName(name) } } }
 
-    /// Has the class of our own clients do it.
+    /// Runs a method of Nacre's own `lock` class.
     private static func run(
         _ method: String, _ input: Bytes, on context: any ObjectContext
     ) throws(ClassFailure) -> Bytes {
@@ -154,7 +154,7 @@ enum CephLockClass {
         do throws(WireError) { return try ObjectLock.State(decoding: output) } catch { throw .errno(Errno.inputOutput) }
     }
 
-    /// A lock that nobody holds is told as one that there is not.
+    /// A lock without holders is reported as nonexistent.
     private static func encode(_ state: ObjectLock.State) -> Bytes {
         .encoding { w in
             w.versioned(1) { w in
@@ -177,7 +177,7 @@ enum CephLockClass {
 }
 
 extension ObjectLock.Holder {
-    /// By which Ceph's clients know the holder: its number and address, or what stands for those of our own.
+    /// The holder's identity for Ceph's clients. For a Nacre client, the number and the address are synthesized.
     var entity: CephEntity {
         CephEntity(.client, Int64(bitPattern: CephInstance.client(named: name)?.number ?? client))
     }

@@ -4,8 +4,8 @@ import Protocol
 import Storage
 import Wire
 
-/// Steps that requests of Ceph's clients need, and ours do without. They are methods of a class that these clients
-/// cannot call themselves.
+/// Steps that only the requests of Ceph's clients need. They are methods of a class that these clients cannot call
+/// directly.
 public enum CephSteps {
     static let className = "front"
 
@@ -36,10 +36,11 @@ public enum CephSteps {
     /// ENOTCONN unless the caller watches the object under this cookie.
     public static func assertWatched(_ cookie: UInt64) -> ObjectOperation { call("watched") { $0.writeU64(cookie) } }
 
-    /// ERANGE when the object is newer than its version with this counter, EOVERFLOW when it is older or missing.
+    /// ERANGE if the object's version counter is higher than this one, EOVERFLOW if it is lower or the object is
+    /// missing.
     public static func assertCounter(_ counter: UInt64) -> ObjectOperation { call("counted") { $0.writeU64(counter) } }
 
-    /// ERESTART when a write to the object has known of a newer snapshot than this one.
+    /// ERESTART if a write to the object had a newer snapshot sequence than this one.
     public static func assertNewest(_ sequence: SnapID) -> ObjectOperation {
         call("newest") { $0.writeU64(sequence.rawValue) }
     }
@@ -47,7 +48,7 @@ public enum CephSteps {
     private static func registerGuards(in classes: inout ObjectClasses) {
         classes.register(className, "fail", changes: false) { _, input throws(ClassFailure) in
             let errno = try given(input) { r throws(WireError) in try r.readI32() }
-            // The other numbers would have the request tried again, or look like a mismatch.
+            // Other values would cause a retry, or look like a comparison mismatch.
             let isPlain = (1..<OperationLimits.mismatch).contains(errno) && errno != Errno.awaitsSpace
             throw .errno(isPlain && errno != Errno.tryAgain ? errno : Errno.inputOutput)
         }
@@ -84,7 +85,7 @@ public enum CephSteps {
         }
     }
 
-    /// ECANCELED unless the omap's values compare to those of a client's assertions. A missing key counts as empty.
+    /// ECANCELED unless the omap's values satisfy a client's assertions. A missing key counts as empty.
     public static func compareOmap(_ assertions: Bytes) -> ObjectOperation {
         call("compare_omap") { $0.writeRaw(assertions) }
     }
@@ -127,12 +128,12 @@ public enum CephSteps {
     /// EFBIG if the object has bytes from this offset on, which a read that ends there would leave out.
     public static func assertEnds(by offset: UInt64) -> ObjectOperation { call("ends") { $0.writeU64(offset) } }
 
-    /// Makes the object end at `offset` if it ends before.
+    /// Extends the object to `offset` if it is shorter.
     public static func extend(to offset: UInt64) -> ObjectOperation {
         call("extend", changes: true) { $0.writeU64(offset) }
     }
 
-    /// Cuts a range off the object if it reaches the object's end.
+    /// Truncates the object at the start of `range`, if the range reaches the object's end.
     public static func cutTail(_ range: Range<UInt64>) -> ObjectOperation {
         call("cut_tail", changes: true) { w in
             w.writeU64(range.lowerBound)
@@ -172,8 +173,8 @@ public enum CephSteps {
 
     // MARK: Clones by blocks
 
-    /// ENOENT where the object has nothing of a range itself, as for an object that is not there, and EOPNOTSUPP where
-    /// a part is its own. Ceph's clients would take the rest for zeros.
+    /// ENOENT if the object owns no block of the range, as if it did not exist. EOPNOTSUPP if it owns only some,
+    /// because Ceph's clients would read the rest as zeros.
     public static func assertOwn(offset: UInt64, length: UInt32) -> ObjectOperation {
         call("own") { w in
             w.writeU64(offset)
@@ -181,8 +182,8 @@ public enum CephSteps {
         }
     }
 
-    /// EOPNOTSUPP if any version of the object has only some blocks. Ceph's clients would take the list of versions for
-    /// all that there is, and leave the parent's data out of differences and copies.
+    /// EOPNOTSUPP if any version of the object has only some blocks. Ceph's clients would assume that the list of
+    /// versions is complete, and omit the parent's data from diffs and copies.
     public static let assertWhole = call("whole")
 
     private static func registerBlockGuards(in classes: inout ObjectClasses) {
@@ -195,7 +196,7 @@ public enum CephSteps {
             guard let value = try context.attribute(OwnBlocks.attribute) else { return .empty }
             guard let runs = try? OwnBlocks(attribute: value).runs(in: range) else { throw .errno(Errno.inputOutput) }
             guard runs.contains(where: \.isOwn) else {
-                // Once a clone is flattened, writes to it mark nothing, even if snapshots keep it a clone by blocks.
+                // After a flatten, writes no longer mark blocks, even if snapshots keep the image a clone by blocks.
                 let data = try context.extents(offset: range.lowerBound, length: UInt64(range.count))
                 throw .errno(data.isEmpty ? Errno.noEntry : Errno.notSupported)
             }

@@ -5,7 +5,7 @@ import Protocol
 import Storage
 import Wire
 
-/// Clones: what their headers say of parents, what those of parents say of them, and how objects get what a parent has.
+/// Clones: the parent record in a clone's header, the child records in a parent's header, and copy-up.
 extension ImageClass {
     mutating func registerClones() {
         registerParents()
@@ -53,7 +53,7 @@ extension ImageClass {
             if try header.flattensDeeply { try Self.detachSnapshots(context) }
             return .empty
         }
-        // They follow from what the image is.
+        // The operation features are derived from the header, so nothing is stored.
         changes("op_features_set") { context, input throws(ClassFailure) in
             _ = try given(input) { r throws(WireError) in (try r.readU64(), try r.readU64()) }
             _ = try StoredHeader(context)
@@ -61,7 +61,7 @@ extension ImageClass {
         }
     }
 
-    /// Removes the parent from all snapshots, and remembers how they were.
+    /// Removes the parent from all snapshots, and saves their previous state.
     private static func detachSnapshots(_ context: any ObjectContext) throws(ClassFailure) {
         let attached = try context.snapshots().filter { $0.parent != nil }
         guard !attached.isEmpty else { return }
@@ -112,7 +112,7 @@ extension ImageClass {
         changes("child_attach") { context, input throws(ClassFailure) in
             let child = try Self.child(input), key = ImageNaming.childKey(child)
             let header = try StoredHeader(context)
-            // Reads of its parent would fail later, where objects have some blocks and not others.
+            // Reads of the parent would fail later, on objects that have only some blocks.
             guard try !header.hasOwnBlocks else { throw .errno(Errno.notSupported) }
             guard try !header.isImporting, header[ImageNaming.move] == nil else { throw .errno(Errno.busy) }
             guard !child.id.isEmpty else { throw .errno(Errno.invalid) }
@@ -154,10 +154,10 @@ extension ImageClass {
 
     // MARK: Data
 
-    /// Pieces in which data of a parent comes: at most, and as many as are written one by one.
+    /// The maximum number of extents in a copy-up, and the maximum that are written individually.
     private static let (copiedExtents, writtenExtents) = (65536, 256)
 
-    /// An object that is there has all that it is to have.
+    /// Copy-up does nothing if the object exists already.
     private mutating func registerCopying() {
         changes("copyup") { context, input throws(ClassFailure) in
             if try context.status() == nil { try context.perform(.writeFull(data: input)) }
@@ -186,7 +186,7 @@ extension ImageClass {
         }
     }
 
-    /// Many pieces as one, with zeros between them, as which the new object reads there anyway.
+    /// Joins many pieces into one. The gaps are filled with zeros, which the new object would read there anyway.
     private static func filled(_ pieces: [(offset: UInt64, data: Bytes)]) -> (offset: UInt64, data: Bytes) {
         let start = pieces.map(\.offset).min() ?? 0
         let end = pieces.map { $0.offset + UInt64($0.data.count) }.max() ?? start

@@ -5,7 +5,7 @@ import Protocol
 import Storage
 import Wire
 
-/// Headers of images, `rbd_header.ID`. What clients of Ceph want to know beyond what is stored is worked out.
+/// Image headers, `rbd_header.ID`. Fields that Ceph's clients expect but that are not stored are derived.
 extension ImageClass {
     mutating func registerHeaders() {
         registerCreation()
@@ -33,7 +33,7 @@ extension ImageClass {
             try context.perform(.create(exclusive: false))
             guard try context.value(ImageNaming.size) == nil else { throw .errno(Errno.exists) }
             let now = context.timestamp
-            // That it is striped, the header says with how.
+            // The striping feature is set later, together with the striping parameters.
             let bits = features & ImageFeature.dataPool.rawValue | ImageFeature.stored(for: features, at: context.level)
             var entries = [
                 KeyValue(ImageNaming.size, ImageNaming.number(size)),
@@ -49,7 +49,7 @@ extension ImageClass {
             try context.set(entries)
             return .empty
         }
-        // Whoever asks for an object map when it creates an image makes one. The image does without.
+        // A client that requests an object map creates one with the image. Images have none here, so ignore it.
         changes("object_map_resize") { _, _ in .empty }
         changes("set_stripe_unit_count") { context, input throws(ClassFailure) in
             let (unit, count) = try given(input) { r throws(WireError) in (try r.readU64(), try r.readU64()) }
@@ -85,12 +85,12 @@ extension ImageClass {
             guard FormatLimits.size.contains(size) else { throw .errno(Errno.invalid) }
             let header = try StoredHeader(context)
             try header.refuseOthers(context)
-            // What a command that was ended has left beyond the end would come back.
+            // Growing would expose the data that an interrupted shrink left beyond the end.
             let (before, isCut) = (try header.size, try context.value(ImageNaming.shrinking) != nil)
             guard size <= before || !isCut else { throw .errno(Errno.busy) }
             var entries = [KeyValue(ImageNaming.size, ImageNaming.number(size.rawValue))]
             if var parent = try header.parent, size < parent.overlap {
-                // What was cut off never comes back.
+                // The overlap shrinks permanently.
                 if try header.hasOwnBlocks { parent = parent.cut(to: size) } else { parent.overlap = size }
                 entries.append(KeyValue(ImageNaming.parent, parent.encoded))
             }
@@ -138,7 +138,7 @@ extension ImageClass {
         reads("op_features_get") { context, _ throws(ClassFailure) in
             ImageNaming.number(try StoredHeader(context).operationFeatures(context))
         }
-        // There are no object maps, which this is about.
+        // The flags concern object maps, which do not exist here.
         reads("get_flags") { context, input throws(ClassFailure) in
             _ = try StoredHeader(context)
             let snap = try Self.snap(input)
@@ -181,7 +181,7 @@ extension ImageClass {
         }
         reads("parent_get") { context, _ throws(ClassFailure) in
             var parent = try StoredHeader(context).parent
-            // After a flatten older snapshots still show it.
+            // After a flatten, older snapshots still have the parent.
             if parent == nil { parent = try context.snapshots().lazy.compactMap(\.parent).first }
             return .encoding { w in
                 w.writeCephParent(parent)
@@ -247,14 +247,14 @@ extension ImageClass {
             try given(input) { r throws(WireError) in try r.readString(atMost: FormatLimits.metadataKeyBytes) })
     }
 
-    /// Which snapshot a method is about.
+    /// Decodes a method's snapshot argument.
     static func snap(_ input: Bytes) throws(ClassFailure) -> SnapID {
         try given(input) { r throws(WireError) in SnapID(try r.readU64()) }
     }
 }
 
 extension ObjectContext {
-    /// The time of day as headers have it.
+    /// The current time, encoded as in headers.
     var timestamp: Bytes { .encoding(capacity: 8) { $0.writeCephTime(wallNanoseconds) } }
 
     /// A snapshot of the image; ENOENT where there is none.

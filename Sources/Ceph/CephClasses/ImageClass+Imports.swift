@@ -35,7 +35,7 @@ extension ImageClass {
             try context.set(ImageNaming.features, ImageNaming.number(features))
             return .empty
         }
-        // By this, a writer finds out whether the older versions of an object have been imported.
+        // A writer uses this to find out whether the older versions of an object have been imported.
         reads("assert_snapc_seq") { context, input throws(ClassFailure) in
             let (sequence, state) = try given(input) { r throws(WireError) in (SnapID(try r.readU64()), try r.readU8())
             }
@@ -55,7 +55,7 @@ extension ImageClass {
     }
 }
 
-/// librbd's record of a migration. Only its state changes here; the fields before and after it are kept as they came.
+/// librbd's record of a migration. Only its state changes here; the fields before and after it are kept verbatim.
 private struct ImportSource {
     /// True if this is the destination, and the source is no image of this cluster.
     let isOutside: Bool

@@ -5,7 +5,7 @@ import Protocol
 import Storage
 import Wire
 
-/// Where images are found by their names: `rbd_id.NAME`, the directory, the trash, and the list of namespaces.
+/// The objects that map names to images: `rbd_id.NAME`, the directory, the trash, and the list of namespaces.
 extension ImageClass {
     mutating func registerNames() {
         registerIDs()
@@ -21,7 +21,7 @@ extension ImageClass {
     private mutating func registerIDs() {
         reads("get_id") { context, _ throws(ClassFailure) in
             let values = try context.values([ImageNaming.claimedID, ImageNaming.creating, ImageNaming.moving])
-            // Half-way to a name, or kept for those who know an image by it.
+            // The name is still being claimed, or is kept only for clients that know a moved image by it.
             guard let id = values[ImageNaming.claimedID], values.count == 1 else { throw .errno(Errno.noEntry) }
             return ImageNaming.string(String(id))
         }
@@ -38,7 +38,7 @@ extension ImageClass {
 
     // MARK: The directory
 
-    /// A name and an id.
+    /// Decodes a name and an id.
     private static func pair(_ input: Bytes) throws(ClassFailure) -> (name: Name, id: String) {
         try given(input) { r throws(WireError) in
             (try r.readName(atMost: FormatLimits.nameBytes), try r.readString(atMost: FormatLimits.idBytes))
@@ -103,7 +103,7 @@ extension ImageClass {
             return .encoding { w in
                 w.writeArray(entries) { w, entry in
                     w.writeBytes(entry.key)
-                    // A text, as the client is to read it.
+                    // The value is already encoded as the client expects.
                     w.writeRaw(entry.value)
                 }
             }
@@ -122,7 +122,7 @@ extension ImageClass {
 
     // MARK: Namespaces
 
-    /// What the directory of a namespace says of it: whether images can be added.
+    /// Whether images can be added to the directory of a namespace.
     private enum DirectoryState: UInt8 { case ready, closed }
 
     private static func state(_ input: Bytes) throws(ClassFailure) -> DirectoryState {
@@ -230,9 +230,9 @@ extension ImageClass {
         }
     }
 
-    // MARK: What there is not
+    // MARK: Unsupported features
 
-    /// Mirrors and clones of the first format: clients take "no such thing" for "switched off".
+    /// Mirroring and format 1 clones. Clients interpret ENOENT as "disabled".
     private mutating func registerAbsent() {
         let absent = [
             "get_children", "mirror_mode_get", "mirror_uuid_get", "mirror_image_get", "mirror_peer_list",

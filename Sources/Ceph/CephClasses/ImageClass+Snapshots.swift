@@ -13,7 +13,7 @@ extension ImageClass {
         registerProtection()
     }
 
-    // MARK: Which there are
+    // MARK: Queries
 
     private mutating func registerContext() {
         reads("get_snapcontext") { context, _ throws(ClassFailure) in
@@ -31,7 +31,7 @@ extension ImageClass {
             return .encoding { w in
                 w.versioned(1) { w in
                     w.writeU64(snapshot.id.rawValue)
-                    Self.encodePlace(of: snapshot, into: &w)
+                    Self.encodeNamespace(of: snapshot, into: &w)
                     w.writeName(snapshot.name)
                     w.writeU64(snapshot.size.rawValue)
                     w.writeU32(snapshot.created.seconds)
@@ -65,31 +65,31 @@ extension ImageClass {
     }
 
     /// The namespaces of snapshots, by RBD's numbers.
-    private enum Place: UInt32 { case user, group, trash }
+    private enum SnapshotNamespace: UInt32 { case user, group, trash }
 
-    /// Where a snapshot belongs: to users, to a snapshot of a group, or to the trash once its removal has begun.
-    private static func encodePlace(of snapshot: ImageSnapshot, into writer: inout ByteWriter) {
+    /// Encodes a snapshot's namespace: user, group, or trash once its removal has begun.
+    private static func encodeNamespace(of snapshot: ImageSnapshot, into writer: inout ByteWriter) {
         writer.versioned(1) { w in
             if snapshot.isOutOfSight || snapshot.isBeingRemoved {
                 let former = snapshot.formerName ?? snapshot.name
-                w.writeU32(Place.trash.rawValue)
+                w.writeU32(SnapshotNamespace.trash.rawValue)
                 w.writeName(former)
-                w.writeU32((ImageSnapshot.isOfGroup(former) ? Place.group : .user).rawValue)
+                w.writeU32((ImageSnapshot.isOfGroup(former) ? SnapshotNamespace.group : .user).rawValue)
             } else if snapshot.isOfGroup {
                 // The name ends with the pool, the id of the group, and the id of its snapshot.
                 let parts = snapshot.name.text.dropFirst(ImageSnapshot.groupPrefix.count).split(separator: "_")
-                w.writeU32(Place.group.rawValue)
+                w.writeU32(SnapshotNamespace.group.rawValue)
                 w.writeI64(parts.first.flatMap { Int64($0) } ?? -1)
                 w.writeString(String(parts.dropFirst().first ?? ""))
                 w.writeString(String(parts.last ?? ""))
             } else {
-                w.writeU32(Place.user.rawValue)
+                w.writeU32(SnapshotNamespace.user.rawValue)
             }
         }
     }
 
-    /// False for names that have a meaning of their own here: those of groups' snapshots, and of removed ones.
-    private static func isUsers(_ name: Name) -> Bool {
+    /// False for reserved names: those of group snapshots and of removed snapshots.
+    private static func isUserName(_ name: Name) -> Bool {
         !name.isEmpty && !ImageSnapshot.isOfGroup(name) && !name.text.hasPrefix("@")
     }
 
@@ -104,8 +104,8 @@ extension ImageClass {
                     ? r.versioned("place", supported: 1) { r, _ throws(WireError) in try r.readU32() } : 0
                 return (name, id, place)
             }
-            guard place == Place.user.rawValue else { throw .errno(Errno.notSupported) }
-            guard Self.isUsers(name), id > .none, id <= .last else { throw .errno(Errno.invalid) }
+            guard place == SnapshotNamespace.user.rawValue else { throw .errno(Errno.notSupported) }
+            guard Self.isUserName(name), id > .none, id <= .last else { throw .errno(Errno.invalid) }
             let header = try StoredHeader(context)
             try header.refuseOthers(context)
             guard try id > header.snapshotSequence else { throw .errno(Errno.stale) }
@@ -147,7 +147,7 @@ extension ImageClass {
                 (SnapID(try r.readU64()), try r.readName(atMost: FormatLimits.snapshotNameBytes))
             }
             var snapshot = try context.snapshot(id)
-            guard Self.isUsers(name), Self.isUsers(snapshot.name) else { throw .errno(Errno.invalid) }
+            guard Self.isUserName(name), Self.isUserName(snapshot.name) else { throw .errno(Errno.invalid) }
             guard try !context.snapshots().contains(where: { $0.name == name }) else { throw .errno(Errno.exists) }
             snapshot.name = name
             try context.set(ImageNaming.snapshotKey(id), snapshot.encoded)
@@ -164,7 +164,7 @@ extension ImageClass {
             let snapshot = try context.snapshot(try Self.snap(input))
             return .encoding(capacity: 1) { $0.writeU8(snapshot.isProtected ? Self.isProtected : 0) }
         }
-        // Between the two a client looks for clones that have no entry here; ours have.
+        // While unprotecting, a client looks for clones that have no entry here. All of Nacre's clones have one.
         changes("set_protection_status") { context, input throws(ClassFailure) in
             let (id, status) = try given(input) { r throws(WireError) in (SnapID(try r.readU64()), try r.readU8()) }
             guard status <= Self.isProtected else { throw .errno(Errno.invalid) }

@@ -5,13 +5,13 @@ import Protocol
 import Storage
 import Wire
 
-/// The lock by which clients of Ceph decide who writes to an image. It is what the header says of the owner, so that an
-/// image has one writer through either protocol. Whoever has a change of the whole image under way counts as holder,
-/// too: without a holder to look at, clients would ask again without end.
+/// The lock that Ceph's clients use to decide who writes to an image. It is derived from the owner in the header, so
+/// that an image has one writer across both protocols. A client that is changing the whole image also counts as the
+/// holder: without a holder to inspect, clients would retry forever.
 struct ImageLock {
     /// What librbd calls it.
     static let name: Name = "rbd_lock"
-    /// What it calls the locks that it takes by itself, so that those of others are told apart.
+    /// The tag of the locks that librbd takes automatically, which distinguishes them from other locks.
     static let tag: Name = "internal"
     private static let cookiePrefix = "auto "
 
@@ -28,7 +28,7 @@ struct ImageLock {
         watchers = try context.watchers()
     }
 
-    // MARK: Who has it
+    // MARK: The holder
 
     /// The lock as its clients see it.
     var state: ObjectLock.State {
@@ -49,8 +49,8 @@ struct ImageLock {
             let openings = try context.openings().filter { !$0.record.isOfCeph }
             if let owner = try header.owner {
                 if let own = try ownLock?.holders.first { return own }
-                // Hosts that share an image write all at once: any of them stands for all. One that has only read would
-                // not answer a request for the lock.
+                // Hosts that share an image all write at once, so any of them represents all. One that has only read
+                // would not answer a request for the lock.
                 let owners = openings.filter {
                     $0.record.client == owner.client
                         || owner.isShared && $0.record.mayHaveWritten && $0.watcher?.isOfCeph != true
@@ -58,10 +58,10 @@ struct ImageLock {
                 if let one = owners.first(where: { $0.watcher != nil }) ?? owners.first {
                     return holder(one.record.client, one.cookie)
                 }
-                // It has closed the image, and is only remembered for clients that may come back.
+                // The owner has closed the image, and is only recorded for clients that may reconnect.
             }
-            // Whoever has a watch is told of a new owner. The others may still have changes under way, and are shut out
-            // first.
+            // Clients with a watch are notified of a new owner. The others may still have writes in flight, and must be
+            // blocklisted first.
             let silent = openings.first {
                 $0.record.mayHaveWritten && $0.watcher == nil && $0.record.client != context.client
             }
@@ -69,7 +69,7 @@ struct ImageLock {
         }
     }
 
-    /// Who has a change of the whole image under way.
+    /// The client that is changing the whole image.
     private var changeHolder: ObjectLock.Holder? {
         get throws(ClassFailure) {
             guard let change = header[ImageNaming.changing] ?? header[ImageNaming.hold] else { return nil }
@@ -78,7 +78,7 @@ struct ImageLock {
         }
     }
 
-    /// What a client of Ceph's that owns the image has said of its lock; nil if the owner is another one.
+    /// The lock as recorded by the Ceph client that owns the image; nil for any other owner.
     private var ownLock: ObjectLock.State? {
         get throws(ClassFailure) {
             guard let owner = try header.owner, let value = try context.value(ImageNaming.lock) else { return nil }
@@ -90,7 +90,7 @@ struct ImageLock {
         }
     }
 
-    /// One of our own, or a client that an earlier release has recorded like one.
+    /// The holder for a Nacre client, or for a client that an earlier release recorded like one.
     private func holder(_ client: UInt64, _ cookie: UInt64) -> ObjectLock.Holder {
         ObjectLock.Holder(
             client: client, cookie: Name(Self.cookiePrefix + "\(cookie)"), expires: 0,
@@ -120,7 +120,7 @@ struct ImageLock {
         return .empty
     }
 
-    /// Clients of the former owner that may come back do not get the image by that.
+    /// Entries that keep the former owner's clients from regaining the image when they reconnect.
     private var displacement: [KeyValue] {
         get throws(ClassFailure) {
             guard let owner = try header.owner, !owner.seat.isEmpty else { return [] }
@@ -134,7 +134,7 @@ struct ImageLock {
         return holder.client == context.client && holder.cookie == cookie
     }
 
-    /// The owner has a new watch, and names its lock after that.
+    /// The owner has a new watch, and renames its lock's cookie to match.
     func changeCookie(to cookie: Name) throws(ClassFailure) -> Bytes {
         guard var state = try ownLock else { throw .errno(Errno.busy) }
         state.holders[0].cookie = cookie
@@ -142,21 +142,22 @@ struct ImageLock {
         return .empty
     }
 
-    func giveUp() throws(ClassFailure) -> Bytes {
+    func unlock() throws(ClassFailure) -> Bytes {
         guard let owner = try header.owner else { throw .errno(Errno.noEntry) }
         try context.remove([ImageNaming.owner, ImageNaming.lock])
-        // Until it closes the image or another one takes it, those whom it displaced do not get it back.
+        // Until it closes the image or another client takes it, the clients that it displaced do not get it back.
         try context.set([KeyValue(ImageNaming.pausedOwner, owner.encoded)])
         return .empty
     }
 
-    /// Only a client that is gone loses it so. Before that it has been shut out, or may still have writes on their way.
-    func takeAway(from entity: CephEntity, _ cookie: Name) throws(ClassFailure) -> Bytes {
+    /// Breaks the lock, but only if its holder has no watch. The holder must have been blocklisted before, or it may
+    /// still have writes in flight.
+    func breakLock(from entity: CephEntity, _ cookie: Name) throws(ClassFailure) -> Bytes {
         guard let holder = try holder, holder.entity == entity, holder.cookie == cookie else {
             throw .errno(Errno.noEntry)
         }
         guard !watchers.contains(where: { $0.client == holder.client }) else { throw .errno(Errno.busy) }
-        // Behind a command that died, somebody may still own the image.
+        // If the holder was a command that died, the image may still have an owner.
         guard try changeHolder == nil else {
             try context.remove([ImageNaming.changing, ImageNaming.hold])
             return .empty
@@ -180,7 +181,7 @@ struct ImageLock {
         try context.perform(.removeOmapRange(from: ImageNaming.displacedPrefix, to: ImageNaming.displacedEnd))
     }
 
-    /// Ceph's clients that are silent now may have writes in transit. So they count as writers until they are shut out.
+    /// Ceph's clients without a watch may have writes in flight, so they count as writers until they are blocklisted.
     static func enable(in context: any ObjectContext) throws(ClassFailure) {
         for var opening in try context.openings() where opening.isSilentOfCeph {
             opening.record.peers = []

@@ -2,11 +2,10 @@ import ImageFormat
 import Protocol
 import Wire
 
-/// What users of an image tell each other by way of its header. Clients of Ceph and ours have words of their own, so
-/// each hears its own.
+/// Translates the notifications that an image's users send through its header. Ceph's clients and Nacre's use different
+/// encodings, and each receives its own.
 public enum ImageNotices {
-    /// What a client of Ceph's is told for a notice. Most of ours say that the header is to be looked at, in one way or
-    /// another.
+    /// Translates a notification for a Ceph client. Most of Nacre's ask for a refresh of the header.
     public static func told(_ payload: Bytes) -> Bytes {
         switch payload {
         case ImageNaming.headerChanged, ImageNaming.statisticsWanted, ImageNaming.slowRequestsWanted:
@@ -17,7 +16,7 @@ public enum ImageNotices {
         }
     }
 
-    /// True for what only the owner of the image does, or answers.
+    /// True for a request that only the image's owner carries out or answers.
     public static func asksOwner(_ payload: Bytes) -> Bool {
         switch CephNotice(payload) {
         case .operation, .lockRequested, nil: true
@@ -25,26 +24,26 @@ public enum ImageNotices {
         }
     }
 
-    /// True for what makes the owner of the image give it up or change it, in the words of either kind of client.
+    /// True for a request, in either encoding, that makes the owner release or change the image.
     public static func changesImage(_ payload: Bytes) -> Bool {
         payload == ImageNaming.imageWanted || [.operation, .lockRequested].contains(CephNotice(payload))
     }
 
-    /// The answer of one of ours that has taken on a command, see `DelegatedCommand`.
+    /// The answer of the Nacre client that accepted a command; see `DelegatedCommand`.
     public static func agreement(among answers: some Sequence<Bytes>) -> Bytes? {
         answers.first { CephNotice.errno(ofAnswer: $0) != nil }
     }
 
-    /// What a client of Ceph's hears from ours that have the image open, and that have given these answers. They have
-    /// looked at the header, and have not taken on a command. Nil for nothing: a client that wants the image
-    /// then tries to take it at once.
+    /// The answer for a Ceph client, derived from the answers of the Nacre clients that have the image open. They have
+    /// refreshed the header, and have not accepted a command. Nil means no answer: a client that wants the image then
+    /// tries to take it at once.
     public static func answer(to payload: Bytes, from answers: some Sequence<Bytes>) -> Bytes? {
         switch CephNotice(payload) {
         case .lockAcquired, .lockReleased, .headerUpdated, .progress, .complete, .unquiesce: nil
         case .quiesce: CephNotice.answer(errno: 0)
         case .lockRequested:
-            // A command says nothing. The client hears of its end, see `ImageNaming.imageFree`. Gateways of earlier
-            // releases answer as if they kept the image, whether they own it or not.
+            // A command's answer is empty. The client is notified when it ends; see `ImageNaming.imageFree`. Gateways
+            // of earlier releases answer as if they kept the image, whether they own it or not.
             if answers.contains(.empty) {
                 CephNotice.answer(errno: 0)
             } else {

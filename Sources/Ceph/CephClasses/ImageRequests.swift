@@ -5,11 +5,11 @@ import Protocol
 import Storage
 import Wire
 
-/// What requests of Ceph's clients on objects of images need besides their own steps, so that our commands and gateways
-/// know of them.
+/// Extra steps for the requests of Ceph's clients on image objects, so that Nacre's commands and gateways know about
+/// these clients.
 public enum ImageRequests {
-    /// What follows the steps of a request. Outputs are found by the places of their steps, so nothing comes between
-    /// them. `mayWrite` says whether the client's key allows changes of the object.
+    /// The steps to append to a request. Outputs are matched to steps by index, so nothing may be inserted between
+    /// them. `mayWrite` returns whether the client's key allows changes to the object.
     public static func additions(
         to steps: [ObjectOperation], on object: Bytes, mayWrite: () -> Bool
     ) throws(WireError) -> [ObjectOperation] {
@@ -21,12 +21,12 @@ public enum ImageRequests {
             for step in steps { if let claim = try claim(step) { claims.append(claim) } }
             return claims
         }
-        // The way to the trash is a step of freeing space.
+        // Moving an image to the trash is part of freeing space.
         if object.array == ImageNaming.trash.bytes { return steps.contains(where: \.isWrite) ? [.tryWhenFull] : [] }
         guard isHeader(object) else { return [] }
         let records = steps.compactMap { step -> ObjectOperation? in
             switch step {
-            // A renewal has a guard before it.
+            // A watch renewal is preceded by a guard call.
             case .watch(let cookie, _) where !steps.contains(where: \.isCall):
                 guard mayWrite() else { return CephSteps.call("may_open") }
                 return CephSteps.call("open", changes: true) { $0.writeU64(cookie) }
@@ -67,7 +67,7 @@ public enum ImageRequests {
         return object.count > prefix.count && object[0..<prefix.count] == prefix
     }
 
-    // MARK: Without space
+    // MARK: Full clusters
 
     /// True for the steps of a discard. In a clone, it leaves an empty object.
     private static func discards(_ step: ObjectOperation) -> Bool {
@@ -91,7 +91,7 @@ public enum ImageRequests {
 
     // MARK: Names and openings
 
-    /// Guards of ours compare values of the omap alone, so whoever writes the id writes it twice.
+    /// Nacre's guards compare only omap values, so a write of the id also stores it in the omap.
     private static func claim(_ step: ObjectOperation) throws(WireError) -> ObjectOperation? {
         let data: Bytes
         switch step {

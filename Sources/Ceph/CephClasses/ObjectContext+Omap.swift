@@ -3,12 +3,12 @@ import Protocol
 import Storage
 import Wire
 
-/// What the classes for Ceph's clients do with an object: mostly they read and write its omap.
+/// Omap helpers for the Ceph object classes.
 extension ObjectContext {
     /// The value of a key; nil where there is none. ENOENT when there is no object.
     func value(_ key: Bytes) throws(ClassFailure) -> Bytes? { try values([key])[key] }
 
-    /// The values of those keys that there are.
+    /// The values of the keys that exist.
     func values(_ keys: [Bytes]) throws(ClassFailure) -> [Bytes: Bytes] {
         let output = try perform(.getOmap(keys: keys))
         let entries = try stored(output) { r throws(WireError) in
@@ -17,7 +17,8 @@ extension ObjectContext {
         return Dictionary(entries.map { ($0.key, $0.value) }) { $1 }
     }
 
-    /// Entries whose keys begin so, after that of `after`, without what they begin with: `limit` at most, 0 for as many as there are.
+    /// The entries with `prefix` that follow `after`, with the prefix removed from their keys. A `limit` of 0 means no
+    /// limit.
     func entries(after: Bytes = .empty, prefix: Bytes, limit: UInt64 = 0) throws(ClassFailure) -> [KeyValue] {
         var found: [KeyValue] = []
         let wanted = limit == 0 ? Int.max : Int(clamping: limit)
@@ -45,7 +46,7 @@ extension ObjectContext {
     func remove(_ keys: [Bytes]) throws(ClassFailure) { try perform(.removeOmap(keys: keys)) }
 }
 
-/// Reads what is stored; EIO where it makes no sense.
+/// Decodes stored data; EIO if it is malformed.
 func stored<Value>(
     _ bytes: Bytes, _ body: (inout ByteReader) throws(WireError) -> Value
 ) throws(ClassFailure) -> Value {
@@ -53,7 +54,7 @@ func stored<Value>(
     do throws(WireError) { return try body(&reader) } catch { throw .errno(Errno.inputOutput) }
 }
 
-/// Reads what a client has sent; EINVAL where it makes no sense.
+/// Decodes a client's input; EINVAL if it is malformed.
 func given<Value>(
     _ bytes: Bytes, _ body: (inout ByteReader) throws(WireError) -> Value
 ) throws(ClassFailure) -> Value {
@@ -67,12 +68,12 @@ struct ImageClass {
 
     var classes: ObjectClasses
 
-    /// A method that changes nothing.
+    /// Registers a read-only method.
     mutating func reads(_ method: String, _ body: @escaping ObjectClasses.Body) {
         classes.register(Self.name, method, changes: false, body)
     }
 
-    /// A method that changes its object.
+    /// Registers a method that changes its object.
     mutating func changes(_ method: String, _ body: @escaping ObjectClasses.Body) {
         classes.register(Self.name, method, changes: true, body)
     }

@@ -2,7 +2,7 @@ import ObjectClass
 import Protocol
 import Wire
 
-/// What the classes for Ceph's clients ask of an object, apart from its omap.
+/// Helpers for the Ceph object classes that read an object's state other than its omap.
 extension ObjectContext {
     /// Nil when there is no object.
     func status() throws(ClassFailure) -> ObjectStatus? {
@@ -25,7 +25,7 @@ extension ObjectContext {
         }
     }
 
-    /// The newest snapshot that a write to the object knew of; nil when it has no version at all.
+    /// The newest snapshot sequence of any write to the object; nil if the object has no version at all.
     func snapshotSequence() throws(ClassFailure) -> SnapID? {
         let output: Bytes
         do throws(ClassFailure) { output = try perform(.listSnaps) } catch .errno(Errno.noEntry) { return nil }

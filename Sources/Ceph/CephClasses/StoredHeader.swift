@@ -4,7 +4,7 @@ import ObjectClass
 import Protocol
 import Wire
 
-/// What the header of an image says, as far as the methods of the class `rbd` go by it.
+/// The fields of an image header that the methods of the class `rbd` use.
 struct StoredHeader {
     private let values: [Bytes: Bytes]
 
@@ -37,10 +37,10 @@ struct StoredHeader {
             try stored(try required(ImageNaming.order)) { r throws(WireError) in try r.readU8() }
         }
     }
-    /// As they are stored.
+    /// The stored feature bits.
     var features: UInt64 { get throws(ClassFailure) { try number(ImageNaming.features) } }
     var snapshotSequence: SnapID { get throws(ClassFailure) { SnapID(try number(ImageNaming.snapshotSequence)) } }
-    /// True for a clone whose objects come by blocks of their own one by one.
+    /// True for a clone by blocks, whose objects get their own blocks one at a time.
     var hasOwnBlocks: Bool { get throws(ClassFailure) { try features & ImageFeature.ownBlocks != 0 } }
     var hasLock: Bool { get throws(ClassFailure) { try features & ImageFeature.withoutLock == 0 } }
     var flattensDeeply: Bool { get throws(ClassFailure) { try features & ImageFeature.deepFlatten.rawValue != 0 } }
@@ -55,7 +55,7 @@ struct StoredHeader {
 
     // MARK: Features
 
-    /// What is worked out: that the image is a clone, or has clones, snapshots that were removed, or a group.
+    /// The derived features: whether the image is a clone, or has clones, removed snapshots or a group.
     func operationFeatures(_ context: any ObjectContext) throws(ClassFailure) -> UInt64 {
         var features: UInt64 = 0
         if try !context.entries(prefix: ImageNaming.children(of: nil), limit: 1).isEmpty {
@@ -68,17 +68,16 @@ struct StoredHeader {
                 try ImageSnapshot(decoding: try r.readRaw(r.remaining))
             }
             if snapshot.isOutOfSight { features |= HeaderFeatures.hasRemovedSnapshots }
-            // A flattened clone that had snapshots before. By this, clients know where the parent says that it has a
-            // clone.
+            // A flattened clone with older snapshots. This bit shows clients that the parent still lists it.
             if snapshot.parent != nil { features |= HeaderFeatures.isClone }
         }
         return features
     }
 
-    /// What clients are shown.
+    /// The features reported to clients.
     func shownFeatures(_ context: any ObjectContext) throws(ClassFailure) -> UInt64 {
         var stored = try features & ~ImageFeature.operations.rawValue
-        // While one of our commands moves an image, nobody but ours knows where its data is.
+        // While a Nacre command moves an image, only Nacre's clients can find its data.
         if stored & ImageFeature.migrating.rawValue != 0 || values[ImageNaming.move] != nil {
             stored = stored & ~ImageFeature.migrating.rawValue | ImageFeature.ownBlocks
         }
@@ -98,10 +97,10 @@ struct StoredHeader {
         }
     }
 
-    // MARK: Who may change it
+    // MARK: Guards
 
-    /// Refuses an image that is going, or whose content is being replaced. After ENOENT, `rbd rm` would remove the
-    /// header and leave the data.
+    /// Refuses an image that is being removed, or whose content is being replaced. The error is not ENOENT, because
+    /// `rbd rm` would then remove the header and leave the data.
     func refuseUnopenable() throws(ClassFailure) {
         let marks = [ImageNaming.removing, ImageNaming.rollingBack, ImageNaming.move]
         guard marks.allSatisfy({ values[$0] == nil }),
@@ -109,20 +108,21 @@ struct StoredHeader {
         else { throw .errno(Errno.busy) }
     }
 
-    /// And one that a command changes as a whole. That may have died: who takes the lock finds that out.
+    /// Also refuses an image that a command is changing as a whole. If that command has died, the client that takes the
+    /// lock finds out.
     func refuseUnusable() throws(ClassFailure) {
         try refuseUnopenable()
         guard values[ImageNaming.hold] == nil, values[ImageNaming.changing] == nil else { throw .errno(Errno.busy) }
     }
 
-    /// Refuses a change of an image that somebody else writes to.
+    /// Also refuses an image that another client owns.
     func refuseOthers(_ context: any ObjectContext) throws(ClassFailure) {
         try refuseUnusable()
         guard try hasLock, let owner = try owner else { return }
         guard owner.client == context.client else { throw .errno(Errno.busy) }
     }
 
-    /// Who changes the image.
+    /// The client that may write to the image.
     var owner: ImageOwner? {
         get throws(ClassFailure) {
             guard let value = values[ImageNaming.owner] else { return nil }
@@ -133,20 +133,20 @@ struct StoredHeader {
 
 /// Sets of features, by RBD's bits.
 enum HeaderFeatures {
-    /// Those that new images can have.
+    /// The features that new images can have.
     static let creatable = ImageFeature.bits(of: [.layering, .exclusiveLock, .deepFlatten, .striping, .dataPool])
-    /// Whoever does not know one of these cannot read the image.
+    /// The features that a client must support to read the image.
     static let neededToRead = ImageFeature.bits(of: [.layering, .striping, .dataPool, .migrating])
-    /// And with one of these, not write to it.
+    /// The features that a client must support to write to it.
     static let neededToWrite = UInt64(0xfff) | ImageFeature.ownBlocks
 
-    /// What clients take from their standard features where their users name none.
+    /// The features that clients pick from their defaults when the user names none.
     static func offered(at level: FormatLevel) -> UInt64 {
         let missing = level >= ImageFeature.level ? 0 : ImageFeature.deepFlatten.rawValue
         return creatable & ~missing | ImageFeature.operations.rawValue
     }
 
-    // Why the feature `operations` is there.
+    // The bits that explain the feature `operations`.
     static let hasClones: UInt64 = 1
     static let isClone: UInt64 = 2
     static let isInGroup: UInt64 = 4
@@ -154,7 +154,7 @@ enum HeaderFeatures {
 }
 
 extension ByteWriter {
-    /// A parent as the methods of the class `rbd` tell it; nil for an image without one.
+    /// Encodes a parent as the methods of the class `rbd` return it; nil for an image without one.
     mutating func writeCephParent(_ parent: ImageParent?) {
         versioned(1) { w in
             w.writeI64(parent?.pool.rawValue ?? -1)

@@ -1,13 +1,13 @@
-/// The limits of connections with Ceph's clients, in one place.
+/// The limits of connections with Ceph's clients.
 enum SessionLimits {
     /// Connections at a time. At a monitor, a client may have a second one for the manager.
     static let connections = 16384
-    /// How long a client may take to say who it is.
+    /// The timeout of the handshake.
     static let handshakeMilliseconds: Int64 = 10_000
-    /// Bytes handed to the socket and not taken yet, above which nothing more is handed over nor read from the client, and below which it
-    /// goes on. With the most that wait then, the client is given up.
+    /// Limits on bytes queued for the socket. Sending and reading stop above `high` and resume below `low`. The client
+    /// is disconnected if more than `most` are waiting.
     static let unsentBytes = (low: 1 << 20, high: 4 << 20, most: 1 << 30)
-    /// Seconds without a word after which the system asks whether a client is there, and between two questions.
-    static let silentSeconds = 60
-    static let askingSeconds = 10
+    /// TCP keepalive: idle seconds before the first probe, and seconds between probes.
+    static let keepAliveIdleSeconds = 60
+    static let keepAliveIntervalSeconds = 10
 }

@@ -1,8 +1,8 @@
 import Wire
 
-/// Values that Ceph's protocol writes in other ways than ours. Numbers, texts, lists and versioned sections are the same.
+/// Values that Ceph encodes differently from Nacre. Numbers, strings, lists and versioned sections are the same.
 extension ByteWriter {
-    /// Sixteen bytes in the order in which the text has them.
+    /// Sixteen bytes, in the order of the UUID's text form.
     mutating func writeCeph(_ id: UniqueID) {
         writeU64(id.high.byteSwapped)
         writeU64(id.low.byteSwapped)
@@ -22,7 +22,6 @@ extension ByteWriter {
         writeI32(-1)
     }
 
-    /// So many bytes of zeros.
     package mutating func writeZeros(_ count: Int) {
         for _ in 0..<count { writeU8(0) }
     }

@@ -2,21 +2,20 @@ import ClusterMap
 import Glibc
 import Wire
 
-/// Where a process is, as Ceph's protocol says it: an address of the network, and a number that tells one run of the process from the
-/// next.
+/// A process's address in Ceph's protocol: a network address, and a nonce that distinguishes its instances.
 public struct CephAddress: Hashable, Sendable, CustomStringConvertible {
-    /// Which protocol is spoken there.
+    /// The address type. `first` is msgr1, and `second` is msgr2.
     public enum Form: UInt32, Sendable {
         case none = 0
         case first = 1
         case second = 2
-        /// Either: the entries of the blocklist.
+        /// Either protocol; used by blocklist entries.
         case any = 3
         /// A range of the blocklist, with the bits of its prefix as the nonce.
         case range = 4
     }
 
-    /// An address of the network.
+    /// An IP address.
     public enum Host: Hashable, Sendable {
         case none
         case v4(UInt32)
@@ -28,7 +27,6 @@ public struct CephAddress: Hashable, Sendable, CustomStringConvertible {
     public var port: UInt16
     public var nonce: UInt32
 
-    /// An address with these values.
     public init(_ form: Form, _ host: Host, port: UInt16, nonce: UInt32) {
         (self.form, self.host, self.port, self.nonce) = (form, host, port, nonce)
     }
@@ -36,7 +34,7 @@ public struct CephAddress: Hashable, Sendable, CustomStringConvertible {
     /// No address.
     public static let blank = CephAddress(.none, .none, port: 0, nonce: 0)
 
-    /// Where a daemon listens; nil for a name, of which only the system can say whose it is.
+    /// A daemon's msgr2 address; nil for a host name, which would have to be resolved.
     public init?(_ endpoint: Endpoint, nonce: UInt32 = 0) {
         guard let host = Host(endpoint.host) else { return nil }
         self.init(.second, host, port: endpoint.port, nonce: nonce)
@@ -80,7 +78,7 @@ public struct CephAddress: Hashable, Sendable, CustomStringConvertible {
 
     private static let (v4Family, v6Family) = (UInt16(AF_INET), UInt16(AF_INET6))
 
-    /// Reads an address, which old clients write in another form.
+    /// Reads an address, in the current or the legacy encoding.
     public init(from reader: inout ByteReader) throws(WireError) {
         let marker = try reader.readU8()
         switch marker {
@@ -90,7 +88,7 @@ public struct CephAddress: Hashable, Sendable, CustomStringConvertible {
                 let form = Form(rawValue: try r.readU32()) ?? .none
                 let nonce = try r.readU32()
                 let address = try r.readBytes(atMost: 128)
-                let (host, port) = try Self.place(in: address, familyIsSwapped: false)
+                let (host, port) = try Self.socketAddress(in: address, familyIsSwapped: false)
                 return CephAddress(form, host, port: port, nonce: nonce)
             }
         default: throw WireError("an address begins with \(marker)")
@@ -100,12 +98,12 @@ public struct CephAddress: Hashable, Sendable, CustomStringConvertible {
     private static func legacy(from reader: inout ByteReader) throws(WireError) -> CephAddress {
         _ = try reader.readRaw(3)
         let nonce = try reader.readU32()
-        let (host, port) = try place(in: try reader.readRaw(128), familyIsSwapped: true)
+        let (host, port) = try socketAddress(in: try reader.readRaw(128), familyIsSwapped: true)
         return CephAddress(.first, host, port: port, nonce: nonce)
     }
 
-    /// What the system calls a socket's address.
-    private static func place(in bytes: Bytes, familyIsSwapped: Bool) throws(WireError) -> (Host, UInt16) {
+    /// Decodes a `sockaddr`.
+    private static func socketAddress(in bytes: Bytes, familyIsSwapped: Bool) throws(WireError) -> (Host, UInt16) {
         guard !bytes.isEmpty else { return (.none, 0) }
         var reader = ByteReader(bytes)
         let raw = try reader.readU16()
@@ -117,7 +115,6 @@ public struct CephAddress: Hashable, Sendable, CustomStringConvertible {
         return (.v6(try reader.readU64().byteSwapped, try reader.readU64().byteSwapped), port)
     }
 
-    /// Writes the address.
     public func encode(into writer: inout ByteWriter) {
         writer.writeU8(1)
         writer.versioned(1) { w in
@@ -143,7 +140,7 @@ public struct CephAddress: Hashable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// All addresses of a process.
+    /// Reads a process's list of addresses.
     public static func list(from reader: inout ByteReader) throws(WireError) -> [CephAddress] {
         var ahead = reader
         guard try ahead.readU8() == 2 else { return [try CephAddress(from: &reader)] }
@@ -151,7 +148,7 @@ public struct CephAddress: Hashable, Sendable, CustomStringConvertible {
         return try reader.readArray(atMost: CephLimits.addresses) { r throws(WireError) in try CephAddress(from: &r) }
     }
 
-    /// The addresses of a process that has this one, or none.
+    /// Writes a list with this address, or an empty list.
     public static func encode(_ address: CephAddress?, into writer: inout ByteWriter) {
         writer.writeU8(2)
         writer.writeU32(address == nil ? 0 : 1)
@@ -160,13 +157,12 @@ public struct CephAddress: Hashable, Sendable, CustomStringConvertible {
 }
 
 extension CephAddress.Host: CustomStringConvertible {
-    /// Nil for what is no address.
+    /// Nil if the text is not an address.
     public init?(_ text: String) {
         guard let address = NumericAddress(text == "localhost" ? "127.0.0.1" : text) else { return nil }
         self.init(address)
     }
 
-    /// The same address.
     public init(_ address: NumericAddress) {
         if let v4 = address.v4 { self = .v4(v4) } else { self = .v6(address.high, address.low) }
     }
@@ -180,6 +176,5 @@ extension CephAddress.Host: CustomStringConvertible {
         }
     }
 
-    /// As people write it.
     public var description: String { numeric?.description ?? "" }
 }

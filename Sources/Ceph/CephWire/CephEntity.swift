@@ -1,6 +1,6 @@
 import Wire
 
-/// What sort of process speaks, or is spoken to.
+/// The entity type of a process.
 public enum CephService: UInt8, Sendable {
     case monitor = 1
     case osd = 4
@@ -14,15 +14,12 @@ public struct CephEntity: Hashable, Sendable, CustomStringConvertible {
     public var kind: UInt8
     public var number: Int64
 
-    /// An entity with these values.
     public init(_ service: CephService, _ number: Int64) { (kind, self.number) = (service.rawValue, number) }
 
-    /// Reads an entity.
     public init(from reader: inout ByteReader) throws(WireError) {
         (kind, number) = (try reader.readU8(), try reader.readI64())
     }
 
-    /// Writes it.
     public func encode(into writer: inout ByteWriter) {
         writer.writeU8(kind)
         writer.writeI64(number)
@@ -41,8 +38,8 @@ public struct CephEntity: Hashable, Sendable, CustomStringConvertible {
     }
 }
 
-/// What both ends know beyond the first protocol, as bits.
+/// Ceph's feature bits.
 public enum CephFeatures {
-    /// All that a release 16 knows. Clients that were told of less would write older forms.
+    /// All features of release 16. With fewer, clients would use older encodings.
     public static let all: UInt64 = 0x3f01_cfb9_fffd_ffff
 }

@@ -1,10 +1,9 @@
 import Wire
 
-/// Runs of clients under both protocols. Each side sees those of the other as what it knows itself: we number runs, and Ceph's clients
-/// name them by an address.
+/// Maps client instances between the two protocols. Nacre identifies an instance by a number, and Ceph by an address.
 public enum CephInstance {
-    /// The run of the client at an address; nil where none is given. Ceph's clients have one address for all their connections, and
-    /// another one with each start.
+    /// The instance of the client at an address; nil for a blank address. A Ceph client has one address for all its
+    /// connections, and a new one after each restart.
     public static func number(of address: CephAddress) -> UInt64? {
         switch address.host {
         case .none: return nil
@@ -19,13 +18,13 @@ public enum CephInstance {
     /// False for an address that stands for all clients of a host.
     public static func names(_ address: CephAddress) -> Bool { isOfOurs(address) || address.nonce != 0 }
 
-    /// True for an address by which a run of our own client is shown.
+    /// True for the synthetic address of a Nacre client.
     public static func isOfOurs(_ address: CephAddress) -> Bool {
         if case .v6(prefix, _) = address.host { true } else { false }
     }
 
-    /// The address by which a run is listed if nothing else is known of it. A run that reads as an address of a private
-    /// network is taken for one of Ceph's clients. `number(of:)` gives the same run in both cases.
+    /// The address to list for an instance if nothing else is known about it. An instance that decodes to a private
+    /// network address is assumed to be a Ceph client. `number(of:)` returns the same instance in both cases.
     public static func likelyAddress(of run: UInt64) -> CephAddress {
         let host = UInt32(run >> 32)
         let isPrivate = host >> 24 == 10 || host >> 24 == 127 || host >> 20 == 0xac1 || host >> 16 == 0xc0a8
@@ -33,22 +32,22 @@ public enum CephInstance {
         return isPrivate && names(own) ? own : address(ofOurs: run, .any)
     }
 
-    /// Addresses under which a client of Ceph's may know a run: one of its own kind, and one of ours.
+    /// The addresses by which a Ceph client may know an instance: as a Ceph client, and as a Nacre client.
     static func addresses(of run: UInt64) -> [CephAddress] {
         let host = UInt32(run >> 32)
         let own = CephAddress(.any, .v4(host), port: 0, nonce: UInt32(truncatingIfNeeded: run))
         return (host == 0 ? [] : [own]) + [address(ofOurs: run, .any)]
     }
 
-    /// The address by which a run of our own client is shown. It is given back unchanged when somebody shuts it out.
+    /// The synthetic address of a Nacre client instance. Ceph's clients pass it back unchanged to blocklist it.
     public static func address(ofOurs run: UInt64, _ form: CephAddress.Form = .first) -> CephAddress {
         CephAddress(form, .v6(prefix, run), port: 0, nonce: 0)
     }
 
-    /// Addresses that no network has: `fd00:6e61:6372:6500::/64`.
+    /// The prefix of synthetic addresses, which no real network uses: `fd00:6e61:6372:6500::/64`.
     private static let prefix: UInt64 = 0xfd00_6e61_6372_6500
 
-    /// What a client of Ceph's is called among those who watch an object: its number and its address, which others of its kind look for.
+    /// A Ceph client's name in a list of watchers: its number and its address, which other Ceph clients look for.
     public static func name(_ number: UInt64, _ address: CephAddress) -> String {
         "\(CephEntity(.client, Int64(truncatingIfNeeded: number))) \(address)"
     }

@@ -1,11 +1,11 @@
-/// The limits of what Ceph's clients send, in one place.
+/// The limits of what Ceph's clients send.
 public enum CephLimits {
-    /// Bytes of a frame before its sender has said who it is.
+    /// Bytes of a frame during the handshake.
     public static let handshakeBytes = 16 << 10
-    /// Bytes of a frame: a message with its data. More than is done, so that who asks for too much is told so: where the connection ends,
-    /// clients ask for the same again.
+    /// Bytes of a frame: a message with its data. This exceeds the largest supported request, so that an oversized
+    /// request gets an error reply. If the connection were closed instead, the client would resend it.
     public static let frameBytes = 132 << 20
-    /// Operations of one request: librbd asks for four of each snapshot of an image at a time.
+    /// Operations in one request. librbd sends four for each snapshot of an image at once.
     public static let operations = 4096
     /// Bytes of a name of an object, a namespace, a pool or an entity.
     public static let name = 4096
@@ -13,13 +13,13 @@ public enum CephLimits {
     public static let snapshots = 65536
     /// Addresses by which one process is reached.
     public static let addresses = 16
-    /// Things that a client subscribes to at a time.
+    /// Subscriptions in one request.
     public static let subscriptions = 16
     /// Bytes of a command, and its parts.
     public static let command = 1 << 20
-    /// Bytes of what a client shows to prove who it is.
+    /// Bytes of a cephx payload or ticket.
     public static let proof = 8 << 10
-    /// Ways to prove it, and to send frames, that a client names.
+    /// Authentication methods or connection modes that a client may list.
     public static let methods = 16
     /// Keys and ranges of keys that one operation names, and entries that it sets.
     public static let entries = 16384

@@ -4,7 +4,7 @@ import CephWire
 import Testing
 import Wire
 
-/// Clients that prove who they are, and frames that nobody else reads.
+/// cephx authentication and msgr2 secure mode.
 @Suite struct ProofTests {
     private let peer = AuthenticatedPeer(entity: "client.vms", capabilities: .everything)
 
@@ -30,7 +30,7 @@ import Wire
     private static let keys: [(size: Int, cipher: Secret.Cipher)] = [(16, .aes), (32, .aes), (32, .aes256k)]
 
     @Test(arguments: [0, 1, 2], [[1], [2, 1]] as [[UInt32]])
-    func whoHasTheKeyIsLetIn(key: Int, modes: [UInt32]) throws {
+    func correctKeyIsAccepted(key: Int, modes: [UInt32]) throws {
         let (size, cipher) = Self.keys[key]
         let secret = try secret(7, size: size, cipher), gate = gate(secret)
         let client = try ProvingClient(to: .monitor, from: "127.0.0.1", gate)
@@ -49,25 +49,25 @@ import Wire
         }
     }
 
-    @Test func whoHasAnotherKeyIsNot() throws {
+    @Test func wrongKeyIsRejected() throws {
         let client = try ProvingClient(to: .monitor, from: "127.0.0.1", gate(try secret(7)))
         #expect(try client.logIn(try secret(8), modes: [1]) == nil)
         #expect(client.refusal == -13)
         #expect(try client.logIn(try secret(7), modes: [1]) != nil)
     }
 
-    @Test func fromElsewhereFramesAreSealed() throws {
+    @Test func remoteClientMustUseSecureMode() throws {
         let secret = try secret(7)
         let client = try ProvingClient(to: .monitor, from: "10.0.0.9", gate(secret))
         #expect(try client.logIn(secret, modes: [1]) == nil)
-        // EOPNOTSUPP, or it would look like a wrong key.
+        // The error must be EOPNOTSUPP, or it would look like a wrong key.
         #expect(client.refusal == -95)
         #expect(client.logged.count == 1 && client.logged[0].contains("ms_client_mode"))
         #expect(try client.logIn(secret, modes: [1, 2]) != nil)
         #expect(try client.open() != nil)
     }
 
-    @Test func aTicketIsNeededAndItsKey() throws {
+    @Test func osdRequiresValidTicketAndItsKey() throws {
         let secret = try secret(7), gate = gate(secret)
         let client = try ProvingClient(to: .monitor, from: "127.0.0.1", gate)
         var tickets = try #require(try client.logIn(secret, modes: [1]))
@@ -80,12 +80,12 @@ import Wire
     }
 
     /// The four words of the HMAC-SHA256 of both challenges, folded into one.
-    @Test func aKeyOfTheNewTypeIsProvenWithItsSignature() throws {
+    @Test func aes256kResponseIsFoldedSignature() throws {
         let seal = Gate().seal(try secret(7, size: 32, .aes256k))
         #expect(seal.proof(Bytes("abcdefgh"), Bytes("12345678")) == 0x1e4a_817e_e297_bfb1)
     }
 
-    @Test func aKeyWithoutRightsAtMonitorsDoesNotLogIn() throws {
+    @Test func keyWithoutMonitorRightsIsRejected() throws {
         let secret = try secret(7), gate = gate(secret)
         gate.known[Bytes("client.vms")]?.peer.capabilities = Capabilities([.osd: "allow *"])
         let client = try ProvingClient(to: .monitor, from: "127.0.0.1", gate)
@@ -93,7 +93,7 @@ import Wire
         #expect(client.refusal == -13)
     }
 
-    @Test func aClientKeepsItsNumberOnlyWithItsLoginTicket() throws {
+    @Test func clientKeepsNumberOnlyWithLoginTicket() throws {
         let secret = try secret(7), gate = gate(secret)
         let first = try logIn(secret, gate)
         #expect(try logIn(secret, gate, after: first).number == first.number)
@@ -102,28 +102,28 @@ import Wire
         #expect(try logIn(secret, gate, after: other).number == first.number + 2)
     }
 
-    @Test func aTicketIsForOneNumber() throws {
+    @Test func ticketIsBoundToClientNumber() throws {
         let secret = try secret(7), gate = gate(secret)
         var tickets = try logIn(secret, gate)
         tickets.number += 1
         #expect(try !ProvingClient(to: .osd, from: "127.0.0.1", gate).show(tickets, modes: [1]))
-        // One from before the level that binds numbers.
+        // A ticket from before the format level that binds numbers.
         gate.known[tickets.osd]?.clientNumber = nil
         #expect(try ProvingClient(to: .osd, from: "127.0.0.1", gate).show(tickets, modes: [1]))
-        // One of Nacre's own protocol.
+        // A ticket of Nacre's own protocol.
         tickets.osdKey = try self.secret(9, size: Secret.standardSize)
         gate.known[tickets.osd]?.secret = tickets.osdKey
         #expect(try !ProvingClient(to: .osd, from: "127.0.0.1", gate).show(tickets, modes: [1]))
     }
 
-    @Test func nobodyAppearsAsOneOfOurOwnClients() throws {
+    @Test func addressOfNacreClientIsRejected() throws {
         let secret = try secret(7), gate = gate(secret)
         let client = try ProvingClient(to: .monitor, from: "127.0.0.1", gate)
         #expect(try client.logIn(secret, modes: [1]) != nil)
         #expect(throws: WireError.self) { _ = try client.open(at: "\(CephInstance.address(ofOurs: 5).host)") }
     }
 
-    @Test func theManagerIsOnTheMonitorsPort() throws {
+    @Test func managerSharesMonitorPort() throws {
         let secret = try secret(7), gate = gate(secret)
         let manager = try ProvingClient(to: .manager, from: "127.0.0.1", gate)
         let tickets = try logIn(secret, gate)

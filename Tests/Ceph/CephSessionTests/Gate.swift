@@ -2,10 +2,10 @@ import Authentication
 import CephSession
 import Wire
 
-/// Lets in who needs no proof, or who is on its list.
+/// A gatekeeper that admits the clients on its list, and optionally unauthenticated ones.
 final class Gate: CephMonitorGatekeeper {
     var admitsUnproven = true
-    /// By what they show.
+    /// Keyed by entity name or ticket.
     var known: [Bytes: Admission] = [:]
     private var last: UInt64 = 4000
 

@@ -5,9 +5,9 @@ import Conditions
 import Testing
 import Wire
 
-/// How a connection of one of Ceph's clients begins, and what ends it.
+/// The msgr2 handshake, and the errors that end a connection.
 @Suite struct LinkTests {
-    /// A client at the other end, which writes what Debian's do.
+    /// A client that sends the same bytes as Debian's Ceph clients.
     private struct Peer: ~Copyable {
         var link: Msgr2Connection
         let gate: Gate
@@ -21,8 +21,8 @@ import Wire
             link = Msgr2Connection(to: daemon, from: address, gatekeeper: gate)
         }
 
-        /// Gives the link bytes, and returns what they came to.
-        mutating func say(_ bytes: Bytes) throws(WireError) -> [Msgr2Connection.Event] {
+        /// Feeds bytes to the connection, and returns its events.
+        mutating func feed(_ bytes: Bytes) throws(WireError) -> [Msgr2Connection.Event] {
             var events: [Msgr2Connection.Event] = []
             try bytes.withUnsafeBytes { raw throws(WireError) in
                 var input = raw
@@ -31,16 +31,16 @@ import Wire
             return events
         }
 
-        mutating func say(
+        mutating func feed(
             _ tag: CephTag, _ body: (inout ByteWriter) -> Void
         ) throws(WireError) -> [Msgr2Connection.Event] {
             var writer = ByteWriter(ofPayload: 256)
             writer.writeCephFrame(tag, .encoding(body))
-            return try say(writer.finishPayload().joined)
+            return try feed(writer.finishPayload().joined)
         }
 
-        /// The frames that the link has for the client.
-        mutating func hear() throws(WireError) -> [CephFrame] {
+        /// The frames that the connection has sent to the client.
+        mutating func receiveFrames() throws(WireError) -> [CephFrame] {
             var bytes = link.takeOutput()?.joined ?? .empty
             if !hasBanner, bytes.count >= 26 {
                 hasBanner = true
@@ -55,7 +55,7 @@ import Wire
         }
 
         mutating func authenticate(method: UInt32 = 1, number: UInt64 = 0) throws(WireError) {
-            _ = try say(.authenticationRequest) { w in
+            _ = try feed(.authenticationRequest) { w in
                 w.writeU32(method)
                 w.writeArray([2, 1] as [UInt32]) { $0.writeU32($1) }
                 w.writeBytes(
@@ -69,10 +69,10 @@ import Wire
         }
 
         mutating func identify(dialing nonce: UInt32 = 0) throws(WireError) -> [Msgr2Connection.Event] {
-            _ = try say(.signature) { $0.writeRaw(Bytes(repeating: 0, count: 32)) }
+            _ = try feed(.signature) { $0.writeRaw(Bytes(repeating: 0, count: 32)) }
             let own = CephAddress(.second, CephAddress.Host("127.0.0.1") ?? .none, port: 0, nonce: 77)
             let dialed = CephAddress(.second, own.host, port: 6789, nonce: nonce)
-            return try say(.clientIdentity) { w in
+            return try feed(.clientIdentity) { w in
                 CephAddress.encode(own, into: &w)
                 dialed.encode(into: &w)
                 for value in [4001, 1, CephFeatures.all, 0, 1, 0] as [UInt64] { w.writeU64(value) }
@@ -80,7 +80,7 @@ import Wire
         }
     }
 
-    /// The first that Debian's `rados` says.
+    /// The first bytes that Debian's `rados` sends.
     private static let first: [UInt8] = {
         let text =
             "636570682076320a10000100000000000000000000000000000001012400000008000000000000000000000000000000000000000000"
@@ -90,14 +90,14 @@ import Wire
         }
     }()
 
-    @Test func aClientOfThisHostIsLetIn() throws {
+    @Test func localClientIsAdmitted() throws {
         var peer = Peer(to: .monitor)
-        // It does not know yet whether the manager is meant.
-        #expect(try peer.hear().isEmpty)
-        for byte in Self.first { #expect(try peer.say(Bytes([byte])).isEmpty) }
-        #expect(try peer.hear().map(\.tag) == [.hello])
+        // The monitor does not know yet whether the client dialed the manager.
+        #expect(try peer.receiveFrames().isEmpty)
+        for byte in Self.first { #expect(try peer.feed(Bytes([byte])).isEmpty) }
+        #expect(try peer.receiveFrames().map(\.tag) == [.hello])
         try peer.authenticate()
-        let done = try peer.hear()
+        let done = try peer.receiveFrames()
         #expect(done.map(\.tag) == [.authenticationDone, .signature])
         var reader = ByteReader(done[0].first)
         #expect(try reader.readU64() == 4001)
@@ -107,59 +107,59 @@ import Wire
         }
         #expect(client.name == "client.4001 127.0.0.1:0/77")
         #expect(client.entity == "client.admin" && !client.isAtManager)
-        #expect(try peer.hear().map(\.tag) == [.serverIdentity])
+        #expect(try peer.receiveFrames().map(\.tag) == [.serverIdentity])
         let isOpen = peer.link.isOpen
         #expect(isOpen)
-        _ = try peer.say(.keepAlive) { $0.writeU64(5) }
-        #expect(try peer.hear().map(\.tag) == [.keepAliveAnswer])
+        _ = try peer.feed(.keepAlive) { $0.writeU64(5) }
+        #expect(try peer.receiveFrames().map(\.tag) == [.keepAliveAnswer])
     }
 
-    @Test func whoMustProveSomethingIsToldHow() throws {
+    @Test func remoteClientWithoutCephxIsRefused() throws {
         var peer = Peer(to: .monitor, from: "10.0.0.9")
-        _ = try peer.say(Bytes(Self.first))
-        _ = try peer.hear()
+        _ = try peer.feed(Bytes(Self.first))
+        _ = try peer.receiveFrames()
         try peer.authenticate()
-        let refusal = try #require(try peer.hear().first)
+        let refusal = try #require(try peer.receiveFrames().first)
         #expect(refusal.tag == .wrongMethod)
-        // It may try for a while.
+        // The client may retry only a few times.
         #expect(throws: WireError.self) { for _ in 0..<20 { try peer.authenticate() } }
     }
 
-    @Test func anotherRunOfADaemonIsNotMeant() throws {
+    @Test func nonceOfOtherIncarnationIsRejected() throws {
         var peer = Peer(to: .osd, nonce: 5)
-        _ = try peer.say(Bytes(Self.first))
+        _ = try peer.feed(Bytes(Self.first))
         try peer.authenticate(number: 4001)
         #expect(throws: WireError.self) { _ = try peer.identify(dialing: 4) }
     }
 
     /// Linux warns of each message whose sender is not the OSD that it has dialed.
-    @Test func anOSDSaysItsNumber() throws {
+    @Test func osdSendsItsNumber() throws {
         var peer = Peer(to: .osd, number: 7, nonce: 5)
-        _ = try peer.say(Bytes(Self.first))
+        _ = try peer.feed(Bytes(Self.first))
         try peer.authenticate(number: 4001)
         _ = try peer.identify(dialing: 5)
-        let frames = try peer.hear()
+        let frames = try peer.receiveFrames()
         var reader = ByteReader(try #require(frames.last).first)
         _ = try CephAddress.list(from: &reader)
         #expect(try reader.readI64() == 7)
     }
 
-    @Test func theFirstProtocolIsNotSpoken() throws {
+    @Test func msgr1IsRejected() throws {
         var peer = Peer(to: .monitor)
-        #expect(throws: WireError.self) { _ = try peer.say(Bytes("ceph v027")) }
+        #expect(throws: WireError.self) { _ = try peer.feed(Bytes("ceph v027")) }
     }
 
-    /// Whatever comes ends the connection at most. `NACRE_SEED` repeats a run.
+    /// No input may do more than end the connection. Set `NACRE_SEED` to repeat a run.
     @Test func damagedBeginningsAreRefused() throws {
         var random = Seeded("damagedBeginningsAreRefused")
         for _ in 0..<2000 {
             var peer = Peer(to: .monitor)
             var bytes = Self.first + Self.first.suffix(72) + Self.first.suffix(72)
             for _ in 0..<3 {
-                let place = Int.random(in: 0..<bytes.count, using: &random)
-                bytes[place] = UInt8.random(in: 0...255, using: &random)
+                let offset = Int.random(in: 0..<bytes.count, using: &random)
+                bytes[offset] = UInt8.random(in: 0...255, using: &random)
             }
-            _ = try? peer.say(Bytes(bytes))
+            _ = try? peer.feed(Bytes(bytes))
             let isOpen = peer.link.isOpen
             #expect(!isOpen)
         }

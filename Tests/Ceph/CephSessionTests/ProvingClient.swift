@@ -4,14 +4,14 @@ import CephWire
 import Testing
 import Wire
 
-/// One of Ceph's clients with a key, as the page of their protocol has it.
+/// A Ceph client that authenticates with cephx, written from the protocol's documentation.
 final class ProvingClient {
     private var link: Msgr2Connection
-    /// Links do not keep it.
+    /// Kept here because the connection does not retain it.
     private let gate: Gate
     private var parser = CephFrameParser()
     private var sealed: Msgr2SecureFrames?
-    /// All bytes from either end until the proof is over.
+    /// All bytes sent and received until authentication is complete.
     private var sent: [UInt8] = []
     private var received: [UInt8] = []
     private var isSigned = false
@@ -24,7 +24,7 @@ final class ProvingClient {
         w.writeU64(0)
     }
 
-    /// What a monitor has given it.
+    /// The tickets that a monitor issued.
     struct Tickets {
         var number: UInt64
         var login: Bytes
@@ -32,7 +32,7 @@ final class ProvingClient {
         var osdKey: Secret
     }
 
-    /// Why it was refused last, and what the daemon has logged.
+    /// The error of the last refusal, and the daemon's log lines.
     private(set) var refusal: Int32?
     private(set) var logged: [String] = []
     private let nonce: UInt32
@@ -45,20 +45,20 @@ final class ProvingClient {
         nonce = dialed.nonce
         let daemon = CephDaemon(service == .manager ? .monitor : service, seals: true)
         link = Msgr2Connection(to: daemon, from: address, gatekeeper: gate)
-        _ = try say(Self.banner)
-        _ = try say(
+        _ = try feed(Self.banner)
+        _ = try feed(
             .hello,
             .encoding { w in
                 w.writeU8(8)
                 dialed.encode(into: &w)
             })
-        let hello = try #require(try hear().first)
+        let hello = try #require(try receiveFrames().first)
         #expect(hello.first[0] == service.rawValue)
     }
 
     // MARK: Frames
 
-    private func say(_ bytes: Bytes) throws -> [Msgr2Connection.Event] {
+    private func feed(_ bytes: Bytes) throws -> [Msgr2Connection.Event] {
         if !isSigned { sent += bytes.array }
         var events: [Msgr2Connection.Event] = []
         try bytes.withUnsafeBytes { raw in
@@ -69,13 +69,13 @@ final class ProvingClient {
         return events
     }
 
-    func say(_ tag: CephTag, _ part: Bytes) throws -> [Msgr2Connection.Event] {
+    func feed(_ tag: CephTag, _ part: Bytes) throws -> [Msgr2Connection.Event] {
         var writer = ByteWriter(ofPayload: 256)
         if sealed == nil { writer.writeCephFrame(tag, part) } else { sealed?.write(tag, part, into: &writer) }
-        return try say(writer.finishPayload().joined)
+        return try feed(writer.finishPayload().joined)
     }
 
-    /// Sends a message that is open to all sorts of parts.
+    /// Sends a message with parts of the given sizes.
     func send(front: Int, data: Int) throws -> [Msgr2Connection.Event] {
         let message = CephMessage(
             .request, tid: 5, front: Bytes(repeating: 1, count: front), data: Payload(Bytes(repeating: 2, count: data)))
@@ -85,10 +85,10 @@ final class ProvingClient {
         } else {
             sealed?.write(.message, message.header(1), front: message.front, data: message.data, into: &writer)
         }
-        return try say(writer.finishPayload().joined)
+        return try feed(writer.finishPayload().joined)
     }
 
-    func hear() throws -> [CephFrame] {
+    func receiveFrames() throws -> [CephFrame] {
         var bytes = link.takeOutput()?.joined ?? .empty
         if !hasBanner {
             hasBanner = true
@@ -103,7 +103,7 @@ final class ProvingClient {
                 guard let frame = try sealed == nil ? parser.next(&input) : sealed?.next(&input) else { return }
                 if !isSigned { received += before[..<(before.count - input.count)] }
                 frames.append(frame)
-                // What follows may be sealed.
+                // The following frames may be encrypted.
                 if frame.tag == .authenticationDone {
                     isSigned = true
                     rest = Bytes(Array(input))
@@ -120,10 +120,10 @@ final class ProvingClient {
     }
     private var rest = Bytes.empty
 
-    // MARK: Proofs
+    // MARK: Authentication
 
-    private func ask(_ claim: Bytes, modes: [UInt32]) throws {
-        _ = try say(
+    private func requestAuthentication(_ claim: Bytes, modes: [UInt32]) throws {
+        _ = try feed(
             .authenticationRequest,
             .encoding { w in
                 w.writeU32(2)
@@ -132,23 +132,23 @@ final class ProvingClient {
             })
     }
 
-    /// Proves to a monitor that it is `client.vms` with this key. Nil when that does not take it. `former` is what it
-    /// was given before.
+    /// Logs in at a monitor as `client.vms` with this key. Returns nil if refused. `former` are the tickets of an
+    /// earlier login.
     func logIn(_ secret: Secret, modes: [UInt32], after former: Tickets? = nil) throws -> Tickets? {
-        try ask(
+        try requestAuthentication(
             .encoding { w in
                 w.writeU8(10)
                 w.writeU32(8)
                 w.writeString("vms")
                 w.writeU64(former?.number ?? 0)
             }, modes: modes)
-        let question = try #require(try hear().first)
+        let question = try #require(try receiveFrames().first)
         guard question.tag == .authenticationMore else { return nil }
-        var words = ByteReader(question.first)
-        words = ByteReader(try words.readBytes(atMost: 9))
-        _ = try words.readU8()
-        let challenge = try words.readRaw(8), own = Bytes("12345678"), seal = gate.seal(secret)
-        _ = try say(
+        var payload = ByteReader(question.first)
+        payload = ByteReader(try payload.readBytes(atMost: 9))
+        _ = try payload.readU8()
+        let challenge = try payload.readRaw(8), own = Bytes("12345678"), seal = gate.seal(secret)
+        _ = try feed(
             .authenticationAnswer,
             .encoding { w in
                 w.writeBytes(
@@ -160,12 +160,12 @@ final class ProvingClient {
                         w.writeU8(1)
                         w.writeU64(0)
                         w.writeBytes(former?.login ?? .empty)
-                        // Of monitors, of files and of OSDs, as kernels do: they do not go on unless they get all.
-                        // librados names the login ticket, too.
+                        // Request the monitor, MDS and OSD tickets, like the kernel, which needs all of them. librados
+                        // also requests the login ticket.
                         w.writeU32(1 | 2 | 4 | 32)
                     })
             })
-        let done = try #require(try hear().first)
+        let done = try #require(try receiveFrames().first)
         guard done.tag == .authenticationDone else { return nil }
         var reader = ByteReader(done.first)
         let number = try reader.readU64()
@@ -186,7 +186,7 @@ final class ProvingClient {
         return Tickets(number: number, login: login.label, osd: osd.label, osdKey: osd.key)
     }
 
-    /// By the bits that name services.
+    /// Keyed by service bit.
     private func tickets(
         _ reader: inout ByteReader, _ seal: CephxCipher
     ) throws -> [UInt32: (label: Bytes, key: Secret)] {
@@ -213,7 +213,7 @@ final class ProvingClient {
         return (try shown.readBytes(atMost: 4096), key)
     }
 
-    /// Shows an OSD its ticket. False when that does not take it.
+    /// Presents its ticket to an OSD. Returns false if refused.
     func show(_ tickets: Tickets, modes: [UInt32]) throws -> Bool {
         let seal = gate.seal(tickets.osdKey)
         func claim(_ challenge: UInt64?) -> Bytes {
@@ -233,15 +233,15 @@ final class ProvingClient {
                     })
             }
         }
-        try ask(claim(nil), modes: modes)
-        let question = try #require(try hear().first)
+        try requestAuthentication(claim(nil), modes: modes)
+        let question = try #require(try receiveFrames().first)
         guard question.tag == .authenticationMore else { return false }
-        var words = ByteReader(question.first)
-        words = try seal.open(try words.readBytes(atMost: 4096), .challenge)
-        _ = try words.readU8()
-        let challenge = try words.readU64()
-        _ = try say(.authenticationAnswer, .encoding { $0.writeBytes(claim(challenge)) })
-        let done = try #require(try hear().first)
+        var payload = ByteReader(question.first)
+        payload = try seal.open(try payload.readBytes(atMost: 4096), .challenge)
+        _ = try payload.readU8()
+        let challenge = try payload.readU64()
+        _ = try feed(.authenticationAnswer, .encoding { $0.writeBytes(claim(challenge)) })
+        let done = try #require(try receiveFrames().first)
         guard done.tag == .authenticationDone else { return false }
         var reader = ByteReader(done.first)
         _ = try reader.readRaw(8 + 4)
@@ -255,7 +255,7 @@ final class ProvingClient {
 
     private func sign(_ seal: CephxCipher, _ connection: Bytes) throws {
         if !connection.isEmpty {
-            // What the daemon sends with, this end receives with.
+            // Swap the nonces: this end receives with the daemon's sending nonce.
             sealed = Msgr2SecureFrames(
                 .encoding { w in
                     w.writeRaw(connection[0..<16])
@@ -269,13 +269,13 @@ final class ProvingClient {
             return try sealed == nil ? parser.next(&input) : sealed?.next(&input)
         }
         #expect(frame?.tag == .signature && frame?.first == seal.signature(of: Bytes(sent)))
-        _ = try say(.signature, seal.signature(of: Bytes(received)))
+        _ = try feed(.signature, seal.signature(of: Bytes(received)))
     }
 
-    /// Says by which address it is known, and is open then.
+    /// Sends its identity, which opens the connection.
     func open(at host: String = "10.0.0.9") throws -> CephClient? {
         let own = CephAddress(.second, try #require(CephAddress.Host(host)), port: 0, nonce: 77)
-        let events = try say(
+        let events = try feed(
             .clientIdentity,
             .encoding { w in
                 CephAddress.encode(own, into: &w)
@@ -283,7 +283,7 @@ final class ProvingClient {
                 for value in [4001, 1, CephFeatures.all, 0, 1, 0] as [UInt64] { w.writeU64(value) }
             })
         guard case .opened(let client)? = events.first else { return nil }
-        #expect(try hear().map(\.tag) == [.serverIdentity])
+        #expect(try receiveFrames().map(\.tag) == [.serverIdentity])
         return client
     }
 }

@@ -3,7 +3,7 @@ import Storage
 import Testing
 import Wire
 
-/// Frames from byte to byte, and what damaged ones come to.
+/// Encoding and parsing of msgr2 frames, including damaged ones.
 @Suite struct FrameTests {
     /// Feeds bytes in pieces of this size, and returns the frames.
     private func frames(of bytes: Bytes, piece: Int, limit: Int = CephLimits.frameBytes) throws(WireError)
@@ -28,8 +28,8 @@ import Wire
         return writer.finishPayload().joined
     }
 
-    /// The first frame of Debian's `rados`: what it is, and by which address it has found us.
-    @Test func aFrameIsAsCephWritesIt() throws {
+    /// The first frame that Debian's `rados` sends: its entity type, and the address that it dialed.
+    @Test func frameMatchesCephEncoding() throws {
         let text =
             "010124000000080000000000000000000000000000000000000000003fbd6b06"
             + "080101011c0000000200000000000000100000000200344e7f0000010000000000000000ddd1eaa6"
@@ -61,19 +61,19 @@ import Wire
         #expect(found.map(\.data.joined) == messages.map(\.data.joined))
     }
 
-    @Test func longFramesAreRefusedBeforeTheyCome() throws {
+    @Test func longFrameIsRejectedByItsPreamble() throws {
         let bytes = encoded { $0.writeCephFrame(.hello, Bytes(repeating: 0, count: 100)) }
         #expect(throws: WireError.self) { try frames(of: bytes[0..<32], piece: 32, limit: 99) }
         #expect(try frames(of: bytes, piece: 32, limit: 104).count == 1)
     }
 
-    @Test func everyDamageIsNoticed() throws {
+    @Test func damageIsDetectedAtEveryOffset() throws {
         let message = CephMessage(.request, tid: 9, front: Bytes("what it says"), data: Payload(Bytes("its data")))
         let bytes = encoded { message.encode(1, into: &$0) }.array
         for position in bytes.indices {
             var damaged = bytes
             damaged[position] ^= 0x10
-            // The byte that says that the frame is whole has room for more, and the sums of what is not there are not read.
+            // The status byte has unused bits, and the checksums of absent parts are not read.
             guard let found = try? frames(of: Bytes(damaged), piece: 4096).first else { continue }
             let back = try CephMessage(found)
             #expect(back.tid == 9 && back.front == message.front && back.data.joined == message.data.joined)

@@ -4,7 +4,7 @@ import Storage
 import Testing
 import Wire
 
-/// Requests as clients write them, read here.
+/// Decoding of client requests.
 @Suite struct MessageTests {
     private func request() -> CephObjectRequest {
         var request = CephObjectRequest(
@@ -19,7 +19,7 @@ import Wire
         return request
     }
 
-    @Test func aRequestIsRead() throws {
+    @Test func requestRoundTrips() throws {
         let back = try CephObjectRequest(request().message)
         #expect(back.tid == 12 && back.attempt == 2 && back.group == PGID(pool: PoolID(3), seed: 7))
         #expect(back.epoch == Epoch(99) && back.flags == .write && back.snap == .head)
@@ -31,13 +31,13 @@ import Wire
         #expect(back.operations[2].nameCount == 3 && back.operations[2].valueCount == 2)
     }
 
-    @Test func valuesOfAWatchAreFound() {
-        // Cookie, version, action, generation, timeout, without room between them.
+    @Test func watchArgumentsAreDecoded() {
+        // Cookie, version, action, generation and timeout, without padding.
         let watch = CephOperation(.watch, (0x1234, 0, 7 | 0xaabb_ccdd << 8 | 0x33_2211 << 40, 0x44))
         #expect(watch.cookie == 0x1234 && watch.watchAction == 7 && watch.watchSeconds == 0x4433_2211)
     }
 
-    @Test func addressesAreReadAndShown() throws {
+    @Test func addressesAreDecodedAndPrinted() throws {
         for (text, shown) in [("10.0.0.5", "10.0.0.5:7/9"), ("fd00::1", "[fd00::1]:7/9")] {
             let host = try #require(CephAddress.Host(text))
             let address = CephAddress(.any, host, port: 7, nonce: 9)
@@ -48,14 +48,14 @@ import Wire
         #expect(CephAddress("10.0.0.5/9")?.description == "10.0.0.5:0/9" && CephAddress("10.0.0.5") == nil)
     }
 
-    @Test func runsKeepTheirNumbers() throws {
+    @Test func addressesMapToInstanceNumbers() throws {
         let own = CephAddress(.any, try #require(CephAddress.Host("10.0.0.5")), port: 0, nonce: 3041)
         #expect(CephInstance.number(of: own) == 0x0a00_0005_0000_0be1)
         #expect(CephInstance.number(of: CephInstance.address(ofOurs: 0x1122_3344_5566_7788)) == 0x1122_3344_5566_7788)
         #expect(CephInstance.number(of: .blank) == nil)
     }
 
-    /// Whatever comes is read or refused. `NACRE_SEED` repeats a run.
+    /// Any input is either decoded or rejected. Set `NACRE_SEED` to repeat a run.
     @Test func damagedRequestsAreReadOrRefused() throws {
         var random = Seeded("damagedRequestsAreReadOrRefused")
         let original = request().message
@@ -63,12 +63,12 @@ import Wire
         for _ in 0..<5000 {
             var front = original.front.array
             for _ in 0..<Int.random(in: 1...3, using: &random) {
-                let place = Int.random(in: 0..<front.count, using: &random)
+                let position = Int.random(in: 0..<front.count, using: &random)
                 switch Int.random(in: 0..<4, using: &random) {
-                case 0: front[place] = [0, 1, 0x7f, 0x80, 0xff].randomElement(using: &random) ?? 0
-                case 1: front.remove(at: place)
-                case 2: front.removeLast(front.count - place)
-                default: front[place] ^= 1 << UInt8.random(in: 0..<8, using: &random)
+                case 0: front[position] = [0, 1, 0x7f, 0x80, 0xff].randomElement(using: &random) ?? 0
+                case 1: front.remove(at: position)
+                case 2: front.removeLast(front.count - position)
+                default: front[position] ^= 1 << UInt8.random(in: 0..<8, using: &random)
                 }
                 if front.isEmpty { front = [0] }
             }

@@ -3,33 +3,34 @@ import CephWire
 import SecureTransport
 import Wire
 
-/// How a client of Ceph's shows its ticket to an OSD or the manager, and proves that it is its own.
+/// The cephx authorizer: a client presents its ticket to an OSD or the manager, and proves that it has the ticket's
+/// key.
 struct CephAuthorizer {
-    /// What a client shows.
+    /// The authorizer that a client sends.
     struct Claim {
         var number: UInt64
-        /// As a monitor has made it.
+        /// The ticket, as a monitor issued it.
         var ticket: Bytes
-        /// Only who has the ticket's key can have made this.
+        /// Encrypted with the ticket's key.
         var proof: Bytes
 
         init(from reader: inout ByteReader) throws(WireError) {
             _ = try reader.readU8()
             number = try reader.readU64()
-            // For which service, and the number of a key.
+            // The service, and a key number.
             _ = try reader.readRaw(4 + 1 + 8)
             ticket = try reader.readBytes(atMost: CephLimits.proof)
             proof = try reader.readBytes(atMost: CephLimits.proof)
         }
     }
 
-    /// What is to be said to a client.
+    /// The reply to the client.
     enum Answer {
         case question(Bytes)
         case done(Bytes)
     }
 
-    /// Who it has proven to be.
+    /// The authenticated identity.
     private(set) var peer: AuthenticatedPeer?
     private(set) var key: Secret?
     private(set) var number: UInt64 = 0
@@ -73,8 +74,8 @@ struct CephAuthorizer {
 }
 
 extension Admission {
-    /// Whether the ticket is for the client with this number. Below `FormatLevel` 3, the tickets of Ceph's clients name
-    /// none. Those of our own clients never do, and must not pass for them: they have longer secrets.
+    /// Whether the ticket is for the client with this number. Below `FormatLevel` 3, the tickets of Ceph's clients have
+    /// no number. Those of Nacre's clients never do, and are rejected here by their longer secrets.
     fileprivate func permits(_ number: UInt64) -> Bool {
         clientNumber.map { $0 == number } ?? (secret.bytes.count == Secret.clientSize)
     }

@@ -2,48 +2,47 @@ import Authentication
 import CephWire
 import Wire
 
-/// A client of Ceph's, as the beginning of its connection has said.
+/// A Ceph client, as identified in the msgr2 handshake.
 public struct CephClient: Sendable {
-    /// The number that a monitor has given it, which it has on all its connections.
+    /// The number that a monitor assigned to it. It is the same on all its connections.
     public var number: UInt64
-    /// Where it is. All its connections have the same address, and a client that starts again has another.
+    /// Its address. It is the same on all its connections, and changes when the client restarts.
     public var address: CephAddress
-    /// By which address it has found this daemon.
+    /// The address by which it reached this daemon.
     public var dialed: CephAddress
-    /// Who it has proven to be; nil for one that was let in without proof.
+    /// Its authenticated identity; nil if it was admitted without authentication.
     public var proven: AuthenticatedPeer?
-    /// The entity that it has proven to be, or claims to be where no proof is needed.
+    /// The entity that it authenticated as, or claims to be if no authentication is needed.
     public var entity = ""
     /// Where its connection comes from. A host with several addresses may have given another one as `address`.
     public var source = CephAddress.Host.none
 
-    /// A client with these values.
     public init(number: UInt64, address: CephAddress, dialed: CephAddress, proven: AuthenticatedPeer? = nil) {
         (self.number, self.address, self.dialed, self.proven) = (number, address, dialed, proven)
     }
 
-    /// How it is called where people look for it: Ceph's programs take the address from there.
+    /// Its display name. Ceph's programs parse the address from it.
     public var name: String { CephInstance.name(number, address) }
 
     /// True for a connection to a monitor that is meant for the manager.
     public var isAtManager: Bool { dialed.nonce == CephManager.nonce }
 }
 
-/// Decides for the connections of Ceph's clients who may speak. Confined to the event loop of its daemon.
+/// Decides which of Ceph's clients may connect. Confined to the event loop of its daemon.
 public protocol CephGatekeeper: AnyObject {
-    /// True when clients of this host may speak without proof.
+    /// True if local clients may connect without authentication.
     var admitsUnproven: Bool { get }
-    /// Whom a ticket belongs to, as far as it is valid now.
+    /// The owner of a ticket; nil unless the ticket is valid now.
     func admission(for label: Bytes) -> Admission?
-    /// So many random bytes that nobody can guess.
+    /// Cryptographically secure random bytes.
     func unguessable(_ count: Int) -> Bytes
-    /// False when what a connected client has shown is valid no more: it has to connect again, and show something newer.
+    /// False if a connected client's credentials have expired. It must then reconnect with newer ones.
     func isStillValid(_ peer: AuthenticatedPeer) -> Bool
 }
 
 /// The gatekeeper of a monitor, at which clients log in.
 public protocol CephMonitorGatekeeper: CephGatekeeper {
-    /// Whether there can be tickets.
+    /// Whether tickets can be issued.
     var hasTickets: Bool { get }
     /// The key and the rights of an entity; nil if it has no key.
     func admission(ofEntity name: Bytes) -> Admission?
@@ -51,23 +50,22 @@ public protocol CephMonitorGatekeeper: CephGatekeeper {
     func newNumber() -> UInt64
     /// A ticket for OSDs and the manager with this secret, for the client with this number.
     func ticket(for peer: AuthenticatedPeer, number: UInt64, secret: Secret) -> Bytes?
-    /// What a client shows at its next login, at any monitor, to keep its number.
+    /// The ticket that a client presents at its next login, at any monitor, to keep its number.
     func loginTicket(for peer: AuthenticatedPeer, number: UInt64) -> Bytes
     /// Whether a client that shows this login ticket keeps the number that it claims.
     func isOwner(_ peer: AuthenticatedPeer, of number: UInt64, showing ticket: Bytes) -> Bool
 }
 
-/// What a daemon is to Ceph's clients.
+/// A daemon's identity as Ceph's clients see it.
 public struct CephDaemon: Sendable {
     public var service: CephService
-    /// The number of an OSD, or the rank of a monitor. Linux takes it for the sender of each message.
+    /// The number of an OSD, or the rank of a monitor. Linux uses it as the sender of each message.
     public var number: Int64
-    /// What the map says beside its address, which tells this run from the one before; 0 for monitors.
+    /// The nonce of its address in the map, which distinguishes its incarnations; 0 for monitors.
     public var nonce: UInt32
-    /// Whether frames to other hosts are sealed, so that nobody else can read them.
+    /// Whether connections to other hosts use msgr2's secure mode.
     public var seals: Bool
 
-    /// A daemon with these values.
     public init(_ service: CephService, number: Int64 = 0, nonce: UInt32 = 0, seals: Bool) {
         (self.service, self.number, self.nonce, self.seals) = (service, number, nonce, seals)
     }

@@ -2,15 +2,15 @@ import Authentication
 import SecureTransport
 import Wire
 
-/// How Ceph's clients and daemons write what only who has a key can read: behind a mark, by which its reader sees that
-/// the key is right. The type of the key decides on the cipher.
+/// The encryption of cephx. The plaintext begins with a magic number, by which the reader verifies the key. The key's
+/// type selects the cipher.
 package struct CephxCipher {
-    /// What a text is for. Keys of type `aes256k` open it only for the same use.
+    /// The key usage. With `aes256k` keys, decryption succeeds only with the same usage.
     package enum Use: UInt32 {
         case connectionSecret = 0x03
         /// The key that comes with a ticket.
         case ticketKey = 0x04
-        /// What a client shows with its ticket, what it is asked then, and the last word of the daemon.
+        /// The client's authorizer, the daemon's challenge, and the daemon's final reply.
         case authorizer = 0x10
         case challenge = 0x11
         case reply = 0x12
@@ -26,14 +26,14 @@ package struct CephxCipher {
         w.writeU64(0xff00_9cad_8826_aa55)
     }
 
-    /// Of a longer key of type `aes` its beginning counts. `unguessable` gives so many random bytes.
+    /// Only the beginning of a longer `aes` key is used. `unguessable` returns the given number of random bytes.
     package init(_ secret: Secret, unguessable: @escaping (Int) -> Bytes) {
         cipher = secret.cipher
         key = secret.cipher == .aes ? secret.bytes[0..<AESCBC.keySize] : secret.bytes
         self.unguessable = unguessable
     }
 
-    /// What `body` writes, sealed.
+    /// Encrypts what `body` writes.
     package func seal(_ use: Use, _ body: (inout ByteWriter) -> Void) -> Bytes {
         let plain = Bytes.encoding { w in
             w.writeRaw(Self.mark)
@@ -44,7 +44,7 @@ package struct CephxCipher {
         return KerberosCipher(key: key, usage: use.rawValue).seal(plain, confounder: confounder)
     }
 
-    /// A reader behind the mark. Throws when the key is another.
+    /// Decrypts, and returns a reader positioned after the magic number. Throws if the key is wrong.
     package func open(_ sealed: Bytes, _ use: Use) throws(WireError) -> ByteReader {
         let opened =
             switch cipher {
@@ -57,11 +57,11 @@ package struct CephxCipher {
         return ByteReader(plain[Self.mark.count..<plain.count])
     }
 
-    /// 32 bytes that nobody else can make of these.
+    /// A 32-byte signature made with this key.
     package func signature(of bytes: Bytes) -> Bytes { bytes.signature(with: key) }
 
-    /// What a client shows for a monitor's challenge and its own: the words of the sealed pair and of its length,
-    /// folded into one. `aes256k` never seals twice alike, so there they are the words of the pair's signature.
+    /// A client's response to a monitor's challenge and its own: the XOR of the 64-bit words of the encrypted pair,
+    /// including its length. `aes256k` encryption is randomized, so it uses the pair's signature instead.
     package func proof(_ challenge: Bytes, _ own: Bytes) -> UInt64 {
         let pair = Bytes(challenge.array + own.array)
         var words = signature(of: pair)
@@ -76,10 +76,10 @@ package struct CephxCipher {
 }
 
 extension CephGatekeeper {
-    /// The seal of a key, with this gatekeeper's random numbers.
+    /// The cipher for a key, using this gatekeeper's random numbers.
     package func seal(_ secret: Secret) -> CephxCipher { CephxCipher(secret) { self.unguessable($0) } }
 
-    /// A key for a session with one of Ceph's clients, of the type that its own key has.
+    /// A new session key, of the same type as the client's own key.
     func sessionKey(_ cipher: Secret.Cipher) -> Secret {
         guard let secret = Secret(unguessable(cipher.keySize), cipher: cipher) else {
             preconditionFailure("\(cipher.keySize) bytes are a key")

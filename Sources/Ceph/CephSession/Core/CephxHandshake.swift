@@ -3,19 +3,19 @@ import CephWire
 import SecureTransport
 import Wire
 
-/// How one of Ceph's clients says who it is, and proves it: with its key to a monitor, with a ticket to an OSD, or not at all where nobody
-/// needs to. A machine without I/O: it takes what the client says, and gives what it is told.
+/// Authenticates a Ceph client: by its cephx key at a monitor, by a ticket at an OSD, or not at all where that is
+/// allowed. A state machine without I/O: it takes the client's messages and returns the replies.
 struct CephxHandshake {
-    /// What a client is told.
+    /// The reply to the client.
     enum Answer {
-        /// It has to say more.
+        /// A challenge that the client must answer.
         case question(Bytes)
         case admitted(Admitted)
-        /// It may try another way, one of these.
+        /// The client may retry with one of these methods and modes.
         case refused(Refusal, [CephMethod], [CephMode])
     }
 
-    /// Why a client is not let in.
+    /// Why a client is refused.
     enum Refusal {
         case wrongProof
         case method
@@ -25,17 +25,17 @@ struct CephxHandshake {
         var result: Int32 { self == .wrongProof ? -13 : -95 }
     }
 
-    /// A client that may go on.
+    /// An admitted client.
     struct Admitted {
         var number: UInt64
-        /// What it needs to know itself.
+        /// The payload of the final reply.
         var answer: Bytes
-        /// With which both ends sign what they have said; nil where nothing was proven.
+        /// The key with which both ends sign the handshake; nil without authentication.
         var key: Secret?
-        /// For sealing frames; empty where they are sent as they are.
+        /// The secret for secure mode; empty if frames are not encrypted.
         var connectionSecret: Bytes = .empty
         var peer: AuthenticatedPeer?
-        /// The entity that it names without proof.
+        /// The entity that an unauthenticated client claims to be.
         var claimed = ""
     }
 
@@ -48,37 +48,37 @@ struct CephxHandshake {
 
     private static let clients: UInt32 = 8
 
-    /// A client has connected to `daemon`, from this host where `isLocal` says so.
+    /// `isLocal` is true if the client connected from this host.
     init(to daemon: CephDaemon, isLocal: Bool, gatekeeper: any CephGatekeeper) {
         (self.daemon, self.isLocal, self.gatekeeper) = (daemon, isLocal, gatekeeper)
     }
 
-    private var mayComeUnproven: Bool { isLocal && gatekeeper.admitsUnproven }
+    private var allowsUnauthenticated: Bool { isLocal && gatekeeper.admitsUnproven }
 
-    /// Who connects from elsewhere has its frames sealed, unless this cluster wants none of that.
+    /// Remote clients use secure mode, unless the cluster has encryption turned off.
     private var mode: CephMode? {
         if daemon.seals, modes.contains(.sealed) { return .sealed }
         if !daemon.seals || isLocal, modes.contains(.plain) { return .plain }
         return modes.contains(.sealed) ? .sealed : nil
     }
 
-    /// Nil at other daemons than monitors.
+    /// Nil unless the daemon is a monitor.
     private var monitor: (any CephMonitorGatekeeper)? {
         daemon.service == .monitor ? (gatekeeper as? any CephMonitorGatekeeper) : nil
     }
 
     private func refusal(_ reason: Refusal) -> Answer {
         .refused(
-            reason, mayComeUnproven ? [.tickets, .none] : [.tickets],
+            reason, allowsUnauthenticated ? [.tickets, .none] : [.tickets],
             daemon.seals && !isLocal ? [.sealed] : [.sealed, .plain])
     }
 
-    /// A client asks to be let in by a method, and names how it can send frames.
+    /// Handles a client's request to authenticate with `method`. `modes` are the connection modes that it supports.
     mutating func request(_ method: UInt32, _ modes: [UInt32], _ claim: Bytes) throws(WireError) -> Answer {
         self.modes = modes.compactMap(CephMode.init)
         (login, authorizer) = (nil, nil)
         switch CephMethod(rawValue: method) {
-        case CephMethod.none? where mayComeUnproven: return try admit(claim)
+        case CephMethod.none? where allowsUnauthenticated: return try admit(claim)
         case .tickets?:
             guard mode != nil else { return refusal(.mode) }
             guard let monitor else {
@@ -94,12 +94,12 @@ struct CephxHandshake {
         }
     }
 
-    /// What a client claims to be: what stands before it says what sort of claim it is.
+    /// Decodes the identity that a client claims. The first byte is the kind of claim.
     private static func claimed(_ claim: Bytes) throws(WireError) -> (entity: Bytes, number: UInt64) {
         var reader = ByteReader(claim)
         _ = try reader.readU8()
         let kind = try reader.readU32(), name = try reader.readBytes(atMost: CephLimits.name)
-        // Daemons of Ceph's are no peers of ours.
+        // Only clients are accepted, not Ceph's daemons.
         let entity = kind == clients ? Bytes(Array("client.".utf8) + name.array) : .empty
         return (entity, try reader.readU64())
     }
@@ -112,11 +112,11 @@ struct CephxHandshake {
         return .admitted(Admitted(number: number, answer: .empty, claimed: String(entity)))
     }
 
-    /// A client answers a question.
-    mutating func answer(_ words: Bytes) throws(WireError) -> Answer {
+    /// Handles the client's answer to a challenge.
+    mutating func answer(_ payload: Bytes) throws(WireError) -> Answer {
         let secret: Bytes = mode == .sealed ? gatekeeper.unguessable(Msgr2SecureFrames.secretSize) : .empty
         if login != nil {
-            guard let answer = try login?.answer(to: words, connectionSecret: secret), let login else {
+            guard let answer = try login?.answer(to: payload, connectionSecret: secret), let login else {
                 return refusal(.wrongProof)
             }
             return .admitted(
@@ -124,7 +124,7 @@ struct CephxHandshake {
                     number: login.number, answer: answer, key: login.key, connectionSecret: secret, peer: login.peer))
         }
         guard authorizer != nil else { throw WireError("an answer that nobody has asked for") }
-        switch try authorizer?.answer(to: words, connectionSecret: secret) {
+        switch try authorizer?.answer(to: payload, connectionSecret: secret) {
         case .question(let question)?: return .question(question)
         case .done(let answer)?:
             return .admitted(
@@ -135,10 +135,10 @@ struct CephxHandshake {
         }
     }
 
-    /// With which both ends sign; nil where nothing was proven.
+    /// The cipher with which both ends sign; nil without authentication.
     func seal(of admitted: Admitted) -> CephxCipher? { admitted.key.map { gatekeeper.seal($0) } }
 
-    /// The answer to an open session that asks a monitor for new tickets; nil where that has given none.
+    /// Answers an open session's request for new tickets; nil if it did not log in with cephx here.
     mutating func renewal(_ message: CephMessage) throws(WireError) -> CephMessage? {
         guard login != nil else { return nil }
         var reader = ByteReader(message.front)
@@ -155,16 +155,16 @@ struct CephxHandshake {
     }
 }
 
-/// Ways to prove who one is.
+/// Authentication methods: none, or cephx.
 enum CephMethod: UInt32 {
     case none = 1
     case tickets = 2
 }
 
-/// Ways to send frames.
+/// The connection modes of msgr2.
 enum CephMode: UInt32 {
-    /// With checksums.
+    /// Ceph's `crc` mode: checksums only.
     case plain = 1
-    /// So that only the ends can read them.
+    /// Ceph's `secure` mode: encrypted.
     case sealed = 2
 }

@@ -3,18 +3,19 @@ import CephWire
 import SecureTransport
 import Wire
 
-/// How a client of Ceph's proves to a monitor that it has its key, and is given tickets for OSDs.
+/// The monitor's side of cephx: it verifies that a client has its key, and issues tickets for OSDs.
 ///
-/// The monitor draws a challenge, the client another, and both show that they can encrypt the pair. Then the client is given a key for
-/// this session, and tickets with keys of their own. It asks for new ones before they are good no more.
+/// The monitor and the client each draw a challenge, and both show that they can encrypt the pair. The client then gets
+/// a session key, and tickets with their own keys. It requests new tickets before they expire.
 ///
-/// A client that comes back keeps its number if it shows the login ticket that it got with it. Otherwise it gets a new
-/// number.
+/// A client that reconnects keeps its number if it presents the login ticket issued with that number. Otherwise it gets
+/// a new one.
 struct CephxServer {
     /// Bits by which clients name services.
     private enum Target: UInt32, CaseIterable {
         case monitor = 1
-        /// Files, which Nacre does not have. Linux asks for this ticket with the others, and gives up unless it gets all.
+        /// The MDS, which Nacre does not have. Linux requests this ticket with the others, and gives up unless it gets
+        /// all.
         case metadata = 2
         case osd = 4
         case manager = 16
@@ -23,26 +24,26 @@ struct CephxServer {
 
     private static let loginRequest: UInt16 = 0x0100
     private static let ticketRequest: UInt16 = 0x0200
-    /// For how many seconds a client takes its tickets for good. OSDs take them for longer, see `ServiceKeys`.
+    /// The ticket lifetime that clients are given, in seconds. OSDs accept tickets for longer; see `ServiceKeys`.
     private static let validity: UInt32 = 3600
     private static let loginValidity: UInt32 = 86_400
 
-    /// Who has it proven to be, once it has.
+    /// The client's identity, once it is authenticated.
     private(set) var peer: AuthenticatedPeer?
     private(set) var key: Secret?
     private let entity: Bytes
-    /// Until it has proven who it is, only what it claims; 0 for none.
+    /// The client's number; 0 for none. Until authentication it is only a claim.
     private(set) var number: UInt64
     private let challenge: Bytes
     private unowned let gatekeeper: any CephMonitorGatekeeper
 
-    /// A client says that it is `entity`, and has this number.
+    /// Starts a login for a client that claims this entity and number.
     init(_ entity: Bytes, number: UInt64, gatekeeper: any CephMonitorGatekeeper) {
         (self.entity, self.number, self.gatekeeper) = (entity, number, gatekeeper)
         challenge = gatekeeper.unguessable(8)
     }
 
-    /// What the client is asked.
+    /// The challenge for the client.
     var question: Bytes {
         .encoding { w in
             w.writeU8(1)
@@ -50,17 +51,17 @@ struct CephxServer {
         }
     }
 
-    /// What the client is given for its proof; `connectionSecret` is empty where frames are not encrypted. Nil when it does not have the
-    /// key.
+    /// The reply to the client's response; nil if its key is wrong. `connectionSecret` is empty if frames are not
+    /// encrypted.
     mutating func answer(to proof: Bytes, connectionSecret: Bytes) throws(WireError) -> Bytes? {
         var reader = ByteReader(proof)
         guard try reader.readU16() == Self.loginRequest else {
             throw WireError("it asks for something else than to be let in")
         }
-        return try letIn(&reader, connectionSecret)
+        return try logIn(&reader, connectionSecret)
     }
 
-    private mutating func letIn(_ reader: inout ByteReader, _ connectionSecret: Bytes) throws(WireError) -> Bytes? {
+    private mutating func logIn(_ reader: inout ByteReader, _ connectionSecret: Bytes) throws(WireError) -> Bytes? {
         let version = try reader.readU8()
         let own = try reader.readRaw(8), shown = try reader.readU64()
         _ = try reader.readRaw(1 + 8)
@@ -78,18 +79,18 @@ struct CephxServer {
         (peer, key) = (admission.peer, session)
         let label = gatekeeper.loginTicket(for: admission.peer, number: number)
         let login = ticket(.login, label, session, Self.loginValidity, under: gatekeeper.seal(admission.secret))
-        let hidden = seal.seal(.connectionSecret) { $0.writeBytes(connectionSecret) }
+        let encryptedSecret = seal.seal(.connectionSecret) { $0.writeBytes(connectionSecret) }
         let further = try tickets(wanted, for: admission.peer, under: session)
         return .encoding { w in
             w.writeU16(Self.loginRequest)
             w.writeI32(0)
             w.writeRaw(Self.list([login]))
-            w.writeBytes(.encoding { $0.writeBytes(hidden) })
+            w.writeBytes(.encoding { $0.writeBytes(encryptedSecret) })
             w.writeBytes(further)
         }
     }
 
-    /// While a key takes the place of another, who comes may have either.
+    /// During a key rotation, the client may have either key.
     private func admission(_ shown: UInt64, _ own: Bytes) -> Admission? {
         for _ in 0..<2 {
             guard let admission = gatekeeper.admission(ofEntity: entity) else { return nil }
@@ -98,11 +99,11 @@ struct CephxServer {
         return nil
     }
 
-    /// What an open session is given that asks for new tickets; nil when it is to have none any more.
+    /// New tickets for an open session; nil if it may no longer have any.
     mutating func renewed(_ request: Bytes) throws(WireError) -> Bytes? {
         var reader = ByteReader(request)
         let kind = try reader.readU16()
-        if kind == Self.loginRequest { return try letIn(&reader, .empty) }
+        if kind == Self.loginRequest { return try logIn(&reader, .empty) }
         guard kind == Self.ticketRequest, let key else {
             throw WireError("it asks the monitor for 0x\(String(kind, radix: 16))")
         }
@@ -110,7 +111,7 @@ struct CephxServer {
         _ = try gatekeeper.seal(key).open(shown.proof, .authorizer)
         _ = try reader.readU8()
         let wanted = try reader.readU32()
-        // Its rights may be others by now, or its key gone.
+        // The client's rights may have changed, or its key may be gone.
         guard let admission = gatekeeper.admission(ofEntity: entity) else { return nil }
         let tickets = try tickets(wanted, for: admission.peer, under: key)
         return .encoding { w in
@@ -129,7 +130,7 @@ struct CephxServer {
         var tickets: [Bytes] = []
         for target in Target.allCases where target != .login && wanted & target.rawValue != 0 {
             let secret = gatekeeper.sessionKey(session.cipher)
-            // Nobody reads the other tickets.
+            // The other tickets are never read.
             var label = Bytes.encoding { $0.writeU64(number) }
             if target == .osd || target == .manager {
                 guard let made = gatekeeper.ticket(for: peer, number: number, secret: secret) else {
@@ -142,7 +143,7 @@ struct CephxServer {
         return Self.list(tickets)
     }
 
-    /// What a client shows to a service, beside the key that only it can read.
+    /// Encodes a ticket for a service, together with its key, which only the client can decrypt.
     private func ticket(
         _ target: Target, _ label: Bytes, _ secret: Secret, _ validity: UInt32, under seal: CephxCipher
     ) -> Bytes {

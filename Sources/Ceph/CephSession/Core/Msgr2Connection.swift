@@ -2,23 +2,23 @@ import Authentication
 import CephWire
 import Wire
 
-/// A connection of a client of Ceph's, from its first byte to its last, at the end that it has dialed. A machine without I/O: it takes
-/// bytes, and what it has for the client is in `takeOutput`.
+/// The server side of a msgr2 connection. A state machine without I/O: it takes bytes, and `takeOutput` returns the
+/// bytes for the client.
 ///
-/// The ends say in turns: the version of the protocol (`banner`), what they are (`hello`), who the client is (`authentication`), that
-/// nobody between them has changed any of it (`signature`), and by which addresses they know each other (`identity`). Messages follow.
+/// The handshake exchanges the protocol version (`banner`), the entity types (`hello`), the client's credentials
+/// (`authentication`), signatures of all this (`signature`), and the addresses (`identity`). Messages follow.
 ///
 /// Each monitor is also the manager, on the same port. A client's `hello` has the nonce of the address that it dials,
-/// so a monitor waits for that before it says what it is.
+/// so a monitor waits for that before it sends its own `hello`.
 ///
-/// Nothing outlives the connection. Clients open another one, and send again what was not answered.
+/// No state outlives the connection. Clients reconnect, and resend unanswered requests.
 public struct Msgr2Connection: ~Copyable {
-    /// What the bytes have come to.
+    /// The result of parsing input.
     public enum Event: Sendable {
-        /// The client has said who it is: messages follow.
+        /// The handshake is complete, and messages follow.
         case opened(CephClient)
         case message(CephMessage)
-        /// The client is not let in, and only an administrator can help: a line for the log.
+        /// The client is refused for a reason that an administrator must fix. The text is for the log.
         case refused(String)
     }
 
@@ -29,23 +29,23 @@ public struct Msgr2Connection: ~Copyable {
     private var stage = Stage.banner
     private var banner: [UInt8] = []
     private var parser = CephFrameParser()
-    /// In the place of `parser` once frames are sealed.
+    /// Replaces `parser` in secure mode.
     private var sealed: Msgr2SecureFrames?
     private var proof: CephxHandshake
     private var admitted: CephxHandshake.Admitted?
-    /// All that the ends have said until the client had proven who it is: they sign it.
-    private var heard: [UInt8] = []
-    private var said: [UInt8] = []
+    /// All bytes received and sent until authentication is complete. Both ends sign them.
+    private var receivedBytes: [UInt8] = []
+    private var sentBytes: [UInt8] = []
     private var expectedSignature = Bytes.empty
     private var output = ByteWriter(ofPayload: outputCapacity)
-    /// Bytes that `takeOutput` has.
+    /// Bytes waiting for `takeOutput`.
     public private(set) var outputCount = 0
     private var sequence: UInt64 = 0
     private var refusals = 0
 
     private static let outputCapacity = 1024
-    /// How often a client may try another way to say who it is.
-    private static let mostRefusals = 8
+    /// How often a client may retry authentication.
+    private static let maxRefusals = 8
     private static let modeAdvice =
         "it does not encrypt: allow `secure` in ms_client_mode and ms_mon_client_mode, or map with ms_mode=prefer-crc"
 
@@ -62,13 +62,13 @@ public struct Msgr2Connection: ~Copyable {
 
     // MARK: Input
 
-    /// What the beginning of `input` comes to, which is removed from it. Nil when more must come. After an error the connection is of no
-    /// use.
+    /// Consumes `input` up to the next event. Returns nil if more input is needed. After an error the connection is
+    /// unusable.
     public mutating func next(_ input: inout UnsafeRawBufferPointer) throws(WireError) -> Event? {
         if stage == .banner {
             let before = input
             let isWhole = try CephBanner.collect(&input, into: &banner)
-            heard += before[..<(before.count - input.count)]
+            receivedBytes += before[..<(before.count - input.count)]
             guard isWhole else { return nil }
             stage = .hello
         }
@@ -83,11 +83,12 @@ public struct Msgr2Connection: ~Copyable {
         guard stage == .hello || stage == .authentication else { return try parser.next(&input) }
         let before = input
         let frame = try parser.next(&input)
-        heard += before[..<(before.count - input.count)]
+        receivedBytes += before[..<(before.count - input.count)]
         return frame
     }
 
-    /// Lets `source` put what comes next of a long message where it stays. False when none is under way, or nothing came.
+    /// Lets `source` write the next bytes of a long message directly into its buffer. Returns false if no such message
+    /// is in progress, or nothing arrived.
     public mutating func take(from source: (UnsafeMutableRawBufferPointer) -> Int) -> Bool {
         isOpen && parser.take(from: source)
     }
@@ -109,11 +110,11 @@ public struct Msgr2Connection: ~Copyable {
             let modes = try request.readArray(atMost: CephLimits.methods) { r throws(WireError) in try r.readU32() }
             let claim = try request.readBytes(atMost: CephLimits.proof)
             let answer = try proof.request(method, modes, claim)
-            try tell(answer, method)
+            try reply(answer, method)
             if case .refused(.mode, _, _) = answer { return .refused(Self.modeAdvice) }
         case (.authentication, .authenticationAnswer):
-            var words = ByteReader(frame.first)
-            try tell(try proof.answer(try words.readBytes(atMost: CephLimits.proof)), CephMethod.tickets.rawValue)
+            var payload = ByteReader(frame.first)
+            try reply(try proof.answer(try payload.readBytes(atMost: CephLimits.proof)), CephMethod.tickets.rawValue)
         case (.signature, .signature):
             guard frame.first.isSameSecret(as: expectedSignature) else {
                 throw WireError("somebody has changed what it said")
@@ -142,13 +143,13 @@ public struct Msgr2Connection: ~Copyable {
         }
     }
 
-    private mutating func tell(_ answer: CephxHandshake.Answer, _ method: UInt32) throws(WireError) {
+    private mutating func reply(_ answer: CephxHandshake.Answer, _ method: UInt32) throws(WireError) {
         switch answer {
         case .question(let question): write(.authenticationMore) { $0.writeBytes(question) }
         case .admitted(let admitted): try admit(admitted)
         case .refused(let reason, let methods, let modes):
             refusals += 1
-            guard refusals < Self.mostRefusals else { throw WireError("it does not prove who it is") }
+            guard refusals < Self.maxRefusals else { throw WireError("it does not prove who it is") }
             write(.wrongMethod) { w in
                 w.writeU32(method)
                 w.writeI32(reason.result)
@@ -170,9 +171,9 @@ public struct Msgr2Connection: ~Copyable {
         if !secret.isEmpty { sealed = Msgr2SecureFrames(secret) }
         // Without a key there is nothing to sign with.
         let nothing = Bytes(repeating: 0, count: 32), seal = proof.seal(of: admitted)
-        expectedSignature = seal?.signature(of: Bytes(said)) ?? nothing
-        let own = seal?.signature(of: Bytes(heard)) ?? nothing
-        (heard, said) = ([], [])
+        expectedSignature = seal?.signature(of: Bytes(sentBytes)) ?? nothing
+        let own = seal?.signature(of: Bytes(receivedBytes)) ?? nothing
+        (receivedBytes, sentBytes) = ([], [])
         write(.signature) { $0.writeRaw(own) }
     }
 
@@ -193,7 +194,7 @@ public struct Msgr2Connection: ~Copyable {
             w.writeU64(1)
             w.writeU64(CephFeatures.all)
             w.writeU64(0)
-            // Nothing outlives this connection.
+            // The connection is lossy: no state outlives it.
             w.writeU64(1)
             w.writeU64(0)
         }
@@ -234,12 +235,12 @@ public struct Msgr2Connection: ~Copyable {
         output.writeRaw(bytes)
         outputCount += bytes.count
         switch stage {
-        case .banner, .hello, .authentication: said += bytes.array
+        case .banner, .hello, .authentication: sentBytes += bytes.array
         case .signature, .identity, .open: break
         }
     }
 
-    /// What is for the client; nil for nothing.
+    /// The pending output; nil if there is none.
     public mutating func takeOutput() -> Payload? {
         guard outputCount > 0 else { return nil }
         var taken = ByteWriter(ofPayload: Self.outputCapacity)
@@ -249,9 +250,9 @@ public struct Msgr2Connection: ~Copyable {
     }
 }
 
-/// The first that either end says: eight letters, and two sets of features of the protocol itself: those it has, and those it needs.
+/// The msgr2 banner: eight characters, then the protocol features that the sender supports and those that it requires.
 enum CephBanner {
-    /// The second form of frames, which all clients since release 14.2.11 know.
+    /// The msgr2.1 frame format, which all clients since release 14.2.11 support.
     private static let form: UInt64 = 1
     private static let letters = Array("ceph v2\n".utf8)
     private static let count = 26
@@ -263,7 +264,7 @@ enum CephBanner {
         w.writeU64(0)
     }
 
-    /// Takes the client's from `input`. False when more must come.
+    /// Collects the client's banner from `input`. Returns false if it is incomplete.
     static func collect(_ input: inout UnsafeRawBufferPointer, into banner: inout [UInt8]) throws(WireError) -> Bool {
         let piece = min(count - banner.count, input.count)
         banner.append(contentsOf: input[..<piece])
@@ -284,7 +285,6 @@ enum CephBanner {
 }
 
 extension CephAddress.Host {
-    /// True for an address that only this host has.
     var isLoopback: Bool {
         switch self {
         case .none: false

@@ -2,10 +2,10 @@ import CephWire
 import SecureTransport
 import Wire
 
-/// Frames that nobody but the two ends can read or change. Each piece is sealed by itself: the head with the beginning of the first part,
-/// the rest of that, and the other parts.
+/// The frames of msgr2's secure mode. Three pieces are encrypted separately: the preamble with the beginning of the
+/// first part, the rest of that part, and the other parts.
 package struct Msgr2SecureFrames: ~Copyable {
-    /// A number for each piece, which is used once.
+    /// The nonce sequence. Each piece uses a new value.
     private struct Nonce {
         private let fixed: Bytes
         private var counter: UInt64
@@ -31,20 +31,20 @@ package struct Msgr2SecureFrames: ~Copyable {
     private let key: Bytes
     private var sending: Nonce
     private var receiving: Nonce
-    /// The piece that is under way, and how long it is to be.
+    /// The piece being received, and the number of bytes that it still lacks.
     private var piece = ByteWriter(capacity: headCount)
     private var missing = headCount
-    /// What the head has said, and the first part as far as it has come.
+    /// The decoded preamble, and the bytes of the first part received so far.
     private var head: (preamble: CephPreamble, first: Bytes)?
 
-    /// Bytes that a client and this end have drawn for a connection.
+    /// The size of the connection secret in bytes.
     static let secretSize = 64
-    /// Bytes of the first part that are sealed with the head.
+    /// Bytes of the first part that are encrypted with the preamble.
     private static let inline = 48
     private static let block = 16
     private static let headCount = CephPreamble.byteCount + inline + AESGCM.tagSize
 
-    /// Goes by the secret of a connection, at the end that was dialed.
+    /// Derives the key and the nonces for the server side from the connection secret.
     package init(_ secret: Bytes) {
         precondition(secret.count == Self.secretSize, "a secret of \(secret.count) bytes")
         key = secret[0..<16]
@@ -52,11 +52,10 @@ package struct Msgr2SecureFrames: ~Copyable {
         receiving = Nonce(secret[28..<40])
     }
 
-    private static func filled(_ count: Int) -> Int { (count + block - 1) / block * block }
+    private static func padded(_ count: Int) -> Int { (count + block - 1) / block * block }
 
     // MARK: Output
 
-    /// Writes a frame.
     package mutating func write(
         _ tag: CephTag, _ first: Bytes, front: Bytes = .empty, data: Payload = .empty, into writer: inout ByteWriter
     ) {
@@ -70,17 +69,17 @@ package struct Msgr2SecureFrames: ~Copyable {
         }
         let rest = first[beginning..<first.count]
         if !rest.isEmpty {
-            seal(Self.filled(rest.count), into: &writer) { w in
+            seal(Self.padded(rest.count), into: &writer) { w in
                 w.writeRaw(rest)
-                w.writeZeros(Self.filled(rest.count) - rest.count)
+                w.writeZeros(Self.padded(rest.count) - rest.count)
             }
         }
         guard hasMore else { return }
-        seal(Self.filled(front.count) + Self.filled(data.count) + Self.block, into: &writer) { w in
+        seal(Self.padded(front.count) + Self.padded(data.count) + Self.block, into: &writer) { w in
             w.writeRaw(front)
-            w.writeZeros(Self.filled(front.count) - front.count)
+            w.writeZeros(Self.padded(front.count) - front.count)
             w.writeRaw(data.joined)
-            w.writeZeros(Self.filled(data.count) - data.count)
+            w.writeZeros(Self.padded(data.count) - data.count)
             w.writeU8(CephPreamble.whole)
             w.writeZeros(Self.block - 1)
         }
@@ -93,7 +92,7 @@ package struct Msgr2SecureFrames: ~Copyable {
 
     // MARK: Input
 
-    /// The next frame that the beginning of `input` completes; what was taken is removed from there. Nil when more must come.
+    /// Consumes `input` up to the end of the next frame. Returns nil if more input is needed.
     package mutating func next(_ input: inout UnsafeRawBufferPointer) throws(WireError) -> CephFrame? {
         while true {
             let count = min(missing, input.count)
@@ -105,7 +104,7 @@ package struct Msgr2SecureFrames: ~Copyable {
         }
     }
 
-    /// Takes the piece that has come.
+    /// Decrypts and processes a complete piece.
     private mutating func decryptPiece() throws(WireError) -> CephFrame? {
         var sealed = ByteWriter(capacity: 0)
         swap(&sealed, &piece)
@@ -119,11 +118,11 @@ package struct Msgr2SecureFrames: ~Copyable {
             }
             let beginning = min(preamble.lengths.0, Self.inline)
             let first = plain[CephPreamble.byteCount..<CephPreamble.byteCount + beginning]
-            return try goOn(preamble, first)
+            return try advance(preamble, first)
         }
         guard first.count == preamble.lengths.0 else {
             let rest = plain[0..<preamble.lengths.0 - first.count]
-            return try goOn(
+            return try advance(
                 preamble,
                 .encoding(capacity: preamble.lengths.0) { w in
                     w.writeRaw(first)
@@ -132,7 +131,7 @@ package struct Msgr2SecureFrames: ~Copyable {
         }
         var reader = ByteReader(plain)
         func part(_ count: Int) throws(WireError) -> Bytes {
-            try reader.readRaw(Self.filled(count))[0..<count]
+            try reader.readRaw(Self.padded(count))[0..<count]
         }
         let frame = CephFrame(
             tag: preamble.tag, first: first, front: try part(preamble.lengths.1), middle: try part(preamble.lengths.2),
@@ -142,18 +141,18 @@ package struct Msgr2SecureFrames: ~Copyable {
         return frame
     }
 
-    /// The first part has come as far as `first`: waits for what follows, or ends the frame.
-    private mutating func goOn(_ preamble: CephPreamble, _ first: Bytes) throws(WireError) -> CephFrame? {
+    /// Given the first part so far, waits for the next piece or returns the complete frame.
+    private mutating func advance(_ preamble: CephPreamble, _ first: Bytes) throws(WireError) -> CephFrame? {
         let (whole, front, middle, data) = preamble.lengths
         if first.count < whole {
-            expect((preamble, first), Self.filled(whole - first.count) + AESGCM.tagSize)
+            expect((preamble, first), Self.padded(whole - first.count) + AESGCM.tagSize)
             return nil
         }
         guard preamble.count > 1 else {
             expect(nil)
             return CephFrame(tag: preamble.tag, first: first, front: .empty, middle: .empty, data: .empty)
         }
-        let rest = Self.filled(front) + Self.filled(middle) + Self.filled(data) + Self.block
+        let rest = Self.padded(front) + Self.padded(middle) + Self.padded(data) + Self.block
         expect((preamble, first), rest + AESGCM.tagSize)
         return nil
     }

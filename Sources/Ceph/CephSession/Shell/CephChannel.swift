@@ -6,12 +6,12 @@ import NIOPosix
 import Sockets
 import Wire
 
-/// One socket of a client of Ceph's: what it brings goes to a `Msgr2Connection`, and what that has for the client goes out from where it lies.
+/// The socket of a Ceph client. It feeds input to a `Msgr2Connection`, and sends its output without copying.
 final class CephChannel: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
 
     let id: SessionID
-    private let door: CephListener
+    private let server: CephListener
     private var link: Msgr2Connection?
     private var context: ChannelHandlerContext?
     private var socket: DirectSocket?
@@ -21,9 +21,9 @@ final class CephChannel: ChannelInboundHandler {
     private var isKnown = false
     private(set) var proven: AuthenticatedPeer?
     private var isReadingWanted = true
-    private var isCrowded = false
+    private var isBackedUp = false
 
-    init(id: SessionID, door: CephListener) { (self.id, self.door) = (id, door) }
+    init(id: SessionID, server: CephListener) { (self.id, self.server) = (id, server) }
 
     // MARK: Events of the channel
 
@@ -35,15 +35,15 @@ final class CephChannel: ChannelInboundHandler {
                 CephAddress(.second, $0, port: UInt16(address.port ?? 0), nonce: 0)
             }
         }
-        link = Msgr2Connection(to: door.daemon, from: peer ?? .blank, gatekeeper: door.gatekeeper)
-        // A client whose host has gone says nothing any more, and may have nothing to be told.
+        link = Msgr2Connection(to: server.daemon, from: peer ?? .blank, gatekeeper: server.gatekeeper)
+        // Keepalive detects a client whose host is gone, even if there is nothing to send to it.
         let marks = ChannelOptions.Types.WriteBufferWaterMark(
             low: SessionLimits.unsentBytes.low, high: SessionLimits.unsentBytes.high)
         try? context.channel.syncOptions?.setOption(.writeBufferWaterMark, value: marks)
         let options: [(ChannelOptions.Types.SocketOption, Int)] = [
             (.socketOption(.so_keepalive), 1),
-            (.tcpOption(.init(rawValue: TCP_KEEPIDLE)), SessionLimits.silentSeconds),
-            (.tcpOption(.init(rawValue: TCP_KEEPINTVL)), SessionLimits.askingSeconds),
+            (.tcpOption(.init(rawValue: TCP_KEEPIDLE)), SessionLimits.keepAliveIdleSeconds),
+            (.tcpOption(.init(rawValue: TCP_KEEPINTVL)), SessionLimits.keepAliveIntervalSeconds),
         ]
         for (option, value) in options { try? context.channel.syncOptions?.setOption(option, value: value) }
         context.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(SessionLimits.handshakeMilliseconds)) {
@@ -55,7 +55,7 @@ final class CephChannel: ChannelInboundHandler {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         unwrapInboundIn(data).withUnsafeReadableBytes { parse($0) }
-        // The rest of a long message is received to where it stays.
+        // The rest of a long message is received directly into its buffer.
         while !isClosed, let socket, link?.take(from: { socket.receive(into: $0) }) == true {
             parse(UnsafeRawBufferPointer(start: nil, count: 0))
         }
@@ -66,7 +66,7 @@ final class CephChannel: ChannelInboundHandler {
         do throws(WireError) {
             while !isClosed, let event = try link?.next(&input) { handle(event) }
         } catch {
-            door.logger.notice("ended the connection of a client of Ceph's at \(address): \(error)")
+            server.logger.notice("ended the connection of a client of Ceph's at \(address): \(error)")
             return close()
         }
         if !isClosed, link?.outputCount ?? 0 > 0 { touch() }
@@ -77,18 +77,18 @@ final class CephChannel: ChannelInboundHandler {
         case .opened(let client):
             isKnown = true
             proven = client.proven
-            door.owner.opened(id, by: client)
-        case .message(let message): door.owner.received(message, from: id)
-        case .refused(let reason): door.logger.notice("refused a client of Ceph's at \(address): \(reason)")
+            server.owner.opened(id, by: client)
+        case .message(let message): server.owner.received(message, from: id)
+        case .refused(let reason): server.logger.notice("refused a client of Ceph's at \(address): \(reason)")
         }
     }
 
     private var address: String { context?.channel.remoteAddress?.description ?? "an unknown address" }
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {
-        isCrowded = !context.channel.isWritable
-        followReading()
-        if !isCrowded { touch() }
+        isBackedUp = !context.channel.isWritable
+        updateAutoRead()
+        if !isBackedUp { touch() }
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) { context.close(promise: nil) }
@@ -101,10 +101,10 @@ final class CephChannel: ChannelInboundHandler {
     private func end() {
         guard !isClosed else { return }
         isClosed = true
-        door.ended(self, wasOpen: isKnown)
+        server.ended(self, wasOpen: isKnown)
     }
 
-    // MARK: From the door
+    // MARK: Calls from the listener
 
     func send(_ message: CephMessage) {
         guard !isClosed else { return }
@@ -115,28 +115,28 @@ final class CephChannel: ChannelInboundHandler {
     private func touch() {
         guard !isTouched else { return }
         isTouched = true
-        door.touch(self)
+        server.touch(self)
     }
 
     func flush() {
         isTouched = false
         guard !isClosed, let context, let socket else { return }
-        guard !isCrowded else {
+        guard !isBackedUp else {
             guard link?.outputCount ?? 0 > SessionLimits.unsentBytes.most else { return }
-            door.logger.notice("ended the connection of a client of Ceph's at \(address): it does not take its answers")
+            server.logger.notice("ended the connection of a client of Ceph's at \(address): it does not take its answers")
             return close()
         }
         if let output = link?.takeOutput() { socket.send(output, on: context) }
     }
 
-    /// Ends the connection, and tells the owner.
+    /// Closes the connection, and notifies the owner.
     func close() {
         let channel = context?.channel
         end()
         channel?.close(promise: nil)
     }
 
-    /// Ends the connection for the owner, when what was sent has been given to the socket.
+    /// Flushes and closes the connection at the owner's request, without notifying it.
     func closeForOwner() {
         flush()
         isKnown = false
@@ -145,11 +145,11 @@ final class CephChannel: ChannelInboundHandler {
 
     func setReading(_ isReading: Bool) {
         isReadingWanted = isReading
-        followReading()
+        updateAutoRead()
     }
 
-    /// A client that does not take its answers asks for no more.
-    private func followReading() {
-        try? context?.channel.syncOptions?.setOption(.autoRead, value: isReadingWanted && !isCrowded)
+    /// Stops reading from a client that does not receive its replies.
+    private func updateAutoRead() {
+        try? context?.channel.syncOptions?.setOption(.autoRead, value: isReadingWanted && !isBackedUp)
     }
 }

@@ -6,20 +6,20 @@ import NIOPosix
 import SecureTransport
 import Wire
 
-/// What a door tells its owner. All methods are called on the event loop, and may call the door.
+/// Receives the events of a `CephListener`. All methods are called on the event loop, and may call the listener.
 public protocol CephListenerOwner: AnyObject {
-    /// A client has said who it is.
+    /// A client has completed the handshake.
     func opened(_ session: SessionID, by client: CephClient)
     func received(_ message: CephMessage, from session: SessionID)
-    /// The client is gone, with all that was for it.
+    /// The connection is closed, and its unsent messages are dropped.
     func closed(_ session: SessionID)
-    /// Something is to be sent: `flush` is to be called when the turn of the event loop is over.
+    /// There is output: call `flush` at the end of this turn of the event loop.
     func wantsFlush()
 }
 
 /// The connections of Ceph's clients to a daemon. Confined to one event loop.
 public final class CephListener {
-    /// What new connections are told.
+    /// The identity presented to new connections.
     public var daemon: CephDaemon
     /// False while new connections are closed at once.
     public var admitsClients = true
@@ -28,7 +28,7 @@ public final class CephListener {
     unowned let gatekeeper: any CephGatekeeper
     unowned let owner: any CephListenerOwner
     private var channels: [SessionID: CephChannel] = [:]
-    /// Those that have something to send.
+    /// The channels with pending output.
     private var touched: [CephChannel] = []
     private var listener: (any Channel)?
     private var lastNumber: UInt64 = 0
@@ -36,13 +36,12 @@ public final class CephListener {
     /// Sessions of the messenger have smaller numbers, and those that monitors give to each other larger ones.
     private static let firstNumber: UInt64 = 1 << 62
 
-    /// What clients begin with.
+    /// The first byte of the msgr2 banner.
     public static let firstByte = UInt8(ascii: "c")
 
-    /// True for a session of a door.
+    /// True for a session of a `CephListener`.
     public static func owns(_ session: SessionID) -> Bool { session.rawValue >> 62 == 1 }
 
-    /// A door without connections.
     public init(
         of daemon: CephDaemon, gatekeeper: any CephGatekeeper, owner: any CephListenerOwner, on loop: any EventLoop,
         logger: Logger
@@ -53,18 +52,18 @@ public final class CephListener {
 
     // MARK: Connections
 
-    /// Takes over a connection on which a client has begun to speak, or will.
+    /// Takes over a client's connection, whether or not it has sent anything yet.
     public func accept(_ channel: any Channel) throws {
         guard admitsClients else { throw CephListenerError("no clients are admitted now") }
         guard channels.count < SessionLimits.connections else { throw CephListenerError("too many clients") }
         lastNumber += 1
         let id = SessionID(Self.firstNumber | lastNumber)
-        let handler = CephChannel(id: id, door: self)
+        let handler = CephChannel(id: id, server: self)
         channels[id] = handler
         try channel.pipeline.syncOperations.addHandler(handler)
     }
 
-    /// Listens also here, until `stopListening`. Fails where the port is in use.
+    /// Also listens at this address, until `stopListening`. Fails if the port is in use.
     public func listen(host: String, port: UInt16) -> EventLoopFuture<Void> {
         let bound = NIOLoopBound(self, eventLoop: loop)
         return ServerBootstrap(group: loop)
@@ -99,15 +98,15 @@ public final class CephListener {
         if wasOpen { owner.closed(channel.id) }
     }
 
-    // MARK: What the owner asks for
+    // MARK: Calls from the owner
 
     /// Sends a message with the next `flush`. Nothing happens when the client is gone.
     public func send(_ message: CephMessage, to session: SessionID) { channels[session]?.send(message) }
 
-    /// Ends a connection. The owner is not told.
+    /// Closes a connection without notifying the owner.
     public func close(_ session: SessionID) { channels[session]?.closeForOwner() }
 
-    /// Stops reading from a client, or goes on.
+    /// Pauses or resumes reading from a client.
     public func setReading(_ isReading: Bool, from session: SessionID) { channels[session]?.setReading(isReading) }
 
     func touch(_ channel: CephChannel) {
@@ -115,14 +114,14 @@ public final class CephListener {
         touched.append(channel)
     }
 
-    /// Ends the connections of clients whose tickets are good no more: with newer ones they come back. To be called now and then.
+    /// Disconnects clients whose tickets have expired, so that they reconnect with new ones. Call it periodically.
     public func endInvalid() {
         for channel in channels.values {
             if let proven = channel.proven, !gatekeeper.isStillValid(proven) { channel.close() }
         }
     }
 
-    /// Has everything that was sent go out.
+    /// Sends all pending output.
     public func flush() {
         guard !touched.isEmpty else { return }
         let due = touched
@@ -135,7 +134,7 @@ extension CephGatekeeper {
     public func unguessable(_ count: Int) -> Bytes { .unguessable(count) }
 }
 
-/// Why a connection is not taken.
+/// Why a connection is refused.
 struct CephListenerError: Error, CustomStringConvertible {
     let description: String
     init(_ description: String) { self.description = description }

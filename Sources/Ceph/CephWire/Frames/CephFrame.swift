@@ -1,6 +1,6 @@
 import Wire
 
-/// What a frame of Ceph's second protocol is for.
+/// The type of a msgr2 frame.
 public enum CephTag: UInt8, Sendable {
     case hello = 1
     case authenticationRequest = 2
@@ -18,7 +18,8 @@ public enum CephTag: UInt8, Sendable {
     case acknowledgement = 20
 }
 
-/// A frame: its tag, and up to four parts. Those of a message are its header, what it says, something that is always empty, and its data.
+/// A msgr2 frame: a tag and up to four parts. For a message these are the header, the front, the middle (always empty)
+/// and the data.
 public struct CephFrame: Sendable {
     public var tag: CephTag
     public var first: Bytes
@@ -26,28 +27,27 @@ public struct CephFrame: Sendable {
     public var middle: Bytes
     public var data: Bytes
 
-    /// A frame with these parts.
     package init(tag: CephTag, first: Bytes, front: Bytes, middle: Bytes, data: Bytes) {
         (self.tag, self.first, self.front, self.middle, self.data) = (tag, first, front, middle, data)
     }
 }
 
-/// The head of every frame, 32 bytes:
+/// The preamble of every frame, 32 bytes:
 ///
 /// | offset | bytes | field |
 /// |---|---|---|
 /// | 0 | 1 | tag |
 /// | 1 | 1 | number of parts, 1 to 4 |
-/// | 2 | 24 | of each part its length (4) and alignment (2) |
+/// | 2 | 24 | for each part, its length (4) and alignment (2) |
 /// | 26 | 2 | flags, 0 |
-/// | 28 | 4 | checksum of the bytes before |
+/// | 28 | 4 | checksum of the preceding bytes |
 ///
-/// After it come the first part with its checksum, unless it is empty, and if there are more parts: these, a byte that says that the
-/// frame is whole, and their three checksums.
+/// The first part and its checksum follow, unless that part is empty. If there are more parts, they come next, then a
+/// byte that marks the frame as complete, then their three checksums.
 package struct CephPreamble {
     package static let byteCount = 32
     package static let whole: UInt8 = 0x0e
-    /// The byte and the checksums behind further parts.
+    /// The size of the status byte and the checksums after the further parts.
     static let tail = 13
 
     package let tag: CephTag
@@ -72,7 +72,7 @@ package struct CephPreamble {
         }
     }
 
-    /// The head of a frame with parts of these lengths.
+    /// The preamble of a frame with parts of these lengths.
     package static func encode(_ tag: CephTag, _ lengths: [Int]) -> Bytes {
         let head = Bytes.encoding(capacity: byteCount) { w in
             w.writeU8(tag.rawValue)
@@ -89,19 +89,19 @@ package struct CephPreamble {
         }
     }
 
-    /// Bytes that follow.
+    /// The number of bytes after the preamble.
     var bodyCount: Int {
         let first = lengths.0 > 0 ? lengths.0 + 4 : 0
         return count > 1 ? first + lengths.1 + lengths.2 + lengths.3 + Self.tail : first
     }
 }
 
-/// The two forms in which frames have CRC-32C.
+/// The two variants of CRC-32C in frames.
 enum CephChecksum {
-    /// That of a head begins with 0.
+    /// A preamble's checksum has the initial value 0.
     static func ofHead(_ bytes: UnsafeRawBufferPointer) -> UInt32 { ~Checksum.crc32c(bytes, after: .max) }
 
-    /// That of a part begins with all ones, and ends as it is.
+    /// A part's checksum has an initial value of all ones, and no final inversion.
     static func ofPart(_ bytes: Bytes) -> UInt32 { ~Checksum.crc32c(bytes) }
 
     static func ofPart(_ payload: Payload) -> UInt32 { ~payload.checksum }

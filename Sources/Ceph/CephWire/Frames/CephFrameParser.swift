@@ -1,22 +1,21 @@
 import Wire
 
-/// Puts frames together from the pieces that a connection brings. What follows a head is copied once, to where it stays.
+/// Assembles frames from a connection's bytes. A frame's body is copied once, into its final buffer.
 public struct CephFrameParser: ~Copyable {
-    /// Longer frames are refused before anything is allocated; raised when the client has said who it is.
+    /// Longer frames are refused before anything is allocated. The limit is raised after the handshake.
     public var limit = CephLimits.handshakeBytes
-    /// A head of which only a part has come.
+    /// An incomplete preamble.
     private var partial: [UInt8] = []
     private var preamble: CephPreamble?
     private var body = ByteWriter(capacity: 0)
 
-    /// Of a frame that lacks so much, the rest is received where it stays.
+    /// If a frame lacks at least this many bytes, the rest is received directly into its buffer.
     private static let directBytes = 16 << 10
 
-    /// Nothing has come yet.
     public init() {}
 
-    /// The next frame that the beginning of `input` completes, and removes from `input` what was taken. Nil when more must come. After
-    /// an error the connection is of no use.
+    /// Consumes `input` up to the end of the next frame. Returns nil if more input is needed. After an error the
+    /// connection is unusable.
     public mutating func next(_ input: inout UnsafeRawBufferPointer) throws(WireError) -> CephFrame? {
         if preamble == nil {
             guard try takeHead(&input) else { return nil }
@@ -33,7 +32,8 @@ public struct CephFrameParser: ~Copyable {
         return try Self.frame(head, taken.finish())
     }
 
-    /// Lets `source` put what comes next of a long frame where it stays. False when none is under way, or nothing came.
+    /// Lets `source` write the next bytes of a long frame directly into its buffer. Returns false if no such frame is
+    /// in progress, or nothing arrived.
     public mutating func take(from source: (UnsafeMutableRawBufferPointer) -> Int) -> Bool {
         guard let preamble else { return false }
         let before = body.count, missing = preamble.bodyCount - before
@@ -81,7 +81,7 @@ public struct CephFrameParser: ~Copyable {
         guard try reader.readU8() & 0xf == CephPreamble.whole else { throw WireError("a frame that was given up") }
         for part in [front, middle, data] {
             let sum = try reader.readU32()
-            // Parts that are not there have none.
+            // The checksums of empty parts are ignored.
             guard part.isEmpty || sum == CephChecksum.ofPart(part) else { throw wrongChecksum }
         }
         return CephFrame(tag: head.tag, first: first, front: front, middle: middle, data: data)
@@ -111,7 +111,7 @@ extension ByteWriter {
         writeRaw(data)
         writeU8(CephPreamble.whole)
         writeU32(CephChecksum.ofPart(front))
-        // What is left out counts as 0, and what is there and empty as any part.
+        // An omitted part has the checksum 0. An empty part that is present has a normal checksum.
         writeU32(data.count > 0 ? CephChecksum.ofPart(.empty as Bytes) : 0)
         writeU32(data.count > 0 ? CephChecksum.ofPart(data) : 0)
     }

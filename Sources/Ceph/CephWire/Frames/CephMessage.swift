@@ -1,6 +1,6 @@
 import Wire
 
-/// A message of Ceph's protocol: what sort it is, what it says, and data that comes with it.
+/// A Ceph message: its type, its front, and its data.
 public struct CephMessage: Sendable {
     /// The numbers of messages that are sent or understood here.
     public enum Kind: UInt16, Sendable {
@@ -31,17 +31,16 @@ public struct CephMessage: Sendable {
         case managerMap = 0x704
     }
 
-    /// See `Kind`; others are passed over.
+    /// See `Kind`. Other values are ignored.
     public var kind: UInt16
-    /// The form in which it is written, and the oldest that its reader has to know.
+    /// The version of the encoding, and the oldest version that can decode it.
     public var version: UInt16
     public var compatible: UInt16
-    /// Tells requests of a client apart; the answer has the same.
+    /// Identifies a client's request. The reply has the same value.
     public var tid: UInt64
     public var front: Bytes
     public var data: Payload
 
-    /// A message with these values.
     public init(
         _ kind: Kind, tid: UInt64 = 0, version: UInt16 = 1, compatible: UInt16 = 1, front: Bytes,
         data: Payload = .empty
@@ -53,7 +52,7 @@ public struct CephMessage: Sendable {
     private static let headerCount = 41
     private static let priority: UInt16 = 127
 
-    /// What a frame with the tag `message` says.
+    /// Decodes a frame with the tag `message`.
     public init(_ frame: CephFrame) throws(WireError) {
         var reader = ByteReader(frame.first)
         _ = try reader.readU64()
@@ -84,7 +83,6 @@ public struct CephMessage: Sendable {
         }
     }
 
-    /// Writes its frame.
     public func encode(_ sequence: UInt64, into writer: inout ByteWriter) {
         writer.writeCephFrame(.message, header(sequence), front: front, data: data)
     }

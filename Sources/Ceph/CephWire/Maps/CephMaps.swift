@@ -1,24 +1,23 @@
 import ClusterMap
 import Wire
 
-/// The newest map for Ceph's clients. It knows which pools have moved, so that it has clients send requests again where groups have
-/// forgotten them, and nowhere else.
+/// The newest map for Ceph's clients. It tracks which pools have moved, so that clients resend requests only where PGs
+/// have dropped them.
 public struct CephMaps: Sendable {
     private var map: OSDMap?
     private var places = PlacementIndex()
-    /// Pools of which a group has moved with the newest epoch.
+    /// Pools with a PG that moved in the newest epoch.
     private var moved: Set<PoolID> = []
-    /// The newest epoch that moved a group. Clients with that one, or a newer, find every object.
+    /// The newest epoch that moved a PG. Clients with this epoch or a newer one find every object.
     public private(set) var lastMove = Epoch.none
     private var made: CephMessage?
 
-    /// No map yet.
     public init() {}
 
     /// The newest epoch.
     public var epoch: Epoch { map?.epoch ?? .none }
 
-    /// Goes on to another epoch. `increment` is what is new in it since the one before, if that is known.
+    /// Advances to a newer epoch. `increment` is the change since the previous epoch, if known.
     public mutating func follow(_ next: OSDMap, _ increment: OSDMap.Increment?) {
         guard next.epoch > epoch else { return }
         made = nil
@@ -29,7 +28,7 @@ public struct CephMaps: Sendable {
             return
         }
         let isNext = before.map { $0.epoch.next == next.epoch } ?? false
-        // Where epochs are left out, nobody knows what has moved and come back.
+        // If epochs were skipped, any PG may have moved away and back.
         moved = isNext ? [] : Set(next.pools.keys)
         let moves = places.moves(from: before, to: next, by: isNext ? increment : nil)
         for pool in next.poolsInOrder where moves.pools.contains(pool.id) {
@@ -48,7 +47,7 @@ public struct CephMaps: Sendable {
         if !moved.contains(pool.id), buffer.placement != before?.placement(of: group) { moved.insert(pool.id) }
     }
 
-    /// What clients are told of the newest epoch; made once for all of them. Nil before the first.
+    /// The map message for the newest epoch, encoded once for all clients. Nil before the first map.
     public mutating func newest() -> CephMessage? {
         if made == nil, let map {
             let encoded = CephOSDMap(map, resending: moved).encoded

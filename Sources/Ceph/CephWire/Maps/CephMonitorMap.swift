@@ -6,27 +6,25 @@ public struct CephMonitorMap {
     public var cluster: UniqueID
     /// Rises with every change.
     public var epoch: UInt32
-    /// Their names and addresses. That to which a client is connected must have the address that it has dialed.
+    /// Names and addresses. The monitor to which a client is connected must have the address that the client dialed.
     public var monitors: [(name: String, address: CephAddress)]
 
-    /// A map with these values.
     public init(cluster: UniqueID, epoch: UInt32, monitors: [(name: String, address: CephAddress)]) {
         (self.cluster, self.epoch, self.monitors) = (cluster, epoch, monitors)
     }
 
-    /// Where clients look for a monitor whose port they are not told.
+    /// The default monitor port of Ceph's clients.
     public static let usualPort: UInt16 = 3300
-    /// On this port they speak the first protocol, unless they are told `v2:`. Many drivers cannot tell them that.
+    /// On this port, clients use msgr1 unless the address has `v2:`. Many drivers cannot pass that prefix.
     public static let legacyPort: UInt16 = 6789
 
-    /// The port that Ceph's programs are told of a monitor that has this one.
+    /// The port to advertise to Ceph's programs for a monitor that listens on `own`.
     public static func port(for own: UInt16) -> UInt16 { own == legacyPort ? usualPort : own }
 
-    /// What all monitors know: releases 11 to 16. Because of release 13, clients wait for their settings.
+    /// The monitors' features: releases 11 to 16. The bit of release 13 makes clients wait for their settings.
     private static let features: UInt64 = 1 | 2 | 4 | 16 | 32 | 64
     private static let release: UInt8 = 16
 
-    /// The map as bytes.
     public var encoded: Bytes {
         .encoding { w in
             w.versioned(9, compatible: 6) { w in

@@ -3,34 +3,33 @@ import ClusterMap
 import Storage
 import Wire
 
-/// The cluster's map as Ceph's clients read it. They compute with it where objects are, as all others do with ours.
+/// The OSD map in Ceph's encoding. Ceph's clients compute object placement from it.
 public struct CephOSDMap {
     public let map: OSDMap
-    /// Pools whose requests are all to be sent again with this epoch: some of their groups have begun a new interval, and forgotten what
-    /// was on its way. Without being told, clients send again only where a group has another primary.
+    /// Pools whose requests must all be resent in this epoch, because some of their PGs have begun a new interval and
+    /// dropped requests in flight. Otherwise clients resend only when a PG's primary changes.
     public let resent: Set<PoolID>
 
-    /// The map of an epoch.
     public init(_ map: OSDMap, resending resent: Set<PoolID> = []) {
         (self.map, self.resent) = (map, resent)
     }
 
-    /// What tells a run of an OSD from the next, for its address.
+    /// The address nonce for an incarnation of an OSD.
     public static func nonce(of incarnation: UInt64) -> UInt32 {
-        // 0 is that of monitors.
+        // Never 0, which is the nonce of monitors.
         UInt32(truncatingIfNeeded: incarnation) | 1
     }
 
-    /// Numbers of release 16, whose form this is, and of the oldest client that it is for, which decides how `rbd` makes clones.
+    /// The release whose encoding is used, and the oldest supported client release. The latter decides how `rbd` makes
+    /// clones.
     private static let release: UInt8 = 16
     private static let oldestClient: UInt8 = 13
-    /// What clients take for granted: the order of listings among it.
+    /// Flags that clients require, including the sort order of listings.
     private static let flags: UInt32 = 1 << 15 | 1 << 19 | 1 << 20
 
-    /// The map as bytes.
     public var encoded: Bytes {
         .encoding(capacity: 1 << 14) { w in
-            // Version 8 would have a checksum of all behind it.
+            // Version 8 would need a checksum of the whole map.
             w.versioned(7, compatible: 7) { w in
                 w.versioned(9) { encodeForClients(into: &$0) }
                 w.versioned(ranges.isEmpty ? 9 : 11) { encodeForOSDs(into: &$0) }
@@ -104,7 +103,7 @@ public struct CephOSDMap {
         encode(blocked: ranges, into: &w)
     }
 
-    /// By number, nil where there is none.
+    /// Indexed by OSD number, with nil for gaps.
     private var records: [OSDRecord?] {
         let last = map.osds.keys.last?.rawValue ?? -1
         return (0..<max(0, last + 1)).map { map.osds[OSDID($0)] }
@@ -114,7 +113,8 @@ public struct CephOSDMap {
         record.endpoint.flatMap { CephAddress($0, nonce: nonce(of: record.incarnation)) }
     }
 
-    /// Whose run an entry is does not follow from it, so each has two addresses: that of a client of Ceph's and that of ours.
+    /// An entry does not show which kind of client it is for, so each gets two addresses: as a Ceph client and as a
+    /// Nacre client.
     private func encodeBlocklist(into w: inout ByteWriter) {
         let clients = map.blocklist.sorted { $0.key < $1.key }.flatMap { run, end in
             CephInstance.addresses(of: run).map { ($0, end) }
@@ -128,7 +128,7 @@ public struct CephOSDMap {
 
     private var ranges: [(CephAddress, UInt64)] { blockedAddresses.filter { $0.0.form == .range } }
 
-    /// Addresses with the seconds in which their entries end.
+    /// Encodes addresses with their expiry times in seconds.
     private func encode(blocked entries: [(CephAddress, UInt64)], into writer: inout ByteWriter) {
         writer.writeArray(entries) { w, entry in
             entry.0.encode(into: &w)
@@ -148,11 +148,11 @@ public struct CephOSDMap {
 }
 
 extension CephOSDMap {
-    /// Snapshots of a pool are those that its users keep the books of. Without this flag, clients would take them for the pool's own.
+    /// The pool flag for self-managed snapshots. Without it, clients would assume pool snapshots.
     private static let ownSnapshots: UInt64 = 1 << 13
 
     fileprivate func encode(_ pool: Pool, into writer: inout ByteWriter) {
-        // Three fields have it: librados reads the last one, and Linux the others.
+        // Three fields hold this epoch: librados reads the last one, and Linux the others.
         let resend = resent.contains(pool.id) ? map.epoch.rawValue : 0
         writer.versioned(28, compatible: 5) { w in
             w.writeU8(pool.kind.rawValue)
@@ -190,7 +190,7 @@ extension CephOSDMap {
         }
     }
 
-    /// What pools have that keep others' objects, or keep theirs in parts: nothing of it here.
+    /// The fields for cache tiers and erasure coding, all empty.
     private func encodeNoTiers(into w: inout ByteWriter) {
         w.writeU32(0)
         w.writeI64(-1)
@@ -202,7 +202,7 @@ extension CephOSDMap {
         w.writeZeros(12 + 16 + 16 + 4)
     }
 
-    /// More of the same, and options that only Ceph's OSDs read.
+    /// More unused fields, and options that only Ceph's OSDs read.
     private func encodeNoOptions(into w: inout ByteWriter) {
         w.writeZeros(4 + 8 + 8 + 2 + 8)
         w.versioned(2) { $0.writeU32(0) }

@@ -1,21 +1,20 @@
 import Storage
 import Wire
 
-/// Where a client's listing of a pool is: objects lie in the order of their reversed hashes.
+/// A position in a pool listing. Objects are ordered by their bit-reversed hashes.
 public struct CephCursor: Hashable, Sendable {
-    /// The hash that the listing has come to.
+    /// The hash that the listing has reached.
     public var hash: UInt32
-    /// Of this hash, the last name that it has listed, with its namespace; empty for none.
+    /// The last listed name with this hash, and its namespace; empty for none.
     public var name: Bytes
     public var namespace: Bytes
-    /// Of this object, the last version that was gone past.
+    /// The last version of this object that was passed.
     public var snap: SnapID
-    /// True behind all objects.
+    /// True after the last object.
     public var isAtEnd: Bool
     /// The pool; nil before its first object.
     public var pool: PoolID?
 
-    /// A position with these values.
     public init(
         hash: UInt32, name: Bytes = .empty, namespace: Bytes = .empty, snap: SnapID = .none, pool: PoolID
     ) {
@@ -23,14 +22,13 @@ public struct CephCursor: Hashable, Sendable {
         isAtEnd = false
     }
 
-    /// Behind all objects.
+    /// The position after the last object.
     public static let end: CephCursor = {
         var end = CephCursor(hash: 0, pool: PoolID(.min))
         end.isAtEnd = true
         return end
     }()
 
-    /// Reads a position.
     public init(from reader: inout ByteReader) throws(WireError) {
         self = try reader.versioned("object", supported: 4) { r, _ throws(WireError) in
             _ = try r.readBytes(atMost: CephLimits.name)
@@ -47,7 +45,6 @@ public struct CephCursor: Hashable, Sendable {
         }
     }
 
-    /// Writes it.
     public func encode(into writer: inout ByteWriter) {
         writer.versioned(4, compatible: 3) { w in
             w.writeBytes(.empty)
@@ -61,17 +58,15 @@ public struct CephCursor: Hashable, Sendable {
     }
 }
 
-/// Objects of a pool, by namespace and name, and where to go on.
+/// A page of a pool listing: namespaces and names, and the position of the next page.
 public struct CephListing: Sendable {
     public var next: CephCursor
     public var names: [(namespace: Bytes, name: Bytes)]
 
-    /// A listing with these values.
     public init(next: CephCursor, names: [(namespace: Bytes, name: Bytes)]) {
         (self.next, self.names) = (next, names)
     }
 
-    /// What the client gets.
     public var encoded: Bytes {
         .encoding { w in
             w.versioned(1) { w in

@@ -1,6 +1,6 @@
 import Wire
 
-/// A line of the cluster's log, as Ceph's clients are told it.
+/// A line of the cluster log, as sent to Ceph's clients.
 public struct CephLogLine: Hashable, Sendable {
     /// How important it is.
     public enum Level: UInt16, Sendable {
@@ -19,7 +19,6 @@ public struct CephLogLine: Hashable, Sendable {
     /// The monitor that wrote it; nil for a line of an administrator.
     public var monitor: String?
 
-    /// A line with these values.
     public init(_ text: String, _ level: Level, seconds: UInt64, number: UInt64, monitor: String?) {
         (self.text, self.level, self.seconds) = (text, level, seconds)
         (self.number, self.monitor) = (number, monitor)
@@ -30,7 +29,7 @@ public struct CephLogLine: Hashable, Sendable {
         writer.versioned(5, compatible: 5) { w in
             w.writeU32(UInt32(service.rawValue))
             w.writeString(monitor ?? "?")
-            // Its number and addresses, by which nobody goes.
+            // The sender's number and addresses, which clients do not use.
             CephEntity(service, -1).encode(into: &w)
             CephAddress.encode(nil, into: &w)
             w.writeCephTime(seconds * 1_000_000_000)
@@ -43,7 +42,7 @@ public struct CephLogLine: Hashable, Sendable {
 }
 
 extension CephMonitorAnswer {
-    /// Lines of the log. Clients pass over those of a version that they know already.
+    /// Lines of the log. Clients skip a version that they have already seen.
     public static func log(_ lines: [CephLogLine], version: UInt64, of cluster: UniqueID) -> CephMessage {
         let front = Bytes.encoding { w in
             w.writePaxos(version: version)

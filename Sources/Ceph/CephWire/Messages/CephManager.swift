@@ -1,13 +1,13 @@
 import Wire
 
-/// What Ceph's clients hear of a manager, and say to it. They speak to a single monitor in the same form.
+/// The messages between Ceph's clients and the manager. Commands to a single monitor use the same encoding.
 public enum CephManager {
     /// The manager has the address and the port of a monitor, and this nonce.
     public static let nonce: UInt32 = 0x006d_6772
     /// Its number among managers.
     public static let number: Int64 = 1
 
-    /// Where the manager is, to be told by a monitor.
+    /// The manager map, which a monitor sends to announce the manager's address.
     public static func map(_ name: String, at address: CephAddress, epoch: UInt32) -> CephMessage {
         let front = Bytes.encoding { w in
             w.versioned(11, compatible: 6) { w in
@@ -16,9 +16,9 @@ public enum CephManager {
                 w.writeI64(number)
                 w.writeBool(true)
                 w.writeString(name)
-                // Others that stand by, modules and services: four empty lists.
+                // Standby managers, modules and services: four empty lists.
                 w.writeZeros(4 * 4)
-                // Since when it is there, modules that are always on, and what it can do.
+                // The time of activation, the always-on modules, and the features.
                 w.writeZeros(8 + 4 + 8)
                 w.writeZeros(4 + 4)
             }
@@ -34,7 +34,7 @@ public enum CephManager {
             .joined()
     }
 
-    /// What a command came to.
+    /// The reply to a command.
     public static func answer(
         _ errno: Int32, _ text: String, output: Bytes = .empty, tid: UInt64
     ) -> CephMessage {

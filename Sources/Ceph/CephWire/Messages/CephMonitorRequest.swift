@@ -1,15 +1,14 @@
 import Wire
 
-/// What a client wants of a monitor.
+/// A client's request to a monitor.
 public enum CephMonitorRequest: Sendable {
-    /// Something that a client is told now, and where it has not asked for it once only, whenever it changes.
+    /// A subscription. The client gets the current value, and every change unless `isOnce`.
     public struct Subscription: Hashable, Sendable {
         public var name: String
         /// The first version that the client does not have.
         public var start: UInt64
         public var isOnce: Bool
 
-        /// A subscription with these values.
         public init(_ name: String, start: UInt64, isOnce: Bool) {
             (self.name, self.start, self.isOnce) = (name, start, isOnce)
         }
@@ -17,7 +16,6 @@ public enum CephMonitorRequest: Sendable {
 
     /// A change of a pool that has a message of its own.
     public struct PoolChange: Hashable, Sendable {
-        /// What is to be done.
         public enum Action: UInt32, Sendable {
             case create = 1
             case delete = 2
@@ -25,36 +23,34 @@ public enum CephMonitorRequest: Sendable {
             case deleteSnap = 0x22
         }
 
-        /// Nil for one that is not known.
+        /// Nil for an unknown action.
         public var action: Action?
         public var pool: PoolID
         public var snap: SnapID
-        /// That of a new pool.
+        /// The name of a new pool.
         public var name: Name
         /// The number of its CRUSH rule; nil for the default.
         public var rule: Int32?
 
-        /// A change with these values.
         public init(_ action: Action?, pool: PoolID, snap: SnapID = .none, name: Name = "") {
             (self.action, self.pool, self.snap, self.name) = (action, pool, snap, name)
         }
     }
 
-    /// Whether the monitor is there, and how it is.
+    /// Asks whether the monitor is alive, and for its status.
     case ping
     case getMonitorMap
     case subscribe([Subscription])
-    /// Which version of something is the newest.
+    /// Asks for the newest version of a map.
     case getVersion(of: String, handle: UInt64)
     case getSpace(of: PoolID?)
     case getPoolStatistics(of: [Name])
     case changePool(PoolChange)
-    /// JSON, and a file. `isTold` says that the client wants this monitor to answer, as with `ceph tell mon.a`.
+    /// JSON, and an input file. `isTold` means that this particular monitor must answer, as with `ceph tell mon.a`.
     case command(String, input: Bytes, isTold: Bool = false)
-    /// What is passed over.
+    /// A message type that is ignored.
     case unknown(UInt16)
 
-    /// Reads a request.
     public init(_ message: CephMessage) throws(WireError) {
         var reader = ByteReader(message.front)
         switch CephMessage.Kind(rawValue: message.kind) {
@@ -107,18 +103,17 @@ public enum CephMonitorRequest: Sendable {
 }
 
 extension ByteReader {
-    /// What requests to monitors begin with: the versions of an older protocol, and the cluster.
+    /// Skips the prefix of monitor requests: legacy Paxos fields, and the cluster's ID.
     fileprivate mutating func skipPaxos() throws(WireError) { _ = try readRaw(18 + 16) }
 }
 
-/// What monitors tell Ceph's clients.
+/// The messages from monitors to Ceph's clients.
 public enum CephMonitorAnswer {
-    /// What a monitor says of itself to whoever wants to know whether it is there.
+    /// The reply to a ping, with the monitor's status.
     public static func ping(_ json: Bytes) -> CephMessage {
         CephMessage(.ping, front: .encoding { $0.writeBytes(json) })
     }
 
-    /// The monitors.
     public static func monitorMap(_ map: CephMonitorMap, tid: UInt64 = 0) -> CephMessage {
         CephMessage(.monitorMap, tid: tid, front: .encoding { $0.writeBytes(map.encoded) })
     }
@@ -149,7 +144,7 @@ public enum CephMonitorAnswer {
         return CephMessage(.settings, front: front)
     }
 
-    /// The newest version of something.
+    /// The newest version of a map.
     public static func version(_ newest: UInt64, handle: UInt64, tid: UInt64) -> CephMessage {
         let front = Bytes.encoding { w in
             w.writeU64(handle)
@@ -159,7 +154,7 @@ public enum CephMonitorAnswer {
         return CephMessage(.version, tid: tid, version: 2, front: front)
     }
 
-    /// How a pool was changed: in which epoch, and the number of a new snapshot.
+    /// The reply to a pool change: its epoch, and the number of a new snapshot.
     public static func pool(
         _ errno: Int32, epoch: Epoch, snap: SnapID? = nil, of cluster: UniqueID, tid: UInt64
     ) -> CephMessage {
@@ -176,7 +171,7 @@ public enum CephMonitorAnswer {
         return CephMessage(.poolAnswer, tid: tid, front: front)
     }
 
-    /// What a command came to.
+    /// The reply to a command.
     public static func command(
         _ text: String, errno: Int32, message: String, output: Bytes, tid: UInt64
     ) -> CephMessage {
@@ -202,7 +197,7 @@ public enum CephMonitorAnswer {
 }
 
 extension ByteWriter {
-    /// What answers of monitors begin with: the versions of an older protocol.
+    /// Writes the prefix of monitor replies: legacy Paxos fields.
     mutating func writePaxos(version: UInt64 = 0) {
         writeU64(version)
         writeU16(.max)

@@ -3,7 +3,6 @@ import Wire
 
 /// A client's request on an object or a placement group, as Ceph's clients from release 12 on send it.
 public struct CephObjectRequest: Sendable {
-    /// What a request says about itself.
     public struct Flags: OptionSet, Sendable {
         public let rawValue: UInt32
         public init(rawValue: UInt32) { self.rawValue = rawValue }
@@ -11,13 +10,13 @@ public struct CephObjectRequest: Sendable {
         static let acknowledged = Flags(rawValue: 1)
         static let onDisk = Flags(rawValue: 4)
         public static let write = Flags(rawValue: 0x20)
-        /// It fails if the object knows of newer snapshots than the writer.
+        /// The request fails if the object has newer snapshots than the writer knows.
         public static let ordersSnapshots = Flags(rawValue: 0x40)
         /// A read that must not overtake earlier writes.
         public static let isOrdered = Flags(rawValue: 0x4000)
         /// Flags of cache tiers: one flushes, the other names an older version by its own number.
         public static let ofCacheTiers = Flags(rawValue: 0x4_0000 | 0x8_0000)
-        /// Any member of the group may answer it.
+        /// Any member of the PG may answer.
         public static let balancesReads = Flags(rawValue: 0x100)
         public static let readsNearby = Flags(rawValue: 0x2000)
         /// It does not wait for space, and may take a little where OSDs are full.
@@ -28,26 +27,25 @@ public struct CephObjectRequest: Sendable {
     }
 
     public var tid: UInt64
-    /// How often it was sent before.
+    /// The number of earlier attempts.
     public var attempt: Int32
     public var group: PGID
     public var epoch: Epoch
     public var flags: Flags
     /// Empty for none; a byte 1 for all, in listings.
     public var namespace: Bytes
-    /// What places the object in the stead of its name; empty for none.
+    /// The key that determines placement instead of the name; empty for none.
     public var locator: Bytes
-    /// Empty for a request on the group.
+    /// Empty for a request on the PG.
     public var name: Bytes
     public var operations: [CephOperation]
     /// The time that a changed object gets, in nanoseconds since 1970; 0 if the client gives none.
     public var modified: UInt64 = 0
     public var snap: SnapID
-    /// The newest snapshot that a writer knows of, and all that live, newest first.
+    /// The snapshot context: the newest snapshot that the writer knows, and all existing ones, newest first.
     public var sequence: SnapID
     public var snaps: [SnapID]
 
-    /// Reads a request.
     public init(_ message: CephMessage) throws(WireError) {
         guard message.version >= 8, message.compatible <= 8 else {
             throw WireError("a request of version \(message.version): this client is older than Ceph 12")
@@ -58,7 +56,7 @@ public struct CephObjectRequest: Sendable {
         _ = try reader.readU32()
         epoch = Epoch(try reader.readU32())
         flags = Flags(rawValue: try reader.readU32())
-        // Who asks follows from the connection, and what is traced nobody here reads.
+        // Skip the request ID and the trace. The connection identifies the sender.
         try reader.versioned("request", supported: 2) { _, _ throws(WireError) in }
         _ = try reader.readRaw(24 + 4)
         modified = try reader.readCephTime()
@@ -118,7 +116,7 @@ public struct CephObjectRequest: Sendable {
         return CephMessage(.request, tid: tid, version: 8, compatible: 3, front: front, data: Payload(data))
     }
 
-    /// A request on an object as it is now, for tests.
+    /// A request on an object's head, for tests.
     package init(
         tid: UInt64, group: PGID, epoch: Epoch, name: Bytes, _ operations: [CephOperation], flags: Flags = []
     ) {
@@ -129,17 +127,17 @@ public struct CephObjectRequest: Sendable {
     }
 }
 
-/// The answer to a request. It counts only with the tid, the attempt and as many operations as the request has.
+/// The reply to a request. Clients accept it only if the tid, the attempt and the number of operations match.
 public struct CephObjectAnswer: Sendable {
-    /// What of the request is told again.
+    /// The request's fields that the reply repeats.
     public var request: Echo
     /// 0 or more, or a negative errno.
     public var result: Int32
-    /// Of each operation.
+    /// One for each operation.
     public var outputs: [Bytes]
-    /// Of each operation, like `result`. Operations that were not reached have none.
+    /// One for each operation, like `result`. Operations that were not reached have none.
     public var results: [Int32] = []
-    /// The OSD's map.
+    /// The epoch of the OSD's map.
     public var epoch: Epoch
     public var version: Version
 
@@ -153,7 +151,6 @@ public struct CephObjectAnswer: Sendable {
         /// Without their inputs, so that these are not kept.
         public var operations: [CephOperation]
 
-        /// That of a request.
         public init(_ request: CephObjectRequest) {
             (tid, attempt, group, flags) = (request.tid, request.attempt, request.group, request.flags)
             name = request.name.compacted()
@@ -162,7 +159,6 @@ public struct CephObjectAnswer: Sendable {
         }
     }
 
-    /// An answer with these values.
     public init(to request: Echo, result: Int32, outputs: [Bytes] = [], epoch: Epoch, version: Version = .zero) {
         (self.request, self.result, self.outputs) = (request, result, outputs)
         (self.epoch, self.version) = (epoch, version)
@@ -203,31 +199,29 @@ public struct CephObjectAnswer: Sendable {
     }
 }
 
-/// What an OSD tells a client that watches an object, or has told its watchers something.
+/// An OSD's message to a client that watches an object, or that has sent a notification.
 public struct CephWatchEvent: Sendable {
-    /// What has happened.
     public enum Kind: UInt8, Sendable {
-        /// Somebody tells the watchers something.
+        /// A notification for the watchers.
         case notification = 1
-        /// All have answered, or the time is over.
+        /// All watchers have answered, or the notification has timed out.
         case complete = 2
-        /// The watch is over.
+        /// The watch has ended.
         case disconnected = 3
     }
 
     public var kind: Kind
-    /// That of the watch, or of the notification.
+    /// The cookie of the watch, or of the notification.
     public var cookie: UInt64
     public var number: UInt64
     public var payload: Bytes
     /// 0, or a negative errno.
     public var result: Int32
-    /// Who tells it.
+    /// The client that sent the notification.
     public var notifier: UInt64
     /// What the watchers have answered.
     public var answers: Bytes
 
-    /// An event with these values.
     public init(
         _ kind: Kind, cookie: UInt64, number: UInt64 = 0, payload: Bytes = .empty, result: Int32 = 0,
         notifier: UInt64 = 0, answers: Bytes = .empty

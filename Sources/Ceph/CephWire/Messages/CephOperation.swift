@@ -1,7 +1,7 @@
 import Wire
 
-/// One operation of a request on an object, as it was sent. Most of its values are in 28 bytes that each kind of operation divides in a
-/// way of its own.
+/// One operation of a request, as it was sent. Most arguments are in a 28-byte union, whose layout depends on the
+/// operation.
 public struct CephOperation: Sendable {
     /// The operations that are understood here. The highest bits say what they touch.
     public enum Code: UInt16, Sendable {
@@ -46,19 +46,18 @@ public struct CephOperation: Sendable {
         case removeAttribute = 0x2304
     }
 
-    /// What is said beside the values.
+    /// Bits of `flags`.
     public static let exclusive: UInt32 = 1
     public static let mayFail: UInt32 = 2
 
     /// See `Code`.
     public var code: UInt16
     public var flags: UInt32
-    /// The 28 bytes as numbers: 8, 8, 8 and 4 of them.
+    /// The 28-byte union as numbers of 8, 8, 8 and 4 bytes.
     public var values: (UInt64, UInt64, UInt64, UInt32)
-    /// What it carries.
+    /// The input data.
     public var input: Bytes
 
-    /// An operation with these values.
     public init(
         _ code: Code, flags: UInt32 = 0, _ values: (UInt64, UInt64, UInt64, UInt32) = (0, 0, 0, 0),
         input: Bytes = .empty
@@ -66,7 +65,7 @@ public struct CephOperation: Sendable {
         (self.code, self.flags, self.values, self.input) = (code.rawValue, flags, values, input)
     }
 
-    /// Reads all but the input, and how many bytes that has.
+    /// Reads the fields before the input's length.
     init(from reader: inout ByteReader) throws(WireError) {
         code = try reader.readU16()
         flags = try reader.readU32()
@@ -74,7 +73,7 @@ public struct CephOperation: Sendable {
         input = .empty
     }
 
-    /// Writes it as a part of an answer with so many bytes of output.
+    /// Writes the operation as part of a reply, with `count` bytes of output.
     func encode(output count: Int, into writer: inout ByteWriter) {
         writer.writeU16(code)
         writer.writeU32(flags)
@@ -85,9 +84,9 @@ public struct CephOperation: Sendable {
         writer.writeU32(UInt32(count))
     }
 
-    // MARK: The values by kind
+    // MARK: Arguments by operation
 
-    /// Of what touches a range of an object.
+    /// For operations on an extent.
     public var offset: UInt64 { values.0 }
     public var length: UInt64 { values.1 }
 
@@ -96,25 +95,25 @@ public struct CephOperation: Sendable {
     /// True for the kinds that change an object. Whether a call does depends on its method.
     public var changes: Bool { code & 0x2000 != 0 }
 
-    /// Of an attribute: how many bytes of the input are its name and its value, and how it is compared.
+    /// For attribute operations: the lengths of the name and the value in the input, and the comparison.
     public var nameCount: Int { Int(UInt32(truncatingIfNeeded: values.0)) }
     public var valueCount: Int { Int(values.0 >> 32) }
     public var comparison: UInt8 { UInt8(truncatingIfNeeded: values.1) }
     public var comparesNumbers: Bool { values.1 >> 8 & 0xff == 2 }
 
-    /// Of a call: how many bytes of the input are the names of a class and of its method.
+    /// For calls: the lengths of the class name and the method name in the input.
     public var classCount: Int { Int(values.0 & 0xff) }
     public var methodCount: Int { Int(values.0 >> 8 & 0xff) }
 
-    /// Of a copy: its source.
+    /// For copies.
     public var source: CephCopySource { get throws(WireError) { try CephCopySource(self) } }
 
-    /// Of a watch.
+    /// For watches.
     public var cookie: UInt64 { values.0 }
     public var watchAction: UInt8 { UInt8(truncatingIfNeeded: values.2) }
     public var watchSeconds: UInt32 { UInt32(values.2 >> 40) | (values.3 & 0xff) << 24 }
 
-    /// What `watchAction` says.
+    /// The values of `watchAction`.
     public enum WatchAction: UInt8, Sendable {
         case end = 0
         case beginLegacy = 1

@@ -1,6 +1,6 @@
 import Wire
 
-/// What a pool has, as `rados df` shows it.
+/// A pool's statistics, as `rados df` shows them.
 public struct CephPoolStatistics: Sendable {
     public var name: Name
     /// Bytes in its objects, and bytes of all copies.
@@ -12,7 +12,6 @@ public struct CephPoolStatistics: Sendable {
     public var reads: (count: UInt64, kilobytes: UInt64)
     public var writes: (count: UInt64, kilobytes: UInt64)
 
-    /// A pool with these values.
     public init(
         _ name: Name, stored: UInt64, used: UInt64, objects: UInt64, copies: UInt64,
         reads: (count: UInt64, kilobytes: UInt64), writes: (count: UInt64, kilobytes: UInt64)
@@ -30,7 +29,7 @@ public struct CephPoolStatistics: Sendable {
                 w.writeName(pool.name)
                 pool.encode(into: &w)
             }
-            // The numbers are of pools, not of groups put together.
+            // The numbers are per pool, not sums over PGs.
             w.writeBool(true)
         }
         return CephMessage(.poolStatistics, tid: tid, version: 2, front: front)
@@ -42,7 +41,7 @@ public struct CephPoolStatistics: Sendable {
                 w.versioned(20, compatible: 14) { encodeSums(into: &$0) }
                 w.writeU32(0)
             }
-            // Lengths of logs, and how many groups are up and acting.
+            // Log lengths, and the `up` and `acting` counts.
             w.writeZeros(8 + 8 + 4 + 4)
             w.versioned(1) { w in
                 for value in [0, 0, 0, used, stored, 0, 0, 0, 0, 0] { w.writeU64(value) }
@@ -51,7 +50,7 @@ public struct CephPoolStatistics: Sendable {
         }
     }
 
-    /// 40 numbers, of which four are short. Those of damage are with the health of the cluster.
+    /// Writes 40 numbers, four of them 32-bit. The damage counts stay 0: the cluster's health reports damage.
     private func encodeSums(into writer: inout ByteWriter) {
         for value in [
             stored, objects, 0, copies, 0, 0, 0, reads.count, reads.kilobytes, writes.count, writes.kilobytes,

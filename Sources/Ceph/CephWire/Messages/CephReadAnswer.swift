@@ -8,16 +8,16 @@ package struct CephReadAnswer: Sendable {
     package let attempt: Int32
     package let result: Int32
     package let outputs: [Bytes]
-    /// Of each operation.
+    /// One for each operation.
     package let results: [Int32]
-    /// Of the object.
+    /// The object's version.
     package let version: Version
 
     package init(_ message: CephMessage) throws(WireError) {
         tid = message.tid
         var reader = ByteReader(message.front)
         _ = try reader.readBytes(atMost: CephLimits.name)
-        // The group and flags.
+        // The PG and the flags.
         _ = try reader.readRaw(17 + 8)
         result = try reader.readI32()
         // A version and the epoch.
