@@ -5,7 +5,7 @@
 #include <pthread.h>
 #include <stdbool.h>
 
-// What is used of libnbd's interface, which stays as it is for as long as the library is called libnbd.so.0.
+// The part of libnbd's interface that is used. It is stable as long as the library is called libnbd.so.0.
 typedef struct {
     int (*callback)(void *user_data, int *error);
     void *user_data;
@@ -77,11 +77,11 @@ nacre_nbd *nacre_nbd_connect(const char *uri) {
     if (!is_loaded) return NULL;
     nacre_nbd *nbd = lib.create();
     if (!nbd) return NULL;
-    // Addresses come from whoever runs the command, and name the files with certificates and keys.
+    // URIs come from the user who runs the command, and may name certificate and key files.
     if (lib.add_meta_context(nbd, allocation) == 0 && lib.set_uri_allow_local_file(nbd, true) == 0
         && lib.connect_uri(nbd, uri) == 0)
         return nbd;
-    // The error is the thread's, and stays.
+    // The error is thread-local, and survives the close.
     lib.close(nbd);
     return NULL;
 }
@@ -101,7 +101,7 @@ static int forward(
     (void)offset;
     (void)error;
     const struct extents *extents = user_data;
-    // Pairs of a length and flags, of which the second bit says that it reads as zeros.
+    // Pairs of length and flags. The second flag bit means that the extent reads as zeros.
     for (size_t i = 0; i + 1 < count; i += 2) extents->extent(extents->context, entries[i], (entries[i + 1] & 2) != 0);
     return 0;
 }

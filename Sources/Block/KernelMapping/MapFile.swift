@@ -41,7 +41,6 @@ package struct MapFile: Hashable, Sendable {
     package struct LineError: Error, Hashable, Sendable, CustomStringConvertible {
         /// Counted from 1.
         package var line: Int
-        /// Why.
         package var description: String
 
         package init(line: Int, _ description: String) {

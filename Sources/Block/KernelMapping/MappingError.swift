@@ -2,12 +2,9 @@ import Glibc
 
 /// Why an image cannot be mapped or unmapped: an errno, and one line that says what is wrong and what to do.
 package struct MappingError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// The errno.
     package let errno: Int32
-    /// The line.
     package let description: String
 
-    /// An error with these values.
     package init(_ errno: Int32, _ description: String) {
         self.errno = errno
         self.description = description

@@ -2,9 +2,9 @@ import Protocol
 import RBD
 import Wire
 
-/// How much Ceph's clients use images, over all OSDs. One of the gateways tells it, beside what it does with images itself.
+/// The image statistics of Ceph's clients, summed over all OSDs. One gateway reports them along with its own.
 ///
-/// Prometheus takes a smaller number for a new start of the whole count. So the sums here go on when a single OSD begins anew.
+/// Prometheus treats a decrease as a reset of the whole counter, so the sums continue when a single OSD restarts.
 package struct CephImages: Sendable {
     /// A client that uses an image.
     private struct User: Hashable {
@@ -16,21 +16,21 @@ package struct CephImages: Sendable {
 
     private struct Total {
         var spec: ImageSpec
-        /// Since the image is in use.
+        /// The totals since the image came into use.
         var statistics = ImageStatistics()
-        /// The same at the last look but one, and the seconds between.
+        /// The totals at the previous update, and the seconds since then.
         var before = ImageStatistics()
         var seconds = 0.0
         var slowest: SlowRequest?
     }
 
-    /// What each OSD has said last. An OSD that is missing may come back with the same counts.
+    /// The last report of each OSD. A missing OSD may come back with the same counts.
     private var known: [User: [OSDID: NamedImageUse]] = [:]
     private var totals: [ImageUse.Image: Total] = [:]
 
     package init() {}
 
-    /// Takes what OSDs say now of all images in use.
+    /// Takes the OSDs' current reports for all images in use.
     package mutating func update(_ uses: [NamedImageUse]) {
         var next: [ImageUse.Image: Total] = [:]
         let users = Set(uses.map { User($0.use) })
@@ -43,7 +43,7 @@ package struct CephImages: Sendable {
             let (now, then) = (use.use.statistics, former?.use.statistics ?? ImageStatistics())
             total.statistics.reads = total.statistics.reads + (now.reads - then.reads)
             total.statistics.writes = total.statistics.writes + (now.writes - then.writes)
-            // Of an image that was not known it is not known either how long this has taken.
+            // A new image has no previous totals, so no rate can be computed yet.
             total.before = last ?? total.statistics
             if let time = former?.time, time < use.time {
                 total.seconds = max(total.seconds, Double(use.time - time) / 1e6)
@@ -60,7 +60,7 @@ package struct CephImages: Sendable {
         totals.values.map { ($0.spec, $0.statistics) }
     }
 
-    /// What was done with them lately.
+    /// The recent load of each image.
     package var loads: [GatewayReport.Load] {
         totals.values.map {
             GatewayReport.Load(
@@ -70,7 +70,7 @@ package struct CephImages: Sendable {
 }
 
 extension GatewayReport.Load {
-    /// What was done with an image in some seconds, between two looks at its statistics.
+    /// An image's load between two samples of its statistics.
     init(
         of spec: ImageSpec, from before: ImageStatistics, to now: ImageStatistics, seconds: Double,
         slowest: SlowRequest?

@@ -11,9 +11,9 @@ package struct ClientProcess: Hashable, Sendable {
     /// another program, or may have given their connection to the kernel.
     package static let machines = ["qemu-system", "qemu-kvm", "qemu:", "kvm"]
 
-    /// Finds the process from the client's name for people: `process 812 (qemu-system-x86)`, or an address. Nil for a
-    /// process on another host, for one whose name has none of the prefixes in `names`, and where this process lacks
-    /// the permission to look.
+    /// Finds the process from the client's display name: `process 812 (qemu-system-x86)`, or an address. Nil if the
+    /// process is on another host, if its name has none of the prefixes in `names`, or if this process may not inspect
+    /// it.
     package init?(of client: String, names: [String] = Self.machines) {
         let found =
             client.hasPrefix("process ") ? pid_t(client.dropFirst(8).prefix { $0.isNumber }) : Self.process(at: client)
@@ -130,7 +130,7 @@ actor ClientProcesses {
     private var found: [String: ClientProcess?] = [:]
 
     /// How often a process that has closed its files is checked until it has ended, and the pause in between.
-    private static let looks = 15
+    private static let checks = 15
     private static let pause = Duration.milliseconds(20)
 
     func joined(_ client: String) {
@@ -140,7 +140,7 @@ actor ClientProcesses {
 
     /// True when no client is left that could come back.
     func haveEnded() async -> Bool {
-        for _ in 0..<Self.looks {
+        for _ in 0..<Self.checks {
             guard found.values.allSatisfy({ $0 != nil }) else { return false }
             if found.values.allSatisfy({ $0?.hasEnded == true }) { return true }
             try? await Task.sleep(for: Self.pause)

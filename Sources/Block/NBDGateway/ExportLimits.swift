@@ -10,7 +10,7 @@ import Wire
 /// The settings are read when the image is opened, whenever a notification says that its header has changed, and at
 /// intervals in case a notification was lost.
 final class ExportLimits: @unchecked Sendable {
-    /// Nil as long as there are no limits: then requests do not come here.
+    /// Nil while there are no limits. Requests then bypass this object.
     private(set) var gate: RateGate<(UInt64) -> Void>?
     private var limits: RateLimits
     private let loop: any EventLoop
@@ -31,7 +31,7 @@ final class ExportLimits: @unchecked Sendable {
         (self.limits, self.loop, self.read) = (limits, loop, read)
         if !limits.rates.isEmpty { gate = RateGate(limits, now: Self.now) }
         refresh = loop.scheduleRepeatedTask(initialDelay: Self.period, delay: Self.period) { [weak self] _ in
-            self?.look()
+            self?.reload()
         }
     }
 
@@ -51,8 +51,8 @@ final class ExportLimits: @unchecked Sendable {
             let known = try await read()
             return try await image.loop.submit {
                 let limits = ExportLimits(known, on: image.loop, read: read)
-                image.onNews = { [weak limits] in limits?.look() }
-                image.connection.followClientSettings(for: limits) { [weak limits] in limits?.look() }
+                image.onNews = { [weak limits] in limits?.reload() }
+                image.connection.followClientSettings(for: limits) { [weak limits] in limits?.reload() }
                 return limits
             }.get()
         } catch {
@@ -62,7 +62,7 @@ final class ExportLimits: @unchecked Sendable {
     }
 
     /// Reads the settings again.
-    func look() {
+    func reload() {
         guard !isReading else { return isWanted = true }
         isReading = true
         loop.makeFutureWithTask { [read] in try await read() }.assumeIsolated().whenComplete { [weak self] result in
@@ -72,7 +72,7 @@ final class ExportLimits: @unchecked Sendable {
             if case .success(let limits) = result { apply(limits) }
             if isWanted {
                 isWanted = false
-                look()
+                reload()
             }
         }
     }
@@ -81,25 +81,25 @@ final class ExportLimits: @unchecked Sendable {
         guard limits != self.limits else { return }
         self.limits = limits
         if gate == nil { gate = RateGate(limits, now: Self.now) } else { gate?.change(to: limits, now: Self.now) }
-        goOn()
+        admitWaiting()
     }
 
-    /// Does `body` as soon as the limits allow, and tells it how many nanoseconds it has waited.
+    /// Calls `body` as soon as the limits allow, with the nanoseconds that it has waited.
     func pass(isRead: Bool, length: UInt64, _ body: @escaping (UInt64) -> Void) {
-        let came = Self.now
-        guard gate?.admit({ body($0 - came) }, isRead: isRead, length: length, now: came) == false else {
+        let arrived = Self.now
+        guard gate?.admit({ body($0 - arrived) }, isRead: isRead, length: length, now: arrived) == false else {
             return body(0)
         }
         wait()
     }
 
-    /// Who may pass now, and when that is.
+    /// The next request that may proceed, and the current time.
     private func next() -> (body: (UInt64) -> Void, now: UInt64)? {
         let now = Self.now
         return gate?.next(now: now).map { ($0, now) }
     }
 
-    private func goOn() {
+    private func admitWaiting() {
         timer?.cancel()
         timer = nil
         while let (body, now) = next() { body(now) }
@@ -117,7 +117,7 @@ final class ExportLimits: @unchecked Sendable {
         timer = loop.assumeIsolated().scheduleTask(in: .nanoseconds(max(0, Int64(time) - Int64(Self.now)))) {
             [weak self] in
             self?.timer = nil
-            self?.goOn()
+            self?.admitWaiting()
         }
     }
 

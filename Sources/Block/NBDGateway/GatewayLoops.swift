@@ -1,15 +1,15 @@
 import NIOCore
 import RADOS
 
-/// An event loop of a gateway, with a connection to the cluster of its own.
+/// An event loop of a gateway, with its own connection to the cluster.
 struct GatewayLoop: Sendable {
     let number: Int
     let cluster: Cluster
     let use: LoopUse
 }
 
-/// The event loops on which a gateway opens images. The first one always runs, and others begin when they are needed.
-/// All connections of an image use the same loop.
+/// The event loops on which a gateway opens images. The first one always runs, and others start on demand. All
+/// connections of an image use the same loop.
 public actor GatewayLoops {
     /// The clients of all loops.
     public nonisolated let use = GatewayUse()
@@ -19,7 +19,7 @@ public actor GatewayLoops {
     private var others: [Int: Task<GatewayLoop, any Error>] = [:]
     private let connect: @Sendable () async throws -> Cluster
 
-    /// The loop of this connection, and others up to a number of `most`, for which `connect` makes connections.
+    /// Starts with the loop of `first`. Up to `most` loops are used, and `connect` makes the connections of the others.
     public init(_ first: Cluster, atMost most: Int = 1, connect: @escaping @Sendable () async throws -> Cluster) {
         self.first = GatewayLoop(number: 0, cluster: first, use: use.begin(0, on: first.loop))
         self.connect = connect
@@ -38,7 +38,7 @@ public actor GatewayLoops {
             let loop = try await loop(number)
             return (loop, try await pool.through(loop.cluster))
         } catch {
-            // The first loop serves as well, and has the reason if the pool is gone.
+            // Fall back to the first loop, which reports the error if the pool is gone.
             choice.move(from: number, to: 0)
             return (first, pool)
         }

@@ -16,7 +16,7 @@ public final class GatewayUse: Sendable {
 
     init() {}
 
-    /// Another event loop serves clients from now on, with this number.
+    /// Registers another event loop under this number.
     func begin(_ number: Int, on loop: any EventLoop) -> LoopUse {
         let use = LoopUse(number, on: loop, for: self)
         state.withLock { $0.loops.append(use) }
@@ -36,9 +36,9 @@ public final class GatewayUse: Sendable {
         changed()
     }
 
-    /// Adds this to the report of a gateway.
+    /// Adds the clients, loads and takeovers to a gateway's report.
     package func tell(_ report: inout GatewayReport) async {
-        let all = await each { $0.look() }
+        let all = await each { $0.sample() }
         report.use(all.flatMap(\.exports))
         report.bear(all.flatMap(\.loads) + state.withLock(\.ceph.loads))
         report.takeovers = state.withLock(\.takeovers)
@@ -49,7 +49,7 @@ public final class GatewayUse: Sendable {
         state.withLock { $0.takeovers.removeFirst(min(count, $0.takeovers.count)) }
     }
 
-    /// What Ceph's clients do with images, if this gateway tells it.
+    /// Updates the statistics of Ceph's clients, if this gateway reports them.
     package func update(_ uses: [NamedImageUse]) { state.withLock { $0.ceph.update(uses) } }
 
     /// The statistics of the images that are in use.
@@ -57,7 +57,7 @@ public final class GatewayUse: Sendable {
         await each(\.statistics).flatMap { $0 } + state.withLock(\.ceph.statistics)
     }
 
-    /// How many per cent of its time each loop was busy lately, with its number.
+    /// The number of each loop, and the percentage of time that it was recently busy.
     func busy() async -> [(number: Int, busy: Int)] { await each { ($0.number, $0.busy) } }
 
     /// Asks all loops, except those that have ended.

@@ -28,9 +28,9 @@ public final class ImageDirectory: ExportDirectory {
     /// The clients that it serves.
     public var use: GatewayUse { loops.use }
 
-    /// The images of `cluster`; names without a pool refer to `defaultPool`. `user` says how clients change images. They
-    /// are opened on `loops`, or all on the event loop of `cluster`.
-    /// `report` gets lines for people when they cannot, because another client owns an image.
+    /// The images of `cluster`; names without a pool refer to `defaultPool`. `user` determines how clients change
+    /// images. Images are opened on `loops`, or all on the event loop of `cluster`. `report` receives log lines when
+    /// clients cannot write because another client owns an image.
     public init(
         cluster: Cluster, loops: GatewayLoops? = nil, defaultPool: Name = ImageSpec.defaultPool,
         policy: ExportPolicy = ExportPolicy(),

@@ -1,9 +1,9 @@
-/// Decides on which event loop of a gateway an image is opened. It fills one loop after the other, because a loop does more
-/// of its work at once, and so at less cost, the busier it is. No I/O.
+/// Chooses the event loop on which a gateway opens an image. It fills one loop after the other, because a busier loop
+/// batches more work and so is more efficient. No I/O.
 package struct LoopChoice {
-    /// The load of a loop in per cent of its time, from which on images are opened on another one.
+    /// The load, in per cent of a loop's time, at which new images go to another loop.
     package static let full = 70
-    /// What every image counts at least. When a gateway starts, it opens all images before any of them is used.
+    /// The minimum load that each image counts as. A starting gateway opens all images before any of them is used.
     package static let leastLoad = 10
 
     private struct Loop {
@@ -18,10 +18,10 @@ package struct LoopChoice {
     /// One loop at first, and at most `most` later.
     package init(atMost most: Int) { self.most = max(1, most) }
 
-    /// Loops that have begun.
+    /// The number of started loops.
     package var count: Int { loops.count }
 
-    /// The number of the loop for another image. If that is the present `count`, a new loop begins.
+    /// The number of the loop for another image. If it equals the previous `count`, a new loop must be started.
     package mutating func open() -> Int {
         if let free = loops.firstIndex(where: { $0.load < Self.full }) { return addImage(free) }
         guard loops.count == most else {
@@ -31,7 +31,7 @@ package struct LoopChoice {
         return addImage(loops.indices.min { loops[$0].load < loops[$1].load } ?? 0)
     }
 
-    /// An image is opened on this loop, although another one was chosen, which cannot be used now.
+    /// Moves an image to another loop, because the chosen one cannot be used now.
     package mutating func move(from number: Int, to other: Int) {
         close(number)
         _ = addImage(other)
@@ -40,7 +40,7 @@ package struct LoopChoice {
     /// An image of this loop was closed.
     package mutating func close(_ number: Int) { loops[number].images -= 1 }
 
-    /// The loop was busy for so many per cent of the last seconds.
+    /// Records the percentage of the last seconds that a loop was busy.
     package mutating func measured(_ number: Int, busy: Int) { loops[number].busy = busy }
 
     private mutating func addImage(_ number: Int) -> Int {

@@ -3,8 +3,8 @@ import NIOCore
 import Protocol
 import RBD
 
-/// The exports of one event loop that have clients, and what is done with them. Confined to that loop; `@unchecked
-/// Sendable` relies on that.
+/// The exports of one event loop that have clients, and their load. Confined to that loop; `@unchecked Sendable` relies
+/// on that.
 final class LoopUse: @unchecked Sendable {
     struct Report: Sendable {
         var exports: [GatewayReport.Export] = []
@@ -15,16 +15,15 @@ final class LoopUse: @unchecked Sendable {
     let loop: any EventLoop
     private let use: GatewayUse
     private var exports: [ObjectIdentifier: ImageExport] = [:]
-    /// What had been done at the last look, and when that was.
+    /// The counters at the last sample, and its time.
     private var counted: (statistics: [ObjectIdentifier: ImageStatistics], work: UInt64, time: NIODeadline)
     private var lastLoads: [GatewayReport.Load] = []
-    /// How many per cent of its time the loop was busy before the last look.
+    /// The percentage of time that the loop was busy before the last sample.
     private(set) var busy = 0
 
-    /// Looks may follow each other at once, and then see the same as the last.
+    /// The minimum time between samples. More frequent calls get the previous result.
     private static let leastSeconds = 2.0
 
-    /// The loop with this number among those of the gateway.
     init(_ number: Int, on loop: any EventLoop, for use: GatewayUse) {
         (self.number, self.loop, self.use) = (number, loop, use)
         counted = ([:], 0, .now())
@@ -41,7 +40,7 @@ final class LoopUse: @unchecked Sendable {
         exports.values.map { ($0.spec, $0.image.statistics) }
     }
 
-    func look() -> Report {
+    func sample() -> Report {
         let now = NIODeadline.now()
         let seconds = Double((now - counted.time).nanoseconds) / 1e9
         if seconds >= Self.leastSeconds {

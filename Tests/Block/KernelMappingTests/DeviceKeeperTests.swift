@@ -2,7 +2,7 @@ import KernelMapping
 import Testing
 
 @Suite struct DeviceKeeperTests {
-    @Test func aNewKeeperOffersAConnection() {
+    @Test func newKeeperOffersConnection() {
         var keeper = DeviceKeeper(size: 100)
         #expect(keeper.next == .connect)
         keeper.handle(.connected(size: 100))
@@ -11,7 +11,7 @@ import Testing
         #expect(keeper.next == .measure)
     }
 
-    @Test func aSizeReachesTheDeviceAfterTheConnection() {
+    @Test func deviceIsResizedAfterConnecting() {
         var keeper = DeviceKeeper(size: 100)
         keeper.handle(.connected(size: 200))
         #expect(keeper.next == .resize(200))
@@ -25,7 +25,7 @@ import Testing
         #expect(keeper.next == .resize(300))
     }
 
-    @Test func attemptsAreMadeAtOnceAndThenSeldom() {
+    @Test func reconnectsBackOffExponentially() {
         var keeper = DeviceKeeper(size: 100)
         keeper.handle(.connected(size: 100))
         keeper.handle(.connectionEnded)
@@ -43,8 +43,8 @@ import Testing
         #expect(pauses == [100, 200, 400, 800, 1000, 1000])
     }
 
-    /// News of the kernel can be lost. A gateway that does not answer is one more reason to offer a connection.
-    @Test func aGatewayThatIsSilentMayHaveEnded() {
+    /// Kernel events can be lost, so a gateway that does not answer is also a reason to offer a connection.
+    @Test func silentGatewayCausesReconnect() {
         var keeper = DeviceKeeper(size: 100)
         keeper.handle(.connected(size: 100))
         keeper.handle(.waited)
@@ -53,8 +53,8 @@ import Testing
         #expect(keeper.next == .connect)
     }
 
-    /// Requests that hang keep a device from its size. Nothing is gained by asking all the time.
-    @Test func aSizeThatCannotBeHadYetIsWaitedFor() {
+    /// Hung requests block a resize, so retrying without a pause is useless.
+    @Test func failedResizeIsRetriedAfterPause() {
         var keeper = DeviceKeeper(size: 100)
         keeper.handle(.connected(size: 200))
         keeper.handle(.failed)
@@ -65,8 +65,8 @@ import Testing
         #expect(keeper.next == .resize(200))
     }
 
-    /// Whatever happens in whatever order, the keeper comes to rest with the device served and as large as its image.
-    @Test(arguments: 1...200) func itComesToRest(seed: UInt64) {
+    /// After any sequence of events, the device ends up connected and as large as its image.
+    @Test(arguments: 1...200) func keeperConvergesAfterRandomEvents(seed: UInt64) {
         var random = seed &* 0x9e37_79b9_7f4a_7c15
         func draw(_ bound: UInt64) -> UInt64 {
             random ^= random << 13

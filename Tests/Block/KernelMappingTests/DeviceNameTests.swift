@@ -1,17 +1,17 @@
 import Foundation
 import Testing
 
-/// What `udev/nacre-device-name` calls images under `/dev/nacre`.
+/// The link names that `udev/nacre-device-name` gives images under `/dev/nacre`.
 @Suite struct DeviceNameTests {
     private static let script = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
         .deletingLastPathComponent().deletingLastPathComponent().appendingPathComponent("udev/nacre-device-name").path
 
-    /// Images whose names are taken as they are, and have had these links since there were any.
+    /// Images whose names are used verbatim. Their links must stay the same.
     private static let plain = [
         "rbd/vm1", "rbd/team/vm1", "rbd/vm1@before", "r-b_d/a+b.c:d=e#f", "rbd/Zürich", "rbd/東京", "rbd/\u{1f41a}",
         "rbd/-part", "rbd/...",
     ]
-    /// Images that others could be taken for, if udev wrote their names.
+    /// Images whose links could collide if udev sanitized their names.
     private static let odd = [
         "rbd/a(1)", "rbd/a[1]", "rbd/a_1_", "rbd/a\\x281\\x29", "rbd/50%", "rbd/50_", "rbd/50\\x25", "rbd/b c",
         "rbd/b\\x20c", "rbd/b_c",
@@ -25,10 +25,10 @@ import Testing
         "rbd/\u{e9}", "rbd/\u{3000}", "rbd/\u{a0}",
     ]
 
-    /// One that no text has, which Swift does not write either.
+    /// A noncharacter, which Swift does not allow in a literal.
     private static func sign(_ value: UInt32) -> Character { Character(UnicodeScalar(value) ?? "?") }
 
-    /// The names by numbers and by name of images, as the script gives them for devices that the kernel shows.
+    /// The script's output for each image, on fake sysfs devices: the link by identity and the link by name.
     private func words(for exports: [String]) throws -> [[Substring]] {
         let folder = FileManager.default.temporaryDirectory.appendingPathComponent("nacre-names-\(UUID())")
         defer { try? FileManager.default.removeItem(at: folder) }
@@ -53,16 +53,16 @@ import Testing
         return lines.map { $0.split(separator: " ", omittingEmptySubsequences: false) }
     }
 
-    /// What udev makes of a name: signs that it does not know become `_`.
+    /// A name as udev sanitizes it: unsupported characters become `_`.
     private func written(_ name: Substring) -> String {
         var text = ""
         let scalars = Array(name.unicodeScalars)
-        for (place, scalar) in scalars.enumerated() {
+        for (index, scalar) in scalars.enumerated() {
             let isKept =
                 if scalar.isASCII {
                     scalar.properties.isAlphabetic || ("0"..."9").contains(scalar)
                         || "#+-.:=@_/".unicodeScalars.contains(scalar)
-                        || scalar == "\\" && place + 1 < scalars.count && scalars[place + 1] == "x"
+                        || scalar == "\\" && index + 1 < scalars.count && scalars[index + 1] == "x"
                 } else {
                     !(0xfdd0...0xfdef).contains(scalar.value) && scalar.value & 0xfffe != 0xfffe
                 }
@@ -71,7 +71,7 @@ import Testing
         return text
     }
 
-    @Test func eachImageAndPartitionHasALinkOfItsOwn() throws {
+    @Test func everyImageAndPartitionHasUniqueLink() throws {
         let exports = Self.plain + Self.odd
         var links: [[UInt8]: String] = [:]
         for (number, (export, words)) in try zip(exports, words(for: exports)).enumerated() {
@@ -86,7 +86,7 @@ import Testing
         }
     }
 
-    @Test func whatIsTooLongHasNumbersAlone() throws {
+    @Test func overlongNameGetsOnlyIdentityLink() throws {
         let long = "rbd/" + String(repeating: "(", count: 250)
         #expect(try words(for: [long, "rbd/a"]).map(\.count) == [1, 2])
     }

@@ -3,7 +3,7 @@ import KernelMapping
 import Testing
 
 @Suite struct DeviceTests {
-    @Test func identifiersAreReadAsTheyWereWritten() throws {
+    @Test func backendIdentifiersRoundTrip() throws {
         let both = try #require(GatewayList("/run/a,10.0.0.1:2"))
         for gateways in [GatewayList(.service), GatewayList(.standard), both] {
             for export in ["rbd/a", "p/n/an image@with snap ", "rbd/ü"] {
@@ -16,8 +16,8 @@ import Testing
         }
     }
 
-    /// By these names gateways know the image when it is called otherwise.
-    @Test func imagesHaveNamesThatStay() {
+    /// Gateways find a renamed image by these names.
+    @Test func exactExportNameUsesIdentity() {
         for (export, name) in [
             ("rbd/a", "@f.1.2"), ("p/n/a@s/t", "@f.1.2/n"), ("alias", "@f.1.2"), ("p/n/\u{301}@s", "@f.1.2/n"),
         ] {
@@ -28,7 +28,7 @@ import Testing
         #expect(backend.exactExport(for: "me") == "@f.1.2#me/n")
     }
 
-    @Test func gatewaysHaveOneForm() {
+    @Test func gatewayAddressesAreValidatedAndNormalized() {
         #expect(GatewayAddress("127.0.0.1") == .standard)
         #expect(GatewayAddress("10.0.2.2:20809")?.description == "10.0.2.2:20809")
         #expect(GatewayList("/run/a,10.0.0.1")?.description == "/run/a,10.0.0.1:10809")
@@ -40,7 +40,7 @@ import Testing
         }
     }
 
-    @Test func aNameIsNotGivenToAnotherImage() throws {
+    @Test func mappedNameIsRefusedForAnotherImage() throws {
         let backend = BackendIdentifier(identity: "f.1.2", gateways: GatewayList(.standard), export: "rbd/a")
         let device = MappedDevice(number: 3, backend: backend, process: 1, size: 512, isReadOnly: false)
         try DeviceMapper.refuseTaken("rbd/a", "f.1.2", by: [device])
@@ -49,7 +49,7 @@ import Testing
         #expect(error?.errno == EEXIST && error?.description.contains("/dev/nbd3") == true)
     }
 
-    @Test func devicesHaveNumbers() {
+    @Test func deviceNumbersAreParsed() {
         #expect(DeviceTable.number(of: "/dev/nbd12") == 12)
         #expect(DeviceTable.number(of: "nbd0") == 0)
         for name in ["nbd", "nbd0p1", "nbd01", "/dev/sda", "/dev/nbd99999", "rbd/nbd0"] {
@@ -57,14 +57,14 @@ import Testing
         }
     }
 
-    @Test func mountsNameTheirDevices() {
+    @Test func mountPointIsFoundByDevice() {
         let mounts = "26 1 0:24 / /sys rw - sysfs sysfs rw\n40 1 43:64 / /mnt/a\\040b rw shared:1 - ext4 /dev/nbd1 rw\n"
         #expect(DeviceUsers.mountPoint(of: ["43:0", "43:64"], in: mounts) == "/mnt/a\\040b")
         #expect(DeviceUsers.mountPoint(of: ["43:0"], in: mounts) == nil)
     }
 
-    /// The kernel's files, as they are for a device that is served, for one that was, and for one of another program.
-    @Test func whatTheKernelShowsIsRead() throws {
+    /// The sysfs files of a connected device, a disconnected one, and one of another program.
+    @Test func deviceTableIsReadFromSysfs() throws {
         var template = Array("/tmp/nacre-devices-XXXXXX".utf8CString)
         let top = String(cString: try #require(mkdtemp(&template)))
         var made = [top]

@@ -3,7 +3,7 @@ import KernelMapping
 import Testing
 import Wire
 
-/// What a server says, by `doc/proto.md` of NBD.
+/// The client side of the handshake, against server bytes that follow NBD's `doc/proto.md`.
 @Suite struct ExportQuestionTests {
     private static let greeting = Array("NBDMAGICIHAVEOPT".utf8) + [0, 3]
 
@@ -17,40 +17,40 @@ import Wire
 
     private let export: [UInt8] = [0, 0, 0, 0, 0, 0, 0x40, 0, 0, 0, 0, 0x65]
 
-    /// Says all of it to the question, which must want each piece as it is.
-    private func say(_ pieces: [[UInt8]], to question: inout ExportQuery) throws -> [UInt8] {
-        var said: [UInt8] = []
+    /// Feeds the pieces to the query, which must request exactly each one. Returns the bytes that it sends.
+    private func feed(_ pieces: [[UInt8]], to question: inout ExportQuery) throws -> [UInt8] {
+        var sent: [UInt8] = []
         for piece in pieces {
             #expect(question.needed == piece.count)
-            said += try question.receive(Bytes(piece)).array
+            sent += try question.receive(Bytes(piece)).array
         }
-        return said
+        return sent
     }
 
-    @Test func anExportIsOpened() throws {
+    @Test func exportIsOpened() throws {
         var question = ExportQuery(.open, "rbd/a")
         let text = Array("an image; identity of another; identity f.1.2".utf8)
-        let said = try say(
+        let sent = try feed(
             [Self.greeting] + reply(to: 7, 3, export) + reply(to: 7, 3, [0, 2] + text)
                 + reply(to: 7, 3, [0, 1] + Array("a".utf8))
                 + reply(to: 7, 1, []),
             to: &question)
         #expect(
-            said == [0, 0, 0, 3] + Array("IHAVEOPT".utf8) + [0, 0, 0, 7, 0, 0, 0, 15, 0, 0, 0, 5]
+            sent == [0, 0, 0, 3] + Array("IHAVEOPT".utf8) + [0, 0, 0, 7, 0, 0, 0, 15, 0, 0, 0, 5]
                 + Array("rbd/a".utf8) + [0, 2, 0, 1, 0, 2])
         #expect(question.needed == 0)
         #expect(question.answer == ExportFacts(size: 1 << 30, flags: 0x65, identity: "f.1.2", name: "a"))
     }
 
-    @Test func moreIsAskedOnOneConnection() throws {
+    @Test func furtherQueryReusesConnection() throws {
         var (question, words) = ExportQuery.following(.describe, "a")
         #expect(words.array.starts(with: Array("IHAVEOPT".utf8) + [0, 0, 0, 6]))
-        _ = try say(reply(to: 6, 3, export) + reply(to: 6, 1, []), to: &question)
+        _ = try feed(reply(to: 6, 3, export) + reply(to: 6, 1, []), to: &question)
         #expect(question.answer == ExportFacts(size: 1 << 30, flags: 0x65, identity: nil))
     }
 
-    /// `nacre nbd --memory` and others give the disk that they have by whatever name.
-    @Test func anotherDiskNeverTakesAnImagesPlace() throws {
+    /// `nacre nbd --memory` and other servers serve their disk under any name.
+    @Test func diskWithoutMatchingIdentityIsRejected() throws {
         var template = Array("/tmp/nacre-gateway-XXXXXX".utf8CString)
         let path = String(cString: try #require(mkdtemp(&template))) + "/socket"
         var name = sockaddr_un()
@@ -80,25 +80,25 @@ import Wire
         #expect { _ = try gateway.ask(.open, for: device) } throws: { ($0 as? MappingError)?.errno == ESTALE }
     }
 
-    @Test func refusalsHaveTheirWords() throws {
+    @Test func refusalsKeepServerMessage() throws {
         var question = ExportQuery(.open, "a")
         #expect(throws: ExportRefusal.unknown("there is no image 'a'")) {
-            _ = try say([Self.greeting] + reply(to: 7, 0x8000_0006, Array("there is no image 'a'".utf8)), to: &question)
+            _ = try feed([Self.greeting] + reply(to: 7, 0x8000_0006, Array("there is no image 'a'".utf8)), to: &question)
         }
         question = ExportQuery(.open, "a")
         #expect(throws: ExportRefusal.refused("no")) {
-            _ = try say([Self.greeting] + reply(to: 7, 0x8000_0002, Array("no".utf8)), to: &question)
+            _ = try feed([Self.greeting] + reply(to: 7, 0x8000_0002, Array("no".utf8)), to: &question)
         }
     }
 
-    @Test func whatIsNoServerIsToldSo() throws {
+    @Test func invalidServerIsRejected() throws {
         for greeting in ["SSH-2.0-OpenSSH_9.", "NBDMAGIC\0\0\0\0\0\0\0\0\0\0"] {
             var question = ExportQuery(.open, "a")
             #expect(throws: ExportRefusal.self) { _ = try question.receive(Bytes(greeting)) }
         }
         var question = ExportQuery(.open, "a")
         #expect(throws: ExportRefusal.self) {
-            _ = try say([Self.greeting] + reply(to: 7, 1, []), to: &question)
+            _ = try feed([Self.greeting] + reply(to: 7, 1, []), to: &question)
         }
     }
 }

@@ -5,14 +5,14 @@ import KernelMapping
 import Testing
 import Wire
 
-/// Asks the part of the kernel that knows all families, which every kernel has and answers to everybody.
+/// Queries the generic netlink controller, which every kernel has and any user may query.
 @Suite struct KernelQuestionTests {
-    @Test func anAnswerComesFromAnotherProcess() throws {
+    @Test func helperProcessReturnsReply() throws {
         let socket = nacre_netlink_open(1000)
         try #require(socket >= 0)
         defer { close(socket) }
         let question = NetlinkFamily.question("nlctrl").request(number: 1)
-        let answer = try NetlinkHelper(socket, question).run(room: 4096, milliseconds: 10_000)
+        let answer = try NetlinkHelper(socket, question).run(capacity: 4096, milliseconds: 10_000)
         guard case .message(let message) = try NetlinkMessage.answers(in: answer).first else {
             Issue.record("no message")
             return
@@ -20,8 +20,9 @@ import Wire
         #expect(try NetlinkFamily(message).id == 16)
     }
 
-    /// The message goes to the family that the kernel names, whatever it was written for; and nowhere when there is none.
-    @Test func theFamilyIsAskedForFirst() throws {
+    /// The message goes to the family that the kernel returns, whichever it was encoded for. It is not sent if the
+    /// family does not exist.
+    @Test func familyIsResolvedFirst() throws {
         let socket = nacre_netlink_open(1000)
         try #require(socket >= 0)
         defer { close(socket) }
@@ -29,7 +30,7 @@ import Wire
         words.family = 999
         let message = words.request(number: 2, isAcknowledged: false)
         let known = NetlinkFamily.question("nlctrl").request(number: 1, isAcknowledged: false)
-        let answer = try NetlinkHelper(socket, message, question: known).run(room: 4096, milliseconds: 10_000)
+        let answer = try NetlinkHelper(socket, message, question: known).run(capacity: 4096, milliseconds: 10_000)
         guard case .message(let found) = try NetlinkMessage.answers(in: answer).first else {
             Issue.record("no message")
             return
@@ -37,13 +38,13 @@ import Wire
         #expect(try NetlinkFamily(found).id == 16)
         let unknown = NetlinkFamily.question("nacre-none").request(number: 1, isAcknowledged: false)
         let error = #expect(throws: MappingError.self) {
-            _ = try NetlinkHelper(socket, message, question: unknown).run(room: 4096, milliseconds: 10_000)
+            _ = try NetlinkHelper(socket, message, question: unknown).run(capacity: 4096, milliseconds: 10_000)
         }
         #expect(error?.errno == ENOENT)
     }
 
-    /// A file of `/sys` gets the text that it has, and then the message is written.
-    @Test func aFileIsWrittenToFirst() throws {
+    /// A sysfs file is rewritten with its own content before the message is written.
+    @Test func sysfsFileIsRewrittenFirst() throws {
         func file(_ text: String) throws -> Int32 {
             let stream = try #require(tmpfile())
             defer { fclose(stream) }
@@ -53,9 +54,9 @@ import Wire
         }
         let (limit, device) = (try file("1280\n"), try file(""))
         defer { for descriptor in [limit, device] { close(descriptor) } }
-        var errand = NetlinkHelper(device, Bytes("size"))
-        errand.before = limit
-        #expect(try errand.run(milliseconds: 10_000).count == 0)
+        var helper = NetlinkHelper(device, Bytes("size"))
+        helper.before = limit
+        #expect(try helper.run(milliseconds: 10_000).count == 0)
         for (descriptor, text) in [(limit, "1280\n"), (device, "size")] {
             var buffer = [UInt8](repeating: 0, count: 64)
             let count = pread(descriptor, &buffer, buffer.count, 0)
@@ -63,21 +64,21 @@ import Wire
         }
     }
 
-    /// Nothing has been asked, so there is no answer: whoever waits for it is left behind.
-    @Test func nobodyWaitsForEver() throws {
+    /// The message requests no reply, so the helper that waits for one is abandoned.
+    @Test func missingReplyTimesOut() throws {
         let socket = nacre_netlink_open(2000)
         try #require(socket >= 0)
         defer { close(socket) }
-        // A message of no type and without a wish for an answer.
+        // A message with no type and no flags.
         let nothing = Bytes([16, 0, 0, 0] + [UInt8](repeating: 0, count: 12))
         let error = #expect(throws: MappingError.self) {
-            try NetlinkHelper(socket, nothing).run(room: 4096, milliseconds: 50)
+            try NetlinkHelper(socket, nothing).run(capacity: 4096, milliseconds: 50)
         }
         #expect(error?.errno == ETIMEDOUT)
         #expect(try childrenWithSessions().isEmpty, "nobody waits for the end of who is left behind")
     }
 
-    /// Of the children that tests have, only one that asks begins a session.
+    /// Of the test process's children, only a netlink helper starts its own session.
     private func childrenWithSessions() throws -> [Substring] {
         try FileManager.default.contentsOfDirectory(atPath: "/proc").filter { Int($0) != nil }.compactMap { name in
             guard let line = try? String(contentsOfFile: "/proc/\(name)/stat", encoding: .utf8),

@@ -2,7 +2,7 @@ import KernelMapping
 import Testing
 
 @Suite struct MapFileTests {
-    @Test func linesNameImages() throws {
+    @Test func linesAreParsedIntoEntries() throws {
         let file = try MapFile(
             """
             # what this host needs
@@ -15,7 +15,7 @@ import Testing
         #expect(file.entries.map(\.line) == [2, 3])
     }
 
-    @Test func whatMakesNoSenseIsNamed() {
+    @Test func errorReportsInvalidLine() {
         #expect { _ = try MapFile("vm1\nvm2 ro rw") } throws: { ($0 as? MapFile.LineError)?.line == 2 }
         #expect { _ = try MapFile("vm1\n\nvm1 ro") } throws: { ($0 as? MapFile.LineError)?.line == 3 }
     }

@@ -15,13 +15,13 @@ import Wire
         return Bytes(bytes)
     }
 
-    @Test func theFamilyIsAskedFor() {
+    @Test func familyQueryIsEncoded() {
         let question = NetlinkFamily.question(NetlinkFamily.nbd).request(number: 7)
         #expect(
             question == bytes("1c000000 1000 0500 07000000 00000000 03 01 0000  0800 0200 6e626400"))
     }
 
-    @Test func theFamilyIsRead() throws {
+    @Test func familyReplyIsDecoded() throws {
         let answers = try NetlinkMessage.answers(
             in: bytes(
                 """
@@ -38,10 +38,10 @@ import Wire
         }
         let family = try NetlinkFamily(message)
         #expect(family.id == 0x1c)
-        #expect(family.groups == [NetlinkFamily.nbdNews: 5])
+        #expect(family.groups == [NetlinkFamily.nbdEventGroup: 5])
     }
 
-    @Test func aDeviceIsConnected() {
+    @Test func connectRequestIsEncoded() {
         let request = DeviceRequest.connect(
             device: 3,
             DeviceRequest.Connection(
@@ -62,7 +62,7 @@ import Wire
                     """))
     }
 
-    @Test func theSizeGoesAlone() {
+    @Test func sizeIsSentSeparatelyFromSocket() {
         let resize = DeviceRequest.resize(device: 1, identifier: "abcd", size: 4096)
         #expect(
             resize.message(family: 0x1c).request(number: 2)
@@ -77,9 +77,9 @@ import Wire
         #expect(!replacement.message(family: 0x1c).attributes.contains { $0.type == 2 })
     }
 
-    @Test func newsNameADevice() throws {
-        let news = bytes("1c000000 1c00 0000 00000000 00000000 04 01 0000  0800 0100 02000000")
-        guard case .message(let message) = try NetlinkMessage.answers(in: news).first else {
+    @Test func deadLinkEventNamesDevice() throws {
+        let event = bytes("1c000000 1c00 0000 00000000 00000000 04 01 0000  0800 0100 02000000")
+        guard case .message(let message) = try NetlinkMessage.answers(in: event).first else {
             Issue.record("no message")
             return
         }
@@ -87,12 +87,12 @@ import Wire
     }
 
     @Test func refusalsAreErrnos() throws {
-        // EBUSY, with the header of what it is about.
+        // EBUSY, followed by the header of the failed request.
         let refusal = bytes("24000000 0200 0000 01000000 b5130000 f0ffffff 74000000 1c00 0500 01000000 00000000")
         #expect(try NetlinkMessage.answers(in: refusal) == [.result(errno: 16)])
     }
 
-    @Test func whatIsNoMessageIsRefused() {
+    @Test func truncatedMessageIsRejected() {
         let refusal = bytes("24000000 0200 0000 01000000 b5130000 f0ffffff 74000000 1c00 0500 01000000 00000000")
         for count in 16..<refusal.count {
             #expect(throws: WireError.self) {

@@ -4,9 +4,9 @@ import RBD
 import Testing
 import Wire
 
-/// What a gateway tells of images that Ceph's clients use.
+/// A gateway's statistics for images that Ceph's clients use.
 @Suite struct CephImagesTests {
-    /// What an OSD says after so many seconds.
+    /// An OSD's report after the given number of seconds.
     private func use(
         _ osd: Int32, writes: UInt64, after seconds: UInt64, id: String = "a1", by client: UInt64 = 5
     ) throws -> NamedImageUse {
@@ -21,7 +21,7 @@ import Wire
 
     private func writes(_ images: CephImages) -> [UInt64] { images.statistics.map(\.statistics.writes.requests) }
 
-    @Test func theCountsOfAllOSDsAreAdded() throws {
+    @Test func countsOfAllOSDsAreSummed() throws {
         var images = CephImages()
         images.update([try use(1, writes: 10, after: 0), try use(2, writes: 20, after: 0)])
         #expect(writes(images) == [30])
@@ -32,19 +32,19 @@ import Wire
         #expect(load.image == "rbd/disk" && load.writes == 20 && load.writeTime == 2000 && load.slowest == 2000)
     }
 
-    @Test func theSumGoesOnWhenAnOSDBeginsAnew() throws {
+    @Test func sumSurvivesOSDRestart() throws {
         var images = CephImages()
         images.update([try use(1, writes: 1000, after: 0), try use(2, writes: 1000, after: 0)])
         images.update([try use(2, writes: 1100, after: 5)])
         #expect(writes(images) == [2100])
-        // It was only cut off.
+        // OSD 1 was only unreachable, and did not restart.
         images.update([try use(1, writes: 1001, after: 10), try use(2, writes: 1100, after: 10)])
         #expect(writes(images) == [2101])
         images.update([try use(1, writes: 7, after: 1), try use(2, writes: 1100, after: 15)])
         #expect(writes(images) == [2108])
     }
 
-    @Test func whatIsClosedIsForgotten() throws {
+    @Test func closedImageIsForgotten() throws {
         var images = CephImages()
         images.update([try use(1, writes: 10, after: 0)])
         images.update([])

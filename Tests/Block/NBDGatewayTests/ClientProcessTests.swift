@@ -11,9 +11,9 @@ import Testing
         return process
     }
 
-    @Test func aProcessThatWasKilledHasEnded() throws {
+    @Test func killedProcessHasEnded() throws {
         let process = start("sleep")
-        // It is called otherwise until it has become another program.
+        // The process has another name until it has called exec.
         var found: ClientProcess?
         while found == nil { found = ClientProcess(of: "process \(process) (sleep)", names: ["sleep"]) }
         #expect(found?.hasEnded == false)
@@ -25,7 +25,7 @@ import Testing
         #expect(ClientProcess(of: "process \(process) (sleep)", names: [""]) == nil)
     }
 
-    @Test(arguments: [AF_INET, AF_INET6]) func aProcessIsFoundByItsAddress(family: Int32) throws {
+    @Test(arguments: [AF_INET, AF_INET6]) func processIsFoundByAddress(family: Int32) throws {
         let text = family == AF_INET ? "127.0.0.1" : "::1"
         let (listener, client) = (socket(family, 1, 0), socket(family, 1, 0))
         defer { for file in [listener, client] { close(file) } }

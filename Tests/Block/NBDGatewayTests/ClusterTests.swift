@@ -47,7 +47,7 @@ import NBDGateway
         }
     }
 
-    @Test func anOpenImageIsWatchedSharedAndSurvivesMapChanges() async throws {
+    @Test func openImageIsWatchedSharedAndSurvivesMapChanges() async throws {
         try await withCluster { daemon, cluster in
             let images = Images(pool: try await cluster.pool(named: "rbd"))
             try await images.create("demo", size: ByteCount(64 << 20))
@@ -59,7 +59,7 @@ import NBDGateway
             let busy = await #expect(throws: RBDError.self) { try await images.remove("demo") }
             #expect(busy?.errno == 16)
 
-            // Taken and forgotten by the OSD; the new interval has it sent again.
+            // The OSD drops the request. The new interval makes the client resend it.
             try await daemon.withOSD { $0.isMute = true }
             let image = try await ImageSession<Promised>.open("demo", in: cluster.pool(named: "rbd"), muted: daemon)
             let write = cluster.loop.makePromise(of: ImageOutcome.self)
@@ -85,15 +85,15 @@ import NBDGateway
         }
     }
 
-    /// Whoever comes after the pools have changed their names must not write into the image that others still use.
-    @Test func anExportIsOfThePoolThatHasTheNameNow() async throws {
+    /// After pools swap names, a new client must not write to the image that existing clients still use.
+    @Test func exportUsesCurrentPoolOfThatName() async throws {
         try await withCluster { daemon, cluster in
             try await daemon.changeMap { map in
                 map.pools[PoolID(2)] = Pool(
                     id: PoolID(2), name: "new", size: 1, minSize: 1, groupCount: 8, rule: 0, created: map.epoch,
                     application: "rbd")
             }
-            // Its answer comes after the map.
+            // The command's reply arrives after the new map.
             _ = try await cluster.command(["status"])
             try await Images(pool: cluster.pool(named: "rbd")).create("demo", size: ByteCount(1 << 20))
             try await Images(pool: cluster.pool(named: "new")).create("demo", size: ByteCount(2 << 20))
@@ -113,9 +113,9 @@ import NBDGateway
         }
     }
 
-    /// More images than one event loop gets are served on two, each with a connection of its own. Their clients are reported
-    /// together.
-    @Test func manyImagesHaveTwoEventLoops() async throws {
+    /// Images beyond one event loop's share are served on a second one, with its own cluster connection. The clients of
+    /// both are reported together.
+    @Test func manyImagesUseTwoEventLoops() async throws {
         try await withMonitor { _, cluster, monitor in
             let images = Images(pool: try await cluster.pool(named: "rbd"))
             let loops = GatewayLoops(cluster, atMost: 2) {
@@ -148,7 +148,7 @@ import NBDGateway
         }
     }
 
-    @Test func aMissingImageIsAnExportNotFound() async throws {
+    @Test func missingImageIsExportNotFound() async throws {
         try await withCluster { _, cluster in
             let directory = ImageDirectory(cluster: cluster)
             for name in ["nope", "nopool/x"] {
@@ -165,7 +165,7 @@ private struct Promised: ImageReply {
 }
 
 extension ImageSession {
-    /// Opens an image while the OSD answers, then has it go mute again.
+    /// Opens an image while the OSD answers, then mutes the OSD again.
     fileprivate static func open(
         _ name: Name, in pool: RADOSPool, muted daemon: OneDaemonCluster
     ) async throws -> ImageSession {

@@ -4,7 +4,7 @@ import RBD
 import Testing
 
 @Suite struct ExportPolicyTests {
-    @Test func namesStandForImages() throws {
+    @Test func aliasesResolveToImages() throws {
         let policy = try ExportPolicy(
             aliases: ["=vms/first", "backup=vms/n/data@monday", "look=data,ro"].map { try .init(parsing: $0) })
         #expect(try policy.alias("")?.spec.description == "vms/first")
@@ -15,7 +15,7 @@ import Testing
         #expect(policy.listedNames == ["", "backup", "look"] && policy.listsImages)
     }
 
-    @Test func aClosedServerHasNoOtherExports() throws {
+    @Test func closedServerExportsOnlyAliases() throws {
         let policy = try ExportPolicy(aliases: [.init(parsing: "a=data")], isClosed: true)
         #expect(try policy.alias("a") != nil)
         #expect(throws: OpenFailure.self) { try policy.alias("rbd/data") }
@@ -23,7 +23,7 @@ import Testing
         #expect(try ExportPolicy(aliases: policy.aliases, listing: .none).listedNames == [])
     }
 
-    @Test func whatMakesNoSenseIsRefused() {
+    @Test func invalidAliasesAreRejected() {
         for text in ["data", "a=", "a=x/y/z/w", "a=data@"] {
             #expect(throws: RBDError.self) { try ExportPolicy.Alias(parsing: text) }
         }

@@ -1,7 +1,7 @@
 import NBDGateway
 import Testing
 
-/// On which event loop of a gateway an image is opened.
+/// The choice of a gateway's event loop for a new image.
 struct LoopChoiceTests {
     @Test func oneLoopServesUntilItIsBusy() {
         var choice = LoopChoice(atMost: 4)
@@ -23,7 +23,7 @@ struct LoopChoiceTests {
         #expect(numbers == (0..<3).flatMap { Array(repeating: $0, count: each) } + [0, 1, 2, 0, 1, 2])
     }
 
-    @Test func noMoreLoopsBeginThanAllowed() {
+    @Test func loopCountIsLimited() {
         for most in [0, 1] {
             var choice = LoopChoice(atMost: most)
             choice.measured(0, busy: 100)
@@ -36,7 +36,7 @@ struct LoopChoiceTests {
         #expect(choice.open() == 1, "the less busy one")
     }
 
-    @Test func closedImagesMakeRoom() {
+    @Test func closingImageFreesCapacity() {
         var choice = LoopChoice(atMost: 4)
         let each = LoopChoice.full / LoopChoice.leastLoad
         for _ in 0..<each { _ = choice.open() }

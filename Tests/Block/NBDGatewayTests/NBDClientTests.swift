@@ -9,10 +9,10 @@ import Wire
 
 import NBDGateway
 
-/// Other people's NBD clients on images, over sockets all the way to a daemon with objects in memory.
+/// Third-party NBD clients on images, over real sockets down to a daemon with objects in memory.
 @Suite(.timeLimit(.minutes(2)), .needs(.nbdcopy, .qemuImg, .qemuIO)) struct NBDClientTests {
-    /// On the event loop of the server, or on another one because that has enough images.
-    @Test(arguments: [0, 7]) func whatQemuCopiesInComesOutAgain(others: Int) async throws {
+    /// The image is on the server's event loop, or on another one if that has enough images.
+    @Test(arguments: [0, 7]) func copiedDataReadsBack(others: Int) async throws {
         let directory = FileManager.default.temporaryDirectory.appending(path: "nacre-gateway-\(UUID().uuidString)")
         try FileManager.default.createDirectory(at: directory, withIntermediateDirectories: true)
         defer { try? FileManager.default.removeItem(at: directory) }

@@ -9,8 +9,8 @@ import Protocol
 import RADOS
 import Wire
 
-/// A monitor and an OSD in one daemon over real sockets, with objects in memory: what a client needs to be tried as it is.
-/// Confined to its loop; `@unchecked Sendable` relies on that.
+/// A monitor and an OSD in one daemon, with real sockets and objects in memory, to test an unmodified client. Confined
+/// to its loop; `@unchecked Sendable` relies on that.
 final class OneDaemonCluster: MessengerHandler, @unchecked Sendable {
     private let loop: any EventLoop
     private var monitor: Messenger<OneDaemonCluster>!
@@ -19,13 +19,13 @@ final class OneDaemonCluster: MessengerHandler, @unchecked Sendable {
     private var map: OSDMap
     private var subscribers: [SessionID] = []
 
-    /// The OSD's end; a handler of its own, since its sessions are numbered like the monitor's.
+    /// The OSD's handler. It is separate because its session numbers overlap with the monitor's.
     final class OSDSide: MessengerHandler {
         weak var messenger: Messenger<OSDSide>?
         var objects = MemoryObjects()
         var results: [RequestID: Int32] = [:]
         var groups: UInt32 = 0
-        /// Requests that are taken and never answered.
+        /// While set, requests are dropped without an answer.
         var isMute = false
 
         func received(_ message: Message, from session: SessionID) {
@@ -90,16 +90,16 @@ final class OneDaemonCluster: MessengerHandler, @unchecked Sendable {
         }
     }
 
-    /// Gives everybody a new epoch in which `change` was made.
+    /// Applies `change` in a new epoch, and sends the map to all subscribers.
     func changeMap(_ change: @escaping @Sendable (inout OSDMap) -> Void) async throws {
         try await loop.submit { [self] in
             map.epoch = map.epoch.next
             change(&map)
-            for session in subscribers { tell(session) }
+            for session in subscribers { sendMap(session) }
         }.get()
     }
 
-    /// Looks at the OSD.
+    /// Runs `body` with the OSD, on its event loop.
     func withOSD<Result: Sendable>(_ body: @escaping @Sendable (OSDSide) -> Result) async throws -> Result {
         try await loop.submit { [self] in body(side) }.get()
     }
@@ -108,7 +108,7 @@ final class OneDaemonCluster: MessengerHandler, @unchecked Sendable {
         try await loop.flatSubmit { [self] in monitor.shutdown().and(osd.shutdown()).map { _ in } }.get()
     }
 
-    private func tell(_ session: SessionID) {
+    private func sendMap(_ session: SessionID) {
         monitor.send(
             .monitor(.maps(MapUpdate(cluster: map.cluster, full: map.encoded, increments: []))), to: session)
     }
@@ -118,7 +118,7 @@ final class OneDaemonCluster: MessengerHandler, @unchecked Sendable {
         switch message {
         case .subscribe:
             if !subscribers.contains(session) { subscribers.append(session) }
-            tell(session)
+            sendMap(session)
         case .command(let request):
             let reply = CommandReply(number: request.number, errno: 0, message: request.words.joined(separator: " "))
             monitor.send(.monitor(.commandReply(reply)), to: session)

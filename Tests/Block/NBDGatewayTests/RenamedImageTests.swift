@@ -9,7 +9,7 @@ import Wire
 
 import NBDGateway
 
-/// Connections to images whose names go to others while they are in use.
+/// Connections to images that are renamed while they are in use.
 @Suite(.timeLimit(.minutes(1))) struct RenamedImageTests {
     private func withImages(_ body: (Cluster, Images) async throws -> Void) async throws {
         let group = MultiThreadedEventLoopGroup.singleton
@@ -20,9 +20,9 @@ import NBDGateway
         try await daemon.stop()
     }
 
-    @Test func anImageIsFoundByTheNameThatItsClientsKnow() async throws {
+    @Test func renamedImageIsFoundByOldNameWhileInUse() async throws {
         try await withImages { cluster, images in
-            // As a gateway does, whose clients take leave.
+            // Open with a seat, like a gateway whose clients disconnect cleanly.
             let directory = ImageDirectory(cluster: cluster, user: ImageUser(seat: "here"))
             try await images.create("demo", size: ByteCount(64 << 20))
             let old = try await directory.open("demo")
@@ -43,8 +43,8 @@ import NBDGateway
         }
     }
 
-    /// Whoever has found the image once can ask for that very one, also when another has its name.
-    @Test func anImageIsFoundByItsIdentityWhateverItIsCalled() async throws {
+    /// A client that has found an image can request exactly that one, even if another has taken its name.
+    @Test func renamedImageIsFoundByIdentity() async throws {
         try await withImages { cluster, images in
             let directory = ImageDirectory(cluster: cluster)
             let info = try await images.create("demo", size: ByteCount(64 << 20))

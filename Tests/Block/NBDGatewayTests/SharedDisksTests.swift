@@ -41,7 +41,7 @@ private final class Openings: Sendable {
         try await disks.use(spec) { FakeDisk(number) }
     }
 
-    @Test func oneDiskForAllUsersIsClosedAfterTheLast() async throws {
+    @Test func sharedDiskIsClosedAfterLastUser() async throws {
         let first = try await use(1)
         let second = try await use(2)
         #expect(first === second)
@@ -52,7 +52,7 @@ private final class Openings: Sendable {
         #expect(try await use(3).number == 3)
     }
 
-    /// Of two images whose names look the same, a client gets the one that it asks for.
+    /// Two names that only look the same must give different disks.
     @Test func disksAreSharedByTheBytesOfTheirNames() async throws {
         let specs = try ["caf\u{e9}", "cafe\u{301}"].map { try ImageSpec(parsing: $0) }
         let first = try await disks.use(specs[0]) { FakeDisk(1) }
@@ -62,7 +62,7 @@ private final class Openings: Sendable {
         #expect(first.closes == 1 && second.closes == 0)
     }
 
-    @Test func usersThatComeAtOnceShareOneOpening() async throws {
+    @Test func concurrentUsersShareOneOpen() async throws {
         let (disks, spec) = (disks, spec)
         let openings = Openings()
         let numbers = try await withThrowingTaskGroup(of: Int.self) { group in
@@ -79,14 +79,14 @@ private final class Openings: Sendable {
         #expect(numbers == [1] && openings.count == 1)
     }
 
-    @Test func anOpeningThatFailsLeavesNothing() async throws {
+    @Test func failedOpenLeavesNoEntry() async throws {
         let failure = RBDError(errno: 2, "image 'rbd/demo' does not exist")
         await #expect(throws: failure) { _ = try await disks.use(spec) { throw failure } }
         #expect(await disks.count == 0)
         #expect(try await use(1).number == 1)
     }
 
-    @Test func aRemovedDiskIsKeptForItsUsersAndReplacedForOthers() async throws {
+    @Test func removedDiskIsKeptOnlyForExistingUsers() async throws {
         let old = try await use(1)
         let alsoOld = try await use(1)
         old.remove()
@@ -113,7 +113,7 @@ private final class Openings: Sendable {
         }
     }
 
-    @Test func failuresSayWhatAClientCanMakeOfThem() {
+    @Test func errorsMapToNBDFailures() {
         #expect(ImageDirectory.failure(RBDError(errno: 2, "x")).kind == .notFound)
         #expect(ImageDirectory.failure(RADOSError(errno: 110, "x")).kind == .unavailable)
         #expect(ImageDirectory.failure(RBDError(errno: 16, "x")).kind == .refused)

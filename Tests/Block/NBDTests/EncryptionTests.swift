@@ -5,7 +5,7 @@ import NBD
 import Testing
 import Wire
 
-/// Clients of others over TLS with pre-shared keys, and those who do without.
+/// Third-party clients with and without TLS, using pre-shared keys.
 @Suite(.serialized, .timeLimit(.minutes(2))) struct EncryptionTests {
     private static let key = String(repeating: "0123456789abcdef", count: 4)
 
@@ -28,7 +28,7 @@ import Wire
         "nbds+unix://\(user)@/\(export)?socket=\(running.unix)&tls-psk-file=\(keys)"
     }
 
-    @Test(.whenOptimised, .needs(.nbdcopy, .nbdinfo), arguments: [false, true]) func libnbdFindsWhatItWrote(apart: Bool)
+    @Test(.whenOptimised, .needs(.nbdcopy, .nbdinfo), arguments: [false, true]) func libnbdReadsBackData(apart: Bool)
         async throws
     {
         let nbdcopy = Tool(.nbdcopy), nbdinfo = Tool(.nbdinfo)
@@ -45,8 +45,8 @@ import Wire
         }
     }
 
-    /// The payload of a write that is refused is skipped as it is decrypted, and large ones come in many records.
-    @Test(.needs(.pythonWithNBD)) func refusedAndLargeWritesLeaveTheStreamWhole() async throws {
+    /// The payload of a refused write is skipped as it is decrypted. Large payloads span many TLS records.
+    @Test(.needs(.pythonWithNBD)) func refusedAndLargeWritesKeepStreamInSync() async throws {
         let python = Tool(.pythonWithNBD)
         let script = """
             import nbd, sys, errno
@@ -69,7 +69,7 @@ import Wire
         }
     }
 
-    @Test(.needs(.nbdinfo)) func whoHasNoKeyGetsNothing() async throws {
+    @Test(.needs(.nbdinfo)) func clientWithoutKeyIsRejected() async throws {
         let nbdinfo = Tool(.nbdinfo)
         try await withServer { running, keys in
             let plain = try await nbdinfo.run([running.unix.uri(export: "memory")])
@@ -80,19 +80,19 @@ import Wire
             for user in ["alice", "mallory"] {
                 #expect(try await nbdinfo.run([uri(running, user, wrong)]).status != 0, "\(user)")
             }
-            // What stands behind STARTTLS in the open is no option.
+            // Plaintext that follows STARTTLS is not parsed as an option.
             let client = try RawClient(running.tcp)
-            await client.send(Say.flags() + Say.option(OptionCode.startTLS) + Say.go("memory") + Say.read(0, 512))
-            let heard = await client.receiveToEnd()
-            let expected = Hear.greeting + Hear.option(OptionCode.startTLS, .ack)
-            #expect(Array(heard.prefix(expected.count)) == expected && heard.count < expected.count + 100)
+            await client.send(ClientBytes.flags() + ClientBytes.option(OptionCode.startTLS) + ClientBytes.go("memory") + ClientBytes.read(0, 512))
+            let received = await client.receiveToEnd()
+            let expected = ServerBytes.greeting + ServerBytes.option(OptionCode.startTLS, .ack)
+            #expect(Array(received.prefix(expected.count)) == expected && received.count < expected.count + 100)
         }
-        // Half a handshake holds nobody up, and neither does what is none.
+        // Incomplete or invalid TLS handshakes do not block other clients.
         try await withServer { running, keys in
             let hello: [UInt8] = [0x16, 3, 1, 0, 200, 1, 0, 0, 196, 3, 3]
             for length in 0...hello.count {
                 let client = try RawClient(running.unix)
-                await client.send(Say.flags() + Say.option(OptionCode.startTLS) + hello.prefix(length))
+                await client.send(ClientBytes.flags() + ClientBytes.option(OptionCode.startTLS) + hello.prefix(length))
                 if length % 2 == 1 { client.hangUp() }
             }
             #expect(try await nbdinfo.run([uri(running, "bob", keys)]).status == 0)
@@ -103,7 +103,7 @@ import Wire
         }
     }
 
-    @Test(.needs(.nbdinfo)) func eachOpensWhatItIsAllowed() async throws {
+    @Test(.needs(.nbdinfo)) func usersOpenOnlyAllowedExports() async throws {
         let nbdinfo = Tool(.nbdinfo)
         let access = ExportAccess([
             .init(user: "alice", export: "memory"), .init(user: "bob", export: "memory"),
@@ -126,10 +126,10 @@ import Wire
         }
     }
 
-    @Test func filesOfKeysAreReadAsPsktoolWritesThem() throws {
+    @Test func keyFilesOfPsktoolAreParsed() throws {
         let keys = try KeyFile.parse(Array("alice:\(Self.key)\na:b:\(Self.key.uppercased())\n".utf8)[...], from: "f")
         #expect(Set(keys.keys) == ["alice", "a:b"] && keys["alice"] == keys["a:b"])
-        // As GnuTLS has it: names in hexadecimal, blanks at the end, and lines that are no keys.
+        // As in GnuTLS: names in hexadecimal, trailing blanks, and lines that are not keys.
         let others = try KeyFile.parse(Array("# ours: new\n\nnone\n#c3bc0a:\(Self.key) \t\r\n".utf8)[...], from: "f")
         #expect(others == ["ü\n": keys["alice"]])
         for (text, reason) in [

@@ -4,13 +4,13 @@ import NIOCore
 import Testing
 import Wire
 
-/// Random input for both machines, from a seed that is printed. Whatever a client says, and however it is cut into pieces,
-/// the machines neither stop the program nor break their promises.
+/// Random input for both state machines, from a printed seed. No input, however it is fragmented, may crash them or
+/// break their guarantees.
 @Suite struct FuzzTests {
     // MARK: Negotiation
 
-    /// Says `bytes` in pieces and answers for the directory by what is asked: the export named `yes` exists. The output and
-    /// every action but `.wait`.
+    /// Sends `bytes` in pieces, and acts as a directory in which only the export `yes` exists. Returns the output,
+    /// every action except `.wait`, and the number of unread bytes.
     private func negotiate(_ bytes: [UInt8], cuts: [Int]) -> (output: [UInt8], actions: [Negotiation.Action], rest: Int)
     {
         let disk = ExportDescription(
@@ -37,9 +37,9 @@ import Wire
                 case .list:
                     action = handshake.machine.listed(["yes"], &handshake.output)
                 case .beginTransmission, .close:
-                    return (handshake.hear(), actions, bytes.count - start + handshake.input.readableBytes)
+                    return (handshake.drain(), actions, bytes.count - start + handshake.input.readableBytes)
                 case .beginEncryption:
-                    // The options that follow stand for what TLS has made readable.
+                    // The following options stand in for decrypted data.
                     action = handshake.send([])
                 case .wait:
                     break
@@ -47,7 +47,7 @@ import Wire
                 if action == .wait { action = handshake.send([]) }
             }
         }
-        return (handshake.hear(), actions, handshake.input.readableBytes)
+        return (handshake.drain(), actions, handshake.input.readableBytes)
     }
 
     private func randomOption(_ random: inout Seeded) -> [UInt8] {
@@ -57,27 +57,27 @@ import Wire
         let code = codes.randomElement(using: &random)!
         switch Int.random(in: 0..<5, using: &random) {
         case 0:
-            return Say.option(
+            return ClientBytes.option(
                 code,
                 (0..<Int.random(in: 0...40, using: &random)).map { _ in UInt8.random(in: 0...255, using: &random) })
-        case 1: return Say.option(code)
-        case 2: return Say.option(OptionCode.exportName, Array(name.utf8))
+        case 1: return ClientBytes.option(code)
+        case 2: return ClientBytes.option(OptionCode.exportName, Array(name.utf8))
         case 3 where Bool.random(using: &random):
             let queries = (0..<Int.random(in: 0...3, using: &random)).map { _ in
                 ["base:", "base:allocation", "", "x:\0"].randomElement(using: &random)!
             }
-            return Say.contexts(Bool.random(using: &random) ? 9 : 10, name, queries)
+            return ClientBytes.contexts(Bool.random(using: &random) ? 9 : 10, name, queries)
         default:
             let types = (0..<Int.random(in: 0...6, using: &random)).map { _ in UInt16.random(in: 0...5, using: &random)
             }
-            return Say.info(Bool.random(using: &random) ? 6 : 7, name, types)
+            return ClientBytes.info(Bool.random(using: &random) ? 6 : 7, name, types)
         }
     }
 
-    @Test func negotiationsDoNotDependOnHowTheyAreCut() {
+    @Test func negotiationIsIndependentOfFragmentation() {
         var random = Seeded(seed: Seeded.ofThisRun(#function))
         for _ in 0..<Seeded.rounds(3000) {
-            var bytes = Say.flags(
+            var bytes = ClientBytes.flags(
                 Int.random(in: 0..<20, using: &random) == 0 ? 7 : UInt32.random(in: 0...3, using: &random))
             for _ in 0..<Int.random(in: 0...8, using: &random) { bytes += randomOption(&random) }
             if Int.random(in: 0..<3, using: &random) == 0 {
@@ -97,11 +97,11 @@ import Wire
 
     // MARK: Transmission
 
-    /// A request and what must come of it.
+    /// A request and its expected result.
     private struct Expected {
         var bytes: [UInt8]
         var failure: IOFailure?
-        /// What the export must be asked; nil when it is answered without it.
+        /// The expected call of the export; nil if the request is answered without one.
         var call: String?
         var dataLength = 0
     }
@@ -122,10 +122,10 @@ import Wire
         if command == Command.write { data = [UInt8](repeating: UInt8(truncatingIfNeeded: cookie), count: Int(length)) }
         let bytes =
             form == .extended
-            ? Say.extended(
+            ? ClientBytes.extended(
                 command, flags: flags & ~32, cookie: cookie, offset: offset, length: UInt64(length),
                 data: command == Command.write ? data : nil)
-            : Say.request(command, flags: flags, cookie: cookie, offset: offset, length: length, data: data)
+            : ClientBytes.request(command, flags: flags, cookie: cookie, offset: offset, length: length, data: data)
         if form == .extended { flags &= ~32 }
         let inside = offset <= size && UInt64(length) <= size - offset
         let fua = flags == 1 ? " fua" : ""
@@ -161,19 +161,19 @@ import Wire
     }
 
     @Test(.whenOptimised, arguments: [NegotiatedOptions.Form.simple, .structured, .extended])
-    func everyRequestIsAnsweredOnceAsItDeserves(form: NegotiatedOptions.Form) {
+    func everyRequestGetsOneCorrectReply(form: NegotiatedOptions.Form) {
         var random = Seeded(seed: Seeded.ofThisRun("\(#function) \(form)"))
         for _ in 0..<Seeded.rounds(100) {
-            // In whole sectors, since the rest of the last one has rules of its own.
+            // Whole sectors only, because a partial last sector has special rules.
             let size = UInt64.random(in: 0...600, using: &random) * 512
-            // Contexts can be chosen only where there are chunks to say them in.
+            // Contexts can be selected only with chunked replies.
             let terms = NegotiatedOptions(form: form, contexts: form == .simple ? [] : ["base:allocation"])
             let session = Session(HeldExport(size: size), terms: terms)
             let requests = (0..<Int.random(in: 1...400, using: &random)).map {
                 randomRequest(cookie: UInt64($0), size: size, form, &random)
             }
             var stream = requests.flatMap(\.bytes)[...]
-            var heard: [UInt8] = []
+            var received: [UInt8] = []
             var isSocketFull = false
             while !stream.isEmpty || !session.export.pending.isEmpty || !session.export.statuses.isEmpty
                 || !session.machine.wantsBytes
@@ -187,9 +187,9 @@ import Wire
                 case 3 where session.machine.wantsBytes:
                     let most = Int.random(in: 0...100_000, using: &random)
                     session.machine.receive(
-                        from: { room in
-                            let count = min(room.count, stream.count, most)
-                            room.copyBytes(from: stream.prefix(count))
+                        from: { buffer in
+                            let count = min(buffer.count, stream.count, most)
+                            buffer.copyBytes(from: stream.prefix(count))
                             stream = stream.dropFirst(count)
                             return count
                         }, for: session.export)
@@ -200,21 +200,21 @@ import Wire
                     session.export.answer(index, fill: 0x77)
                 default:
                     isSocketFull = Int.random(in: 0..<4, using: &random) == 0
-                    heard += session.hear(isSocketFull: isSocketFull)
+                    received += session.drain(isSocketFull: isSocketFull)
                 }
                 #expect(
                     session.machine.outstanding == session.export.pending.count + session.export.statuses.count)
                 #expect(session.machine.outstanding <= Limits.requestsInFlight)
             }
-            heard += session.hear()
-            if form == .simple { check(heard, against: requests) } else { check(heard, form, against: requests) }
+            received += session.drain()
+            if form == .simple { check(received, against: requests) } else { check(received, form, against: requests) }
             #expect(session.export.calls == requests.compactMap(\.call), "the export is asked in order of arrival")
             #expect(session.machine.end == nil)
         }
     }
 
-    private func check(_ heard: [UInt8], against requests: [Expected]) {
-        var replies = ByteBuffer(bytes: heard)
+    private func check(_ received: [UInt8], against requests: [Expected]) {
+        var replies = ByteBuffer(bytes: received)
         var answered: Set<UInt64> = []
         while let (magic, error, cookie) = replies.readMultipleIntegers(as: (UInt32, UInt32, UInt64).self) {
             let request = requests[Int(cookie)]
@@ -226,9 +226,9 @@ import Wire
         #expect(replies.readableBytes == 0 && answered.count == requests.count)
     }
 
-    /// The same for replies in chunks, each of which says how long it is.
-    private func check(_ heard: [UInt8], _ form: NegotiatedOptions.Form, against requests: [Expected]) {
-        var replies = ByteBuffer(bytes: heard)
+    /// The same check for chunked replies, which carry their lengths.
+    private func check(_ received: [UInt8], _ form: NegotiatedOptions.Form, against requests: [Expected]) {
+        var replies = ByteBuffer(bytes: received)
         var answered: Set<UInt64> = []
         while let magic = replies.readInteger(as: UInt32.self) {
             if magic == Magic.simpleReply {
@@ -254,7 +254,7 @@ import Wire
         #expect(answered.count == requests.count)
     }
 
-    @Test func garbageEndsInAViolationOrGoesOnButNeverCrashes() {
+    @Test func garbageNeverCrashes() {
         var random = Seeded(seed: Seeded.ofThisRun(#function))
         for _ in 0..<Seeded.rounds(2000) {
             let form = [NegotiatedOptions.Form.simple, .structured, .extended].randomElement(using: &random)!
@@ -271,12 +271,12 @@ import Wire
                 session.send(Array(bytes.prefix(count)))
                 bytes.removeFirst(count)
                 if Bool.random(using: &random) { session.export.answerAll() }
-                if Bool.random(using: &random) { _ = session.hear() }
+                if Bool.random(using: &random) { _ = session.drain() }
             }
             if Bool.random(using: &random) { session.machine.stop() }
             session.machine.connectionClosed(for: session.export)
             session.export.answerAll()
-            #expect(session.machine.isFinished && session.hear() == [])
+            #expect(session.machine.isFinished && session.drain() == [])
         }
     }
 }

@@ -4,8 +4,8 @@ import NBD
 import NIOCore
 import Testing
 
-/// Not a test of anything: with NACRE_MEASURE=1, what fio gets from a disk in memory over a unix socket, and what the server's
-/// thread spends on it. The budget is that of a bare server in DESIGN, "Budgets".
+/// A benchmark, enabled by NACRE_MEASURE=1: fio's results on a memory disk over a socket, and the CPU time of the
+/// server's thread. The budget is that of a bare server in DESIGN, "Budgets".
 @Suite(.serialized, .enabled(if: ProcessInfo.processInfo.environment["NACRE_MEASURE"] == "1")) struct MeasureTests {
     struct Job: Sendable {
         let name: String
@@ -62,7 +62,7 @@ import Testing
                     let after = try await running.loop.submit { Self.threadMicroseconds() }.get()
                     let side = try report(text)
                     let p50 = (side.latency.percentile?["50.000000"] ?? 0) / 1000
-                    // The peer in the same minute: the machine may be busy with other things.
+                    // Measure nbdkit in the same minute, because the machine's load may vary.
                     var peer = ""
                     if transport == running.unix, !later {
                         let command = "fio \((common + job.arguments).joined(separator: " ")) --uri=\"$uri\""

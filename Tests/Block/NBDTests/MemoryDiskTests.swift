@@ -3,7 +3,7 @@ import NBD
 import NIOCore
 import Testing
 
-/// The disk in memory against plain bytes: what is written, cleared and read back, and what is told to be a hole.
+/// Compares the memory disk with a byte array: writes, zeroing, reads and reported holes.
 @Suite struct MemoryDiskTests {
     /// A client of the disk with replies in chunks.
     private struct Client {
@@ -21,30 +21,30 @@ import Testing
 
         func ask(_ request: [UInt8]) -> ByteBuffer {
             machine.receive(ByteBuffer(bytes: request), for: disk)
-            var heard = ByteBuffer()
-            while let payload = machine.replies.next() { heard.writeBytes(payload.joined.array) }
-            machine.clientTook(allBut: 0)
+            var received = ByteBuffer()
+            while let payload = machine.replies.next() { received.writeBytes(payload.joined.array) }
+            machine.clientReceived(allBut: 0)
             machine.resume(for: disk, isSocketFull: false)
-            return heard
+            return received
         }
 
-        func change(_ request: [UInt8]) -> Bool { Array(ask(request).readableBytesView) == Hear.reply(0) }
+        func change(_ request: [UInt8]) -> Bool { Array(ask(request).readableBytesView) == ServerBytes.reply(0) }
 
-        /// What a range has, and which of it came as holes.
+        /// The data of a range, and how many of its bytes arrived as holes.
         func read(_ offset: Int, _ length: Int) -> (data: [UInt8], holes: Int) {
-            var heard = ask(Say.read(UInt64(offset), UInt32(length)))
+            var received = ask(ClientBytes.read(UInt64(offset), UInt32(length)))
             var data = [UInt8](repeating: 0, count: length)
             var (covered, holes) = (0, 0)
-            while let (_, _, type, _, count) = heard.readMultipleIntegers(
+            while let (_, _, type, _, count) = received.readMultipleIntegers(
                 as: (UInt32, UInt16, UInt16, UInt64, UInt32).self)
             {
-                let start = Int(heard.readInteger(as: UInt64.self)!) - offset
+                let start = Int(received.readInteger(as: UInt64.self)!) - offset
                 #expect(start == covered, "chunks follow each other")
                 if type == ChunkType.offsetHole {
-                    let hole = Int(heard.readInteger(as: UInt32.self)!)
+                    let hole = Int(received.readInteger(as: UInt32.self)!)
                     (covered, holes) = (covered + hole, holes + hole)
                 } else {
-                    let bytes = heard.readBytes(length: Int(count) - 8)!
+                    let bytes = received.readBytes(length: Int(count) - 8)!
                     data.replaceSubrange(start..<start + bytes.count, with: bytes)
                     covered += bytes.count
                 }
@@ -53,16 +53,16 @@ import Testing
             return (data, holes)
         }
 
-        /// For each byte of a range, whether it is told to be data.
+        /// For each byte of a range, whether block status reports it as data.
         func isData(_ offset: Int, _ length: Int) -> [Bool] {
             var result: [Bool] = []
             while result.count < length {
-                var heard = ask(
-                    Say.request(
+                var received = ask(
+                    ClientBytes.request(
                         Command.blockStatus, offset: UInt64(offset + result.count),
                         length: UInt32(length - result.count)))
-                heard.moveReaderIndex(forwardBy: 24)
-                while let (count, flags) = heard.readMultipleIntegers(as: (UInt32, UInt32).self) {
+                received.moveReaderIndex(forwardBy: 24)
+                while let (count, flags) = received.readMultipleIntegers(as: (UInt32, UInt32).self) {
                     result += [Bool](repeating: flags == 0, count: Int(count))
                 }
             }
@@ -70,7 +70,7 @@ import Testing
         }
     }
 
-    @Test(.whenOptimised) func itIsWhatPlainBytesAre() throws {
+    @Test(.whenOptimised) func diskMatchesByteArrayModel() throws {
         var random = Seeded(seed: Seeded.ofThisRun(#function))
         for _ in 0..<Seeded.rounds(20) {
             let size = Int.random(in: 1...500_000, using: &random)
@@ -78,18 +78,18 @@ import Testing
             var model = [UInt8](repeating: 0, count: size)
             for step in 0..<60 {
                 let offset = Int.random(in: 0..<size, using: &random)
-                // Most whole blocks are met by long ranges.
+                // Use long ranges too, since mostly those cover whole blocks.
                 let length = min(
                     size - offset, Int.random(in: 1...(Bool.random(using: &random) ? 9000 : size), using: &random))
                 switch Int.random(in: 0..<5, using: &random) {
                 case 0, 1:
                     let data = [UInt8](repeating: UInt8(step + 1), count: length)
-                    #expect(client.change(Say.write(UInt64(offset), data)))
+                    #expect(client.change(ClientBytes.write(UInt64(offset), data)))
                     model.replaceSubrange(offset..<offset + length, with: data)
                 case 2, 3:
                     let (command, flags) = [(Command.trim, 0), (Command.writeZeroes, 0), (Command.writeZeroes, 2)]
                         .randomElement(using: &random)!
-                    let request = Say.request(
+                    let request = ClientBytes.request(
                         command, flags: UInt16(flags), offset: UInt64(offset), length: UInt32(length))
                     #expect(client.change(request))
                     model.replaceSubrange(offset..<offset + length, with: [UInt8](repeating: 0, count: length))
@@ -106,16 +106,16 @@ import Testing
         }
     }
 
-    @Test func whatIsNotThereIsAHole() throws {
+    @Test func unwrittenAndTrimmedRangesAreHoles() throws {
         let client = try Client(size: 1 << 40)
-        #expect(client.change(Say.write(1 << 39, [1, 2, 3])))
+        #expect(client.change(ClientBytes.write(1 << 39, [1, 2, 3])))
         let around = (1 << 39) - 65_536
         #expect(client.read(around, 3 * 65_536).holes == 2 * 65_536)
-        #expect(client.change(Say.request(Command.trim, offset: UInt64(around), length: .max)))
+        #expect(client.change(ClientBytes.request(Command.trim, offset: UInt64(around), length: .max)))
         #expect(client.read(around, 3 * 65_536).holes == 3 * 65_536, "it is given back")
     }
 
-    @Test func sizesThatCannotBeAreRefused() {
+    @Test func invalidSizesAreRejected() {
         #expect(MemoryDisk(size: 0) == nil)
         #expect(MemoryDisk(size: Limits.memoryDiskBytes + 1) == nil && MemoryDisk(size: .max) == nil)
     }

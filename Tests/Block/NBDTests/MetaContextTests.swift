@@ -2,8 +2,7 @@ import NBD
 import NIOCore
 import Testing
 
-/// Transcripts of what a client and the server agree on beside the export: how replies are written, and what the status of blocks
-/// is told of ("Metadata querying").
+/// Transcripts of the negotiation of the reply format and of metadata contexts ("Metadata querying").
 @Suite struct MetaContextTests {
     let disk = ExportDescription(
         name: "disk", summary: "", size: 202_893,
@@ -13,36 +12,36 @@ import Testing
 
     private func structured() -> Handshake {
         var handshake = Handshake()
-        #expect(handshake.send(Say.option(OptionCode.structuredReply)) == .wait)
-        #expect(handshake.hear() == Hear.option(OptionCode.structuredReply, .ack))
+        #expect(handshake.send(ClientBytes.option(OptionCode.structuredReply)) == .wait)
+        #expect(handshake.drain() == ServerBytes.option(OptionCode.structuredReply, .ack))
         return handshake
     }
 
-    /// What the client hears when it asks about the contexts of the disk: their names, with the numbers that SET gives.
+    /// Queries the disk's contexts and returns their names. Also checks the numbers that SET assigns.
     private func ask(_ handshake: inout Handshake, _ code: UInt32, _ queries: [String]) -> [String]? {
-        guard handshake.send(Say.contexts(code, "disk", queries)) == .describe(name: "disk") else { return nil }
+        guard handshake.send(ClientBytes.contexts(code, "disk", queries)) == .describe(name: "disk") else { return nil }
         guard handshake.machine.described(disk, &handshake.output) == .wait else { return nil }
-        var heard: [String] = []
+        var received: [String] = []
         while let (_, option, type, length) = handshake.output.readMultipleIntegers(
             as: (UInt64, UInt32, UInt32, UInt32).self)
         {
             guard option == code, type == OptionReply.metaContext.rawValue else { break }
             let number = handshake.output.readInteger(as: UInt32.self)!
-            #expect(number == (code == set ? UInt32(heard.count) : 0))
-            heard.append(handshake.output.readString(length: Int(length) - 4)!)
+            #expect(number == (code == set ? UInt32(received.count) : 0))
+            received.append(handshake.output.readString(length: Int(length) - 4)!)
         }
-        return heard
+        return received
     }
 
-    /// The terms on which GO begins the transmission.
+    /// The negotiated options with which GO begins the transmission.
     private func go(_ handshake: inout Handshake, _ name: String = "disk") -> NegotiatedOptions? {
-        guard handshake.send(Say.go(name)) == .open(name: name),
+        guard handshake.send(ClientBytes.go(name)) == .open(name: name),
             case .beginTransmission(let terms) = handshake.machine.opened(disk, &handshake.output)
         else { return nil }
         return terms
     }
 
-    @Test func listingShowsAllOrWhatIsAskedFor() {
+    @Test func listReturnsAllOrMatchingContexts() {
         var handshake = structured()
         #expect(ask(&handshake, list, []) == names, "no query asks for all")
         #expect(ask(&handshake, list, ["base:"]) == ["base:allocation"])
@@ -51,7 +50,7 @@ import Testing
         #expect(ask(&handshake, list, ["x-other:", "base:nothing", "", "base"]) == [], "what is unknown is ignored")
     }
 
-    @Test func choosingNamesEachContext() {
+    @Test func setRequiresExactContextNames() {
         var handshake = structured()
         #expect(ask(&handshake, set, []) == [])
         #expect(ask(&handshake, set, ["base:", "qemu:", "x-other:thing"]) == [], "a namespace chooses nothing")
@@ -65,18 +64,18 @@ import Testing
         #expect(ask(&handshake, set, ["qemu:dirty-bitmap:é"])?.count == 1)
     }
 
-    @Test func eachChoiceReplacesTheOneBeforeAlsoWhenItFails() {
+    @Test func setReplacesSelectionEvenOnFailure() {
         var handshake = structured()
         #expect(ask(&handshake, set, ["base:allocation"])?.count == 1)
         #expect(ask(&handshake, set, ["qemu:allocation-depth"])?.count == 1)
         var failing = handshake
         #expect(go(&handshake)?.contexts == ["qemu:allocation-depth"])
-        #expect(failing.send(Say.contexts(set, "disk", ["base:allocation"], count: 9)) == .wait)
+        #expect(failing.send(ClientBytes.contexts(set, "disk", ["base:allocation"], count: 9)) == .wait)
         #expect(failing.replies() == [.invalid])
         #expect(go(&failing)?.contexts == [])
     }
 
-    @Test func aChoiceIsVoidForAnotherExport() {
+    @Test func selectionDoesNotApplyToAnotherExport() {
         var handshake = structured()
         #expect(ask(&handshake, set, ["base:allocation"])?.count == 1)
         #expect(go(&handshake, "other")?.contexts == [])
@@ -84,17 +83,17 @@ import Testing
 
     @Test func contextsNeedRepliesInChunks() {
         var handshake = Handshake()
-        #expect(handshake.send(Say.contexts(set, "disk", ["base:allocation"])) == .wait)
+        #expect(handshake.send(ClientBytes.contexts(set, "disk", ["base:allocation"])) == .wait)
         #expect(handshake.replies() == [.invalid])
         #expect(go(&handshake) == NegotiatedOptions())
     }
 
-    @Test func lyingLengthsAreInvalid() {
+    @Test func inconsistentLengthsAreInvalid() {
         var handshake = structured()
         let lies = [
-            Say.option(set, []), Say.option(set, be(9 as UInt32) + [1]), Say.option(set, be(0 as UInt32)),
-            Say.contexts(set, "disk", ["base:allocation"], count: .max), Say.contexts(set, "disk", ["a"], count: 0),
-            Say.option(set, be(0 as UInt32) + be(1 as UInt32) + be(0xffff_ffff as UInt32)),
+            ClientBytes.option(set, []), ClientBytes.option(set, be(9 as UInt32) + [1]), ClientBytes.option(set, be(0 as UInt32)),
+            ClientBytes.contexts(set, "disk", ["base:allocation"], count: .max), ClientBytes.contexts(set, "disk", ["a"], count: 0),
+            ClientBytes.option(set, be(0 as UInt32) + be(1 as UInt32) + be(0xffff_ffff as UInt32)),
         ]
         for lie in lies {
             #expect(handshake.send(lie) == .wait)
@@ -102,44 +101,44 @@ import Testing
         }
     }
 
-    @Test func extendedHeadersStandAboveStructuredReplies() {
+    @Test func extendedHeadersOverrideStructuredReplies() {
         for first in [true, false] {
             var handshake = first ? structured() : Handshake()
-            #expect(handshake.send(Say.option(OptionCode.extendedHeaders, [1])) == .wait)
+            #expect(handshake.send(ClientBytes.option(OptionCode.extendedHeaders, [1])) == .wait)
             #expect(handshake.replies() == [.invalid], "the option has no payload")
-            #expect(handshake.send(Say.option(OptionCode.extendedHeaders)) == .wait)
-            #expect(handshake.hear() == Hear.option(OptionCode.extendedHeaders, .ack))
-            #expect(handshake.send(Say.option(OptionCode.structuredReply)) == .wait)
+            #expect(handshake.send(ClientBytes.option(OptionCode.extendedHeaders)) == .wait)
+            #expect(handshake.drain() == ServerBytes.option(OptionCode.extendedHeaders, .ack))
+            #expect(handshake.send(ClientBytes.option(OptionCode.structuredReply)) == .wait)
             #expect(handshake.replies() == [.extendedHeadersRequired])
             #expect(ask(&handshake, set, ["base:allocation"])?.count == 1)
             var old = handshake
             #expect(go(&handshake) == NegotiatedOptions(form: .extended, contexts: ["base:allocation"]))
-            guard case .close(.violation) = old.send(Say.option(OptionCode.exportName, Array("disk".utf8))) else {
+            guard case .close(.violation) = old.send(ClientBytes.option(OptionCode.exportName, Array("disk".utf8))) else {
                 Issue.record("EXPORT_NAME after extended headers is served")
                 continue
             }
         }
     }
 
-    /// The kernel leaves out what a disk has beyond its last whole sector, so it is shown that sector whole.
-    @Test func sizesAreExactWhereTheClientTakesThem() {
+    /// The kernel ignores a partial last sector, so the size is rounded up for it.
+    @Test func sizeIsExactOnlyWithChunkedReplies() {
         for (options, size) in [
             ([], 203_264), ([OptionCode.structuredReply], 202_893), ([OptionCode.extendedHeaders], 202_893),
         ] as [([UInt32], UInt64)] {
             for code in [OptionCode.info, OptionCode.go, OptionCode.exportName] where code != 1 || options != [11] {
                 var handshake = Handshake()
-                for option in options { _ = handshake.send(Say.option(option)) }
-                _ = handshake.hear()
+                for option in options { _ = handshake.send(ClientBytes.option(option)) }
+                _ = handshake.drain()
                 _ = handshake.send(
-                    code == OptionCode.exportName ? Say.option(code, Array("disk".utf8)) : Say.info(code, "disk"))
+                    code == OptionCode.exportName ? ClientBytes.option(code, Array("disk".utf8)) : ClientBytes.info(code, "disk"))
                 _ =
                     code == OptionCode.info
                     ? handshake.machine.described(disk, &handshake.output)
                     : handshake.machine.opened(disk, &handshake.output)
-                let heard = handshake.hear()
+                let received = handshake.drain()
                 let start = code == OptionCode.exportName ? 0 : 22
-                #expect(Array(heard[start..<start + 8]) == be(size), "\(options) \(code)")
-                let flags = heard[start + 9]
+                #expect(Array(received[start..<start + 8]) == be(size), "\(options) \(code)")
+                let flags = received[start + 9]
                 #expect((flags & 0x80 != 0) == !options.isEmpty, "DF is offered with chunks only")
             }
         }

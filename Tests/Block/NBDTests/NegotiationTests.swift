@@ -2,7 +2,7 @@ import NBD
 import NIOCore
 import Testing
 
-/// Transcripts of the handshake: what a client says and what it hears, by the rule of the protocol they show.
+/// Transcripts of the handshake, each for one rule of the protocol.
 @Suite struct NegotiationTests {
     let disk = ExportDescription(
         name: "pool/image", summary: "a disk", size: 0x1122_3400, features: [.trim, .writeZeroes])
@@ -12,18 +12,18 @@ import Testing
     func information(_ code: UInt32, extra: [[UInt8]] = []) -> [UInt8] {
         let export = be(0 as UInt16) + be(disk.size) + be(flags)
         let blocks = be(3 as UInt16) + be(1 as UInt32) + be(4096 as UInt32) + be(33_554_432 as UInt32)
-        return ([export] + extra + [blocks]).flatMap { Hear.option(code, .info, $0) } + Hear.option(code, .ack)
+        return ([export] + extra + [blocks]).flatMap { ServerBytes.option(code, .info, $0) } + ServerBytes.option(code, .ack)
     }
 
     @Test func greetingIsFixedNewstyleWithNoZeroes() {
         var handshake = Handshake(flags: nil)
-        #expect(handshake.hear() == Hear.greeting)
+        #expect(handshake.drain() == ServerBytes.greeting)
     }
 
     @Test(arguments: [4, 0x8000_0000, 0xffff_ffff] as [UInt32])
     func unknownClientFlagCloses(flags: UInt32) {
         var handshake = Handshake(flags: nil)
-        guard case .close(.violation) = handshake.send(Say.flags(flags)) else {
+        guard case .close(.violation) = handshake.send(ClientBytes.flags(flags)) else {
             Issue.record("flags \(flags) were accepted")
             return
         }
@@ -35,69 +35,69 @@ import Testing
             OptionCode.startTLS, 4, 77, 0xffff_ffff,
         ]
         for code in codes {
-            #expect(handshake.send(Say.option(code, [UInt8](repeating: 0x49, count: 100))) == .wait)
+            #expect(handshake.send(ClientBytes.option(code, [UInt8](repeating: 0x49, count: 100))) == .wait)
             #expect(handshake.replies() == [.unsupported])
         }
-        #expect(handshake.send(Say.option(OptionCode.list)) == .list)
+        #expect(handshake.send(ClientBytes.option(OptionCode.list)) == .list)
     }
 
     @Test func goBeginsTransmissionWithInformation() {
-        // Zeroes follow EXPORT_NAME only, whatever the client has said of them.
+        // Zero padding follows only EXPORT_NAME, regardless of the client's flags.
         for flags in [3, 1] as [UInt32] {
             var handshake = Handshake(flags: flags)
-            #expect(handshake.send(Say.go("pool/image") + [1, 2, 3]) == .open(name: "pool/image"))
+            #expect(handshake.send(ClientBytes.go("pool/image") + [1, 2, 3]) == .open(name: "pool/image"))
             #expect(handshake.machine.opened(disk, &handshake.output) == .beginTransmission(NegotiatedOptions()))
-            #expect(handshake.hear() == information(OptionCode.go))
+            #expect(handshake.drain() == information(OptionCode.go))
             #expect(Array(handshake.input.readableBytesView) == [1, 2, 3], "they belong to the transmission")
         }
     }
 
     @Test func infoAndGoAgreeAndInfoLeavesTheNegotiationOpen() {
         var handshake = Handshake()
-        #expect(handshake.send(Say.info(OptionCode.info, "a")) == .describe(name: "a"))
+        #expect(handshake.send(ClientBytes.info(OptionCode.info, "a")) == .describe(name: "a"))
         #expect(handshake.machine.described(disk, &handshake.output) == .wait)
-        #expect(handshake.hear() == information(OptionCode.info))
-        #expect(handshake.send(Say.go("a")) == .open(name: "a"))
+        #expect(handshake.drain() == information(OptionCode.info))
+        #expect(handshake.send(ClientBytes.go("a")) == .open(name: "a"))
         #expect(handshake.machine.opened(disk, &handshake.output) == .beginTransmission(NegotiatedOptions()))
-        #expect(handshake.hear() == information(OptionCode.go))
+        #expect(handshake.drain() == information(OptionCode.go))
     }
 
     @Test func nameAndDescriptionAreSentWhenAskedAndUnknownInfosIgnored() {
         var handshake = Handshake()
-        _ = handshake.send(Say.info(OptionCode.go, "a", [1, 2, 3, 99, 0xffff, 1]))
+        _ = handshake.send(ClientBytes.info(OptionCode.go, "a", [1, 2, 3, 99, 0xffff, 1]))
         _ = handshake.machine.opened(disk, &handshake.output)
         let extra = [be(1 as UInt16) + Array("pool/image".utf8), be(2 as UInt16) + Array("a disk".utf8)]
-        #expect(handshake.hear() == information(OptionCode.go, extra: extra))
+        #expect(handshake.drain() == information(OptionCode.go, extra: extra))
     }
 
-    /// Which image it is stands at the end of its description, behind a name that may be long.
+    /// The image's identity is at the end of its description, after a name that may be long.
     @Test func descriptionsAreNotCut() {
         var long = disk
         long.summary = String(repeating: "n", count: 1000) + "; identity f.1.2"
         var handshake = Handshake()
-        _ = handshake.send(Say.info(OptionCode.go, "a", [2]))
+        _ = handshake.send(ClientBytes.info(OptionCode.go, "a", [2]))
         _ = handshake.machine.opened(long, &handshake.output)
-        #expect(handshake.hear() == information(OptionCode.go, extra: [be(2 as UInt16) + Array(long.summary.utf8)]))
+        #expect(handshake.drain() == information(OptionCode.go, extra: [be(2 as UInt16) + Array(long.summary.utf8)]))
     }
 
     @Test func exportNameHonoursNoZeroes() {
         for (flags, zeroes) in [(3, 0), (1, 124), (0, 124)] as [(UInt32, Int)] {
             var handshake = Handshake(flags: flags)
-            #expect(handshake.send(Say.option(OptionCode.exportName, Array("x".utf8))) == .open(name: "x"))
+            #expect(handshake.send(ClientBytes.option(OptionCode.exportName, Array("x".utf8))) == .open(name: "x"))
             #expect(handshake.machine.opened(disk, &handshake.output) == .beginTransmission(NegotiatedOptions()))
-            #expect(handshake.hear() == be(disk.size) + be(self.flags) + [UInt8](repeating: 0, count: zeroes))
+            #expect(handshake.drain() == be(disk.size) + be(self.flags) + [UInt8](repeating: 0, count: zeroes))
         }
     }
 
     @Test func exportNameRefusedCloses() {
         var handshake = Handshake()
-        _ = handshake.send(Say.option(OptionCode.exportName, Array("x".utf8)))
+        _ = handshake.send(ClientBytes.option(OptionCode.exportName, Array("x".utf8)))
         let action = handshake.machine.refused(OpenFailure(.notFound, "no x"), &handshake.output)
         #expect(action == .close(.refused("no x")))
-        #expect(handshake.hear() == [])
+        #expect(handshake.drain() == [])
     }
 
-    @Test func goRefusedSaysWhyAndLeavesTheNegotiationOpen() {
+    @Test func refusedGoGivesReasonAndKeepsNegotiating() {
         let kinds: [(OpenFailure.Kind, OptionReply)] = [
             (.notFound, .unknown), (.refused, .policy), (.invalid, .invalid), (.unavailable, .unknown),
             (.shutdown, .shutdown),
@@ -105,43 +105,43 @@ import Testing
         var handshake = Handshake()
         for (kind, reply) in kinds {
             for code in [OptionCode.info, OptionCode.go] {
-                #expect(handshake.send(Say.info(code, "x")) != .wait)
+                #expect(handshake.send(ClientBytes.info(code, "x")) != .wait)
                 #expect(handshake.machine.refused(OpenFailure(kind, "because"), &handshake.output) == .wait)
-                #expect(handshake.hear() == Hear.option(code, reply, Array("because".utf8)))
+                #expect(handshake.drain() == ServerBytes.option(code, reply, Array("because".utf8)))
             }
         }
     }
 
-    @Test func errorTextsAreCutToWhatQemuBears() {
+    @Test func errorTextsAreTruncatedForQemu() {
         var handshake = Handshake()
         for text in [String(repeating: "n", count: 4096), String(repeating: "é", count: 2000)] {
-            _ = handshake.send(Say.go("x"))
+            _ = handshake.send(ClientBytes.go("x"))
             _ = handshake.machine.refused(OpenFailure(.notFound, text), &handshake.output)
-            let heard = handshake.hear()
-            #expect(heard.count <= 20 + 255 && heard.count >= 20 + 252)
-            #expect(String(validating: heard[20...], as: UTF8.self) != nil)
+            let received = handshake.drain()
+            #expect(received.count <= 20 + 255 && received.count >= 20 + 252)
+            #expect(String(validating: received[20...], as: UTF8.self) != nil)
         }
     }
 
     @Test func abortIsAcknowledgedAndCloses() {
         var handshake = Handshake()
-        #expect(handshake.send(Say.option(OptionCode.abort, [1, 2])) == .close(.aborted))
-        #expect(handshake.hear() == Hear.option(OptionCode.abort, .ack))
+        #expect(handshake.send(ClientBytes.option(OptionCode.abort, [1, 2])) == .close(.aborted))
+        #expect(handshake.drain() == ServerBytes.option(OptionCode.abort, .ack))
     }
 
     @Test func listNamesEveryExport() {
         var handshake = Handshake()
-        #expect(handshake.send(Say.option(OptionCode.list)) == .list)
+        #expect(handshake.send(ClientBytes.option(OptionCode.list)) == .list)
         let long = String(repeating: "l", count: 1024)
         #expect(handshake.machine.listed(["a", "pool/b", long], &handshake.output) == .wait)
         let expected =
-            Hear.option(3, .server, be(1 as UInt32) + Array("a".utf8))
-            + Hear.option(3, .server, be(6 as UInt32) + Array("pool/b".utf8)) + Hear.option(3, .ack)
-        #expect(handshake.hear() == expected, "a name that kills nbd-client is left out")
-        #expect(handshake.send(Say.option(OptionCode.list)) == .list)
+            ServerBytes.option(3, .server, be(1 as UInt32) + Array("a".utf8))
+            + ServerBytes.option(3, .server, be(6 as UInt32) + Array("pool/b".utf8)) + ServerBytes.option(3, .ack)
+        #expect(handshake.drain() == expected, "a name that kills nbd-client is left out")
+        #expect(handshake.send(ClientBytes.option(OptionCode.list)) == .list)
         #expect(handshake.machine.refused(OpenFailure(.unavailable, "down"), &handshake.output) == .wait)
         #expect(handshake.replies() == [.unknown])
-        #expect(handshake.send(Say.option(OptionCode.list)) == .list)
+        #expect(handshake.send(ClientBytes.option(OptionCode.list)) == .list)
         let many = [String](repeating: "x", count: Limits.listedNames + 1)
         #expect(handshake.machine.listed(many, &handshake.output) == .wait)
         #expect(handshake.replies() == [.tooBig])
@@ -149,40 +149,40 @@ import Testing
 
     @Test func listWithDataIsInvalid() {
         var handshake = Handshake()
-        #expect(handshake.send(Say.option(OptionCode.list, [0])) == .wait)
+        #expect(handshake.send(ClientBytes.option(OptionCode.list, [0])) == .wait)
         #expect(handshake.replies() == [.invalid])
     }
 
     @Test func shutdownRefusesToOpenAndStillAcknowledgesAbort() {
         var handshake = Handshake()
         handshake.machine.stop()
-        for bytes in [Say.go("x"), Say.info(OptionCode.info, "x"), Say.option(OptionCode.list)] {
+        for bytes in [ClientBytes.go("x"), ClientBytes.info(OptionCode.info, "x"), ClientBytes.option(OptionCode.list)] {
             #expect(handshake.send(bytes) == .wait)
             #expect(handshake.replies() == [.shutdown])
         }
-        #expect(handshake.send(Say.option(OptionCode.abort)) == .close(.aborted))
+        #expect(handshake.send(ClientBytes.option(OptionCode.abort)) == .close(.aborted))
     }
 
-    @Test func aClientThatGetsOnHasAllTheTimeItNeeds() {
+    @Test func clientMakingProgressDoesNotTimeOut() {
         var idle = Handshake(flags: nil)
         #expect(idle.machine.timeExpired() == .close(.tooSlow))
         var listing = Handshake()
         for _ in 0..<100 {
-            _ = listing.send(Say.info(OptionCode.info, "x"))
+            _ = listing.send(ClientBytes.info(OptionCode.info, "x"))
             for _ in 0..<3 { #expect(listing.machine.timeExpired() == .wait, "the server is to move") }
             _ = listing.machine.described(disk, &listing.output)
-            _ = listing.send(Say.option(99, [1, 2, 3]))
+            _ = listing.send(ClientBytes.option(99, [1, 2, 3]))
             #expect(listing.machine.timeExpired() == .wait)
         }
-        _ = listing.send(Say.option(99, length: 1000))
+        _ = listing.send(ClientBytes.option(99, length: 1000))
         #expect(listing.machine.timeExpired() == .close(.tooSlow), "half an option is none")
     }
 
-    @Test func whoIsNotServedHearsWhy() {
+    @Test func refusedClientGetsReason() {
         var handshake = Handshake(refusal: OpenFailure(.refused, "full"))
         for code in [OptionCode.info, OptionCode.go, OptionCode.list] {
-            #expect(handshake.send(code == OptionCode.list ? Say.option(code) : Say.info(code, "x")) == .wait)
-            #expect(handshake.hear() == Hear.option(code, .policy, Array("full".utf8)))
+            #expect(handshake.send(code == OptionCode.list ? ClientBytes.option(code) : ClientBytes.info(code, "x")) == .wait)
+            #expect(handshake.drain() == ServerBytes.option(code, .policy, Array("full".utf8)))
         }
         #expect(handshake.machine.timeExpired() == .close(.tooSlow), "and keeps its place no longer than it takes")
     }
@@ -190,25 +190,25 @@ import Testing
     // MARK: Attacks
 
     @Test(arguments: [OptionCode.info, OptionCode.go])
-    func lyingLengthsInsideAnOptionAreInvalid(code: UInt32) {
+    func inconsistentOptionLengthsAreInvalid(code: UInt32) {
         let lies = [
-            Say.info(code, "name", nameLength: 0xffff_ffff), Say.info(code, "name", nameLength: 5),
-            Say.info(code, "name", [1], nameLength: 7), Say.info(code, "name", [1, 2], count: 0xffff),
-            Say.info(code, "name", [1, 2], count: 1), Say.option(code, []), Say.option(code, [0, 0, 0, 0, 0]),
-            Say.info(code, "na\0me"), Say.option(code, be(2 as UInt32) + [0xc3, 0x28] + be(0 as UInt16)),
-            Say.info(code, String(repeating: "n", count: 4097)),
+            ClientBytes.info(code, "name", nameLength: 0xffff_ffff), ClientBytes.info(code, "name", nameLength: 5),
+            ClientBytes.info(code, "name", [1], nameLength: 7), ClientBytes.info(code, "name", [1, 2], count: 0xffff),
+            ClientBytes.info(code, "name", [1, 2], count: 1), ClientBytes.option(code, []), ClientBytes.option(code, [0, 0, 0, 0, 0]),
+            ClientBytes.info(code, "na\0me"), ClientBytes.option(code, be(2 as UInt32) + [0xc3, 0x28] + be(0 as UInt16)),
+            ClientBytes.info(code, String(repeating: "n", count: 4097)),
         ]
         var handshake = Handshake()
         for lie in lies {
             #expect(handshake.send(lie) == .wait)
             #expect(handshake.replies() == [.invalid])
         }
-        #expect(handshake.send(Say.go(String(repeating: "n", count: 4096))) != .wait, "the longest name is taken")
+        #expect(handshake.send(ClientBytes.go(String(repeating: "n", count: 4096))) != .wait, "the longest name is taken")
     }
 
     @Test func oversizedOptionsAreConsumedWithoutBeingKept() {
         var handshake = Handshake()
-        _ = handshake.send(Say.option(99, length: .max))
+        _ = handshake.send(ClientBytes.option(99, length: .max))
         _ = handshake.send([])
         let chunk = [UInt8](repeating: 7, count: 1 << 20)
         var left = Int(UInt32.max)
@@ -220,15 +220,15 @@ import Testing
             left -= min(left, chunk.count)
         }
         #expect(handshake.replies() == [.unsupported])
-        _ = handshake.send(Say.option(OptionCode.go, [UInt8](repeating: 0, count: 20_000)))
+        _ = handshake.send(ClientBytes.option(OptionCode.go, [UInt8](repeating: 0, count: 20_000)))
         #expect(handshake.replies() == [.tooBig])
     }
 
-    @Test func exportNameThatCannotBeANameCloses() {
+    @Test func invalidExportNameCloses() {
         let names: [[UInt8]] = [[UInt8](repeating: 0x61, count: 4097), [0x61, 0], [0xff]]
         for name in names {
             var handshake = Handshake()
-            guard case .close = handshake.send(Say.option(OptionCode.exportName, name)) else {
+            guard case .close = handshake.send(ClientBytes.option(OptionCode.exportName, name)) else {
                 Issue.record("a name of \(name.count) bytes was accepted")
                 continue
             }
@@ -243,20 +243,20 @@ import Testing
         }
         var flood = Handshake()
         for _ in 0..<3 {
-            for _ in 1..<Limits.idleOptions { #expect(flood.send(Say.option(99)) == .wait) }
-            #expect(flood.send(Say.option(OptionCode.list)) == .list, "whoever asks for exports may go on")
+            for _ in 1..<Limits.idleOptions { #expect(flood.send(ClientBytes.option(99)) == .wait) }
+            #expect(flood.send(ClientBytes.option(OptionCode.list)) == .list, "whoever asks for exports may go on")
             #expect(flood.machine.listed(["a"], &flood.output) == .wait)
         }
-        for _ in 0..<Limits.idleOptions { #expect(flood.send(Say.option(99)) == .wait) }
-        guard case .close(.violation) = flood.send(Say.option(99)) else {
+        for _ in 0..<Limits.idleOptions { #expect(flood.send(ClientBytes.option(99)) == .wait) }
+        guard case .close(.violation) = flood.send(ClientBytes.option(99)) else {
             Issue.record("the flood goes on")
             return
         }
     }
 
-    @Test func aHandshakeDribbledByteByByteIsTheSame() {
+    @Test func handshakeCanArriveByteByByte() {
         var handshake = Handshake(flags: nil)
-        let bytes = Say.flags() + Say.option(77, [1, 2, 3]) + Say.info(OptionCode.go, "pool/image", [1, 3])
+        let bytes = ClientBytes.flags() + ClientBytes.option(77, [1, 2, 3]) + ClientBytes.info(OptionCode.go, "pool/image", [1, 3])
         var last = Negotiation.Action.wait
         for byte in bytes {
             #expect(last == .wait)

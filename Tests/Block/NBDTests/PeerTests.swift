@@ -4,8 +4,8 @@ import NBD
 import NIOCore
 import Testing
 
-/// Clients written by others against a real server: each must find what it wrote, over TCP and unix sockets, with exports
-/// that answer at once and exports that answer later.
+/// Third-party clients against a real server. Each must read back its writes, over TCP and unix sockets, with exports
+/// that answer immediately or later.
 @Suite(.serialized, .timeLimit(.minutes(2))) struct PeerTests {
     static let size = 32 << 20
 
@@ -13,7 +13,7 @@ import Testing
         try await RunningServer.with({ [MemoryExport(size: Self.size, later: later ? $0 : nil)] }, body)
     }
 
-    /// A file of `size` bytes with data, zeroes and an end that is no multiple of anything.
+    /// A file of `size` bytes with data and zeroes at unaligned offsets.
     private func makeFile(_ path: String, size: Int = size) throws -> Data {
         var random = Seeded(seed: 42)
         var data = Data(count: size)
@@ -143,7 +143,7 @@ import Testing
         }
     }
 
-    /// libnbd lets its own checks be switched off, so that the server's can be seen.
+    /// libnbd's own checks are switched off, so that the server's are tested.
     @Test(.needs(.pythonWithNBD)) func libnbdWithoutItsOwnChecks() async throws {
         let python = Tool(.pythonWithNBD)
         let probe = try await python.run(["-c", "import nbd"])

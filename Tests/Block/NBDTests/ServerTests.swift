@@ -4,7 +4,7 @@ import NBD
 import NIOCore
 import Testing
 
-/// The server's own behaviour over real sockets: addresses, limits, clients that behave badly, stopping.
+/// The server over real sockets: addresses, limits, misbehaving clients and shutdown.
 @Suite(.timeLimit(.minutes(1))) struct ServerTests {
     private func withMemory(
         connections: Int = Limits.connections, apart: Bool = false, _ body: (RunningServer) async throws -> Void
@@ -20,18 +20,18 @@ import Testing
             [MemoryExport(name: one, size: 1 << 20, later: loop), MemoryExport(name: two, size: 2 << 20, later: loop)]
         }) { running in
             let client = try RawClient(running.tcp)
-            #expect(await client.receive(18) == Hear.greeting)
-            await client.send(Say.flags() + Say.info(OptionCode.info, one))
-            // Three replies: the export with its size and flags, its block sizes, and that this was all.
+            #expect(await client.receive(18) == ServerBytes.greeting)
+            await client.send(ClientBytes.flags() + ClientBytes.info(OptionCode.info, one))
+            // Three replies: the export's size and flags, its block sizes, and the final ACK.
             #expect(await client.receive(20 + 12 + 20 + 14 + 20).count == 86)
-            await client.send(Say.option(OptionCode.exportName, Array(two.utf8)))
+            await client.send(ClientBytes.option(OptionCode.exportName, Array(two.utf8)))
             #expect(await client.receive(10).prefix(8) == be(UInt64(2 << 20))[...])
         }
     }
 
     // MARK: Addresses
 
-    @Test func aPortInUseIsNamed() async throws {
+    @Test func portInUseIsReported() async throws {
         try await withMemory { running in
             let failure = await #expect(throws: ListenFailure.self) { try await running.server.listen(on: running.tcp) }
             let text = failure?.description ?? ""
@@ -39,7 +39,7 @@ import Testing
         }
     }
 
-    @Test func aSocketInUseIsNamedAndKept() async throws {
+    @Test func socketInUseIsReportedAndKept() async throws {
         try await withMemory { running in
             let failure = await #expect(throws: ListenFailure.self) {
                 try await running.server.listen(on: running.unix)
@@ -51,7 +51,7 @@ import Testing
         }
     }
 
-    @Test(.needs(.python)) func theSocketOfADeadServerIsReplaced() async throws {
+    @Test(.needs(.python)) func socketOfDeadServerIsReplaced() async throws {
         try await withMemory { running in
             let path = running.scratch.path("dead.sock")
             let python = Tool(.python)
@@ -80,7 +80,7 @@ import Testing
     }
 
     /// As systemd opens it for a `.socket` unit.
-    @Test func aSocketThatListensAlreadyIsServedAndItsFileLeft() async throws {
+    @Test func inheritedSocketIsServedAndItsFileKept() async throws {
         try await withMemory { running in
             let path = running.scratch.path("given.sock")
             let descriptor = try RawClient.listen(at: path)
@@ -126,28 +126,29 @@ import Testing
 
     // MARK: Event loops
 
-    /// A client may send requests right behind its last option, before the connection has come to the disk's event loop.
-    @Test func requestsBehindTheLastOptionComeAlong() async throws {
+    /// A client may send requests right after its last option, before the connection has moved to the disk's event
+    /// loop.
+    @Test func requestsAfterLastOptionSurviveLoopChange() async throws {
         try await withMemory(apart: true) { running in
             for address in [running.tcp, running.unix] {
                 let client = try RawClient(address)
                 let data = (0..<100_000).map { UInt8(truncatingIfNeeded: $0) }
-                let name = Say.option(OptionCode.exportName, Array("memory".utf8))
-                await client.send(Say.flags() + name + Say.write(0, data, cookie: 1) + Say.read(5, 9, cookie: 2))
+                let name = ClientBytes.option(OptionCode.exportName, Array("memory".utf8))
+                await client.send(ClientBytes.flags() + name + ClientBytes.write(0, data, cookie: 1) + ClientBytes.read(5, 9, cookie: 2))
                 #expect(await client.receive(18 + 10).count == 28)
-                #expect(await client.receive(16 + 16 + 9) == Hear.reply(1) + Hear.reply(2, data: Array(data[5..<14])))
+                #expect(await client.receive(16 + 16 + 9) == ServerBytes.reply(1) + ServerBytes.reply(2, data: Array(data[5..<14])))
             }
         }
     }
 
     // MARK: Clients that behave badly
 
-    @Test(arguments: [false, true]) func disconnectingAtEveryPointOfTheConversationHarmsNobody(apart: Bool) async throws
+    @Test(arguments: [false, true]) func disconnectAtAnyByteIsHarmless(apart: Bool) async throws
     {
         try await withMemory(apart: apart) { running in
             let talk =
-                Say.flags() + Say.option(OptionCode.list) + Say.info(OptionCode.info, "memory", [1]) + Say.go("memory")
-                + Say.write(0, [UInt8](repeating: 1, count: 100)) + Say.read(0, 100) + Say.disconnect
+                ClientBytes.flags() + ClientBytes.option(OptionCode.list) + ClientBytes.info(OptionCode.info, "memory", [1]) + ClientBytes.go("memory")
+                + ClientBytes.write(0, [UInt8](repeating: 1, count: 100)) + ClientBytes.read(0, 100) + ClientBytes.disconnect
             for address in [running.tcp, running.unix] {
                 for length in 0...talk.count {
                     let client = try RawClient(address)
@@ -157,17 +158,17 @@ import Testing
             }
             let last = try RawClient(running.unix)
             try #require(await last.open("memory"))
-            await last.send(Say.disconnect)
+            await last.send(ClientBytes.disconnect)
             #expect(await last.receiveToEnd() == [])
         }
     }
 
-    /// The answer to its first option cannot be sent, so the export that it asks for next is never opened.
-    @Test func aClientThatGoesBeforeItIsAnsweredLeavesItsPlace() async throws {
+    /// The reply to the first option cannot be sent, so the export requested next is never opened.
+    @Test func clientThatHangsUpEarlyFreesItsSlot() async throws {
         try await withMemory(connections: 1) { running in
             let client = try RawClient(running.unix)
-            #expect(await client.receive(18) == Hear.greeting)
-            // The server stands still, so that it hears of the options and of the end at once.
+            #expect(await client.receive(18) == ServerBytes.greeting)
+            // Block the server, so that it receives the options and the hangup together.
             let end = DispatchSemaphore(value: 0)
             await withCheckedContinuation { (isHeld: CheckedContinuation<Void, Never>) in
                 running.loop.execute {
@@ -175,10 +176,10 @@ import Testing
                     end.wait()
                 }
             }
-            await client.send(Say.flags() + Say.option(OptionCode.structuredReply) + Say.go("memory"))
+            await client.send(ClientBytes.flags() + ClientBytes.option(OptionCode.structuredReply) + ClientBytes.go("memory"))
             client.hangUp()
             end.signal()
-            // The next clients may be there before the server has looked at the first.
+            // The next clients may connect before the server has handled the first.
             var isServed = false
             for _ in 0..<100 where !isServed { isServed = try await RawClient(running.unix).open("memory") }
             #expect(isServed)
@@ -190,7 +191,7 @@ import Testing
             for address in [running.tcp, running.unix] {
                 let http = try RawClient(address)
                 await http.send(Array("GET / HTTP/1.1\r\nHost: x\r\n\r\n".utf8))
-                #expect(await http.receiveToEnd().prefix(18) == Hear.greeting[...])
+                #expect(await http.receiveToEnd().prefix(18) == ServerBytes.greeting[...])
                 let client = try RawClient(address)
                 try #require(await client.open("memory"))
                 await client.send([UInt8](repeating: 0, count: 28))
@@ -208,23 +209,23 @@ import Testing
         }
     }
 
-    @Test(arguments: [false, true]) func oneConnectionTooManyIsTurnedAway(apart: Bool) async throws {
+    @Test(arguments: [false, true]) func connectionOverLimitIsRefused(apart: Bool) async throws {
         try await withMemory(connections: 3, apart: apart) { running in
             let clients = try (0..<3).map { _ in try RawClient(running.tcp) }
             for client in clients { try #require(await client.open("memory")) }
             let fourth = try RawClient(running.tcp)
-            await fourth.send(Say.flags() + Say.go("memory") + Say.option(OptionCode.abort))
-            let heard = String(decoding: await fourth.receiveToEnd(), as: UTF8.self)
-            #expect(heard.contains("3 connections, which is its limit"), "\(heard)")
+            await fourth.send(ClientBytes.flags() + ClientBytes.go("memory") + ClientBytes.option(OptionCode.abort))
+            let received = String(decoding: await fourth.receiveToEnd(), as: UTF8.self)
+            #expect(received.contains("3 connections, which is its limit"), "\(received)")
             #expect(running.events.withLockedValue { $0 }.contains { if case .turnedAway = $0 { true } else { false } })
-            await clients[0].send(Say.disconnect)
+            await clients[0].send(ClientBytes.disconnect)
             #expect(await clients[0].receiveToEnd() == [])
-            // The place is free once the export is closed, which the server says nothing about: ask until it is.
+            // The slot is free once the export is closed. The server does not signal that, so poll.
             while !(try await RawClient(running.tcp).open("memory")) { await Task.yield() }
         }
     }
 
-    @Test(.whenOptimised, arguments: [false, true]) func aClientThatNeverReadsIsHeldBackAndServedLater(apart: Bool)
+    @Test(.whenOptimised, arguments: [false, true]) func clientThatDoesNotReadIsThrottledThenServed(apart: Bool)
         async throws
     {
         try await withMemory(apart: apart) { running in
@@ -235,32 +236,32 @@ import Testing
                 try #require(await other.open("memory"))
                 // Far more replies than the socket, the water marks and the requests in flight can hold.
                 let count = 1000
-                let requests = (0..<count).flatMap { Say.read(0, 1 << 18, cookie: UInt64($0)) }
+                let requests = (0..<count).flatMap { ClientBytes.read(0, 1 << 18, cookie: UInt64($0)) }
                 await client.send(requests)
-                await other.send(Say.read(0, 1, cookie: 5))
-                #expect(await other.receive(17) == Hear.reply(5, data: [0]), "others are served")
+                await other.send(ClientBytes.read(0, 1, cookie: 5))
+                #expect(await other.receive(17) == ServerBytes.reply(5, data: [0]), "others are served")
                 for _ in 0..<count {
                     let reply = await client.receive(16 + (1 << 18))
                     #expect(reply.count == 16 + (1 << 18))
                 }
-                await client.send(Say.disconnect)
+                await client.send(ClientBytes.disconnect)
                 #expect(await client.receiveToEnd() == [])
             }
         }
     }
 
-    @Test(arguments: [false, true]) func theExportLearnsOfDeadConnectionsOnly(apart: Bool) async throws {
+    @Test(arguments: [false, true]) func exportIsNotifiedOnlyOfLostConnections(apart: Bool) async throws {
         try await RunningServer.with(apart: apart, { [MemoryExport(size: 1 << 20, later: $0)] }) { running in
             let polite = try RawClient(running.tcp)
             try #require(await polite.open("memory"))
-            await polite.send(Say.write(0, [1, 2, 3]) + Say.disconnect)
-            #expect(await polite.receiveToEnd() == Hear.reply(0))
+            await polite.send(ClientBytes.write(0, [1, 2, 3]) + ClientBytes.disconnect)
+            #expect(await polite.receiveToEnd() == ServerBytes.reply(0))
             let rude = try RawClient(running.tcp)
             try #require(await rude.open("memory"))
-            await rude.send(Array(Say.write(0, [9, 9, 9]).prefix(30)))
+            await rude.send(Array(ClientBytes.write(0, [9, 9, 9]).prefix(30)))
             rude.resetOnClose()
             rude.hangUp()
-            // Nothing tells a client that a server has noticed its death: ask until it has.
+            // Poll until the server has noticed the dead connection.
             var lost: [ConnectionID] = []
             while lost.isEmpty { lost = try await running.loop.submit { running.directory.disks[0].lost }.get() }
             #expect(lost.count == 1)
@@ -271,26 +272,26 @@ import Testing
 
     // MARK: Stopping
 
-    @Test(arguments: [false, true]) func stoppingAnswersWhatWasTakenAndClosesIdleClients(apart: Bool) async throws {
+    @Test(arguments: [false, true]) func stopAnswersAcceptedRequestsAndClosesIdleClients(apart: Bool) async throws {
         try await withMemory(apart: apart) { running in
             let idle = try RawClient(running.tcp), handshaking = try RawClient(running.unix)
             try #require(await idle.open("memory"))
-            #expect(await handshaking.receive(18) == Hear.greeting)
-            await idle.send(Say.write(5, [1, 2, 3], cookie: 4))
-            #expect(await idle.receive(16) == Hear.reply(4))
+            #expect(await handshaking.receive(18) == ServerBytes.greeting)
+            await idle.send(ClientBytes.write(5, [1, 2, 3], cookie: 4))
+            #expect(await idle.receive(16) == ServerBytes.reply(4))
             await running.server.stop(within: .seconds(60))
             #expect(await idle.receiveToEnd() == [])
             #expect(await handshaking.receiveToEnd() == [])
         }
     }
 
-    @Test(.whenOptimised, arguments: [false, true]) func aClientThatNeverReadsCannotHoldUpStopping(apart: Bool)
+    @Test(.whenOptimised, arguments: [false, true]) func clientThatNeverReadsCannotBlockStop(apart: Bool)
         async throws
     {
         try await withMemory(apart: apart) { running in
             let client = try RawClient(running.unix)
             try #require(await client.open("memory"))
-            let requests = (0..<1000).flatMap { Say.read(0, 1 << 18, cookie: UInt64($0)) }
+            let requests = (0..<1000).flatMap { ClientBytes.read(0, 1 << 18, cookie: UInt64($0)) }
             #expect(client.sendWithoutWaiting(requests) > 0)
             _ = await client.receive(16)
             await running.server.stop(within: .zero)

@@ -4,8 +4,8 @@ import NBD
 import NIOConcurrencyHelpers
 import Testing
 
-/// The data path is compiled for the type of the export: looked up in the call stack of a read that came over a socket,
-/// since that specialised code exists does not say that it is what runs.
+/// The data path must be specialised for the export's type. The test checks the call stack of a real read, because
+/// specialised code may exist without being used.
 @Suite(.whenOptimised, .needs(.nm)) struct SpecialisationTests {
     @Test func requestsReachTheExportThroughSpecialisedCode() async throws {
         let nm = Tool(.nm)
@@ -20,8 +20,8 @@ import Testing
         }) { running in
             let client = try RawClient(running.unix)
             try #require(await client.open("memory"))
-            await client.send(Say.read(0, 1, cookie: 1) + Say.disconnect)
-            #expect(await client.receiveToEnd() == Hear.reply(1, data: [0]))
+            await client.send(ClientBytes.read(0, 1, cookie: 1) + ClientBytes.disconnect)
+            #expect(await client.receiveToEnd() == ServerBytes.reply(1, data: [0]))
         }
         let maps = try String(contentsOfFile: "/proc/self/maps", encoding: .utf8)
         let first = try #require(maps.split(separator: "\n").first { $0.hasSuffix(image) && $0.contains(" 00000000 ") })

@@ -3,11 +3,11 @@ import Foundation
 import NBD
 import Testing
 
-/// Clients written by others that look for holes: they must find them, copy nothing but data, and come to the end of a disk
-/// whose size is no multiple of anything.
+/// Third-party clients that detect holes. They must find the holes, copy only data, and reach the end of a disk with an
+/// unaligned size.
 @Suite(.serialized, .timeLimit(.minutes(2)), .needs(.nbdcopy, .nbdinfo, .pythonWithNBD, .qemuImg, .qemuIO))
 struct ThinPeerTests {
-    /// A disk of 10 GiB would take as much memory here.
+    /// Kept small, because the test disk is fully allocated in memory.
     static let size = 256 << 20
 
     private func withDisk(size: Int = size, _ body: (RunningServer) async throws -> Void) async throws {
@@ -77,14 +77,14 @@ struct ThinPeerTests {
             let extents = try await map("")
             #expect(extents.map(\.data) == [false, true, false] && extents.map(\.zero) == [true, false, true])
             #expect(extents.map(\.length) == [64 << 20, 1 << 20, Self.size - 65 << 20])
-            // A bitmap takes the place of what is allocated: QEMU shows as no data what it has set.
+            // The bitmap replaces the allocation map: QEMU reports its set bits as "no data".
             let changed = try await map(",x-dirty-bitmap=x-test:written")
             #expect(changed.map(\.data) == [true, false, true], "\(changed)")
         }
     }
 
-    /// QEMU asks for whole sectors, and waited for ever for the rest of the last one.
-    @Test func aDiskMayEndAnywhere() async throws {
+    /// QEMU reads whole sectors, and hangs if the reply lacks the rest of the last one.
+    @Test func unalignedDiskSizeWorks() async throws {
         let qemu = Tool(.qemuIO), convert = Tool(.qemuImg)
         let nbdcopy = Tool(.nbdcopy), nbdinfo = Tool(.nbdinfo)
         for size in [202_893, 513, 511, 1] {
@@ -107,8 +107,8 @@ struct ThinPeerTests {
         }
     }
 
-    /// What libnbd checks of replies it checks strictly: chunks that cover exactly what was asked for, one extent where one is
-    /// wanted, and contexts that belong to the export.
+    /// libnbd checks replies strictly: chunks must cover exactly the request, REQ_ONE must give one extent, and
+    /// contexts must belong to the export.
     @Test func libnbdReadsInChunks() async throws {
         let python = Tool(.pythonWithNBD)
         let script = """

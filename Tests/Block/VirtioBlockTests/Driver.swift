@@ -14,10 +14,10 @@ final class Driver {
 
     let start: UnsafeMutableRawPointer
     let memory: GuestMemory
-    /// What is in flight, in a file that outlives queues.
+    /// The in-flight record, in a file that outlives the queues.
     let record = nacre_sealed_memory(Int(InflightMemory.bytes(queues: 1, entries: entries)))
-    private var asked: UInt16 = 0
-    private var heard: UInt16 = 0
+    private var sent: UInt16 = 0
+    private var usedIndex: UInt16 = 0
 
     struct Answer: Equatable {
         var status: UInt8
@@ -46,7 +46,7 @@ final class Driver {
             count: Self.entries)
     }
 
-    /// A queue that begins here, as the next program would have it.
+    /// A new queue on this ring, as a restarted server would create it.
     func queue(for export: ExportDescription, serial: String? = nil) -> BlockQueue {
         let queue = BlockQueue(
             connection: ConnectionID(1), terms: DiskProperties(export, serial: serial), budget: ByteBudget(),
@@ -57,41 +57,41 @@ final class Driver {
         return queue
     }
 
-    /// Makes a request available, the `slot`th of 16: header and data, then room for the answer.
-    func ask(_ slot: Int, _ type: UInt32, sector: UInt64 = 0, data: [UInt8] = [], room: Int = 0) {
+    /// Submits a request in one of 16 slots: header and data, followed by `capacity` bytes for the reply.
+    func submit(_ slot: Int, _ type: UInt32, sector: UInt64 = 0, data: [UInt8] = [], capacity: Int = 0) {
         let request = Self.requestsAt + slot * Self.requestBytes
         (start + request).storeBytes(of: type, as: UInt32.self)
         (start + request + 8).storeBytes(of: sector, as: UInt64.self)
         (start + request + 16).copyMemory(from: data, byteCount: data.count)
         let answer = request + 16 + data.count
-        // In three pieces, none of which ends where something else does.
-        let pieces = [(request, 7, 0), (request + 7, 9 + data.count, 0), (answer, room + 1, 2)] as [(Int, Int, UInt64)]
+        // Three descriptors, whose boundaries do not match the request's fields.
+        let pieces = [(request, 7, 0), (request + 7, 9 + data.count, 0), (answer, capacity + 1, 2)] as [(Int, Int, UInt64)]
         for (index, (offset, count, flags)) in pieces.enumerated() {
             let entry = start + 16 * (3 * slot + index)
             entry.storeBytes(of: Self.guestStart + UInt64(offset), as: UInt64.self)
             let next = index < 2 ? 1 | UInt64(3 * slot + index + 1) << 16 : 0
             entry.storeBytes(of: UInt64(count) | (flags | next) << 32, toByteOffset: 8, as: UInt64.self)
         }
-        (start + Self.availableAt + 4 + 2 * Int(asked % Self.entries)).storeBytes(of: UInt16(3 * slot), as: UInt16.self)
-        asked &+= 1
-        (start + Self.availableAt + 2).storeBytes(of: asked, as: UInt16.self)
+        (start + Self.availableAt + 4 + 2 * Int(sent % Self.entries)).storeBytes(of: UInt16(3 * slot), as: UInt16.self)
+        sent &+= 1
+        (start + Self.availableAt + 2).storeBytes(of: sent, as: UInt16.self)
     }
 
-    /// The next answer, and to which request; nil when there is none.
-    func hear() -> (slot: Int, answer: Answer)? {
-        guard (start + Self.usedAt + 2).load(as: UInt16.self) != heard else { return nil }
-        let entry = start + Self.usedAt + 4 + 8 * Int(heard % Self.entries)
-        heard &+= 1
+    /// The next reply and its request's slot; nil if there is none.
+    func nextReply() -> (slot: Int, answer: Answer)? {
+        guard (start + Self.usedAt + 2).load(as: UInt16.self) != usedIndex else { return nil }
+        let entry = start + Self.usedAt + 4 + 8 * Int(usedIndex % Self.entries)
+        usedIndex &+= 1
         let head = Int(entry.load(as: UInt32.self))
         let answer = start + 16 * (head + 2)
         let place = start + Int(answer.load(as: UInt64.self) - Self.guestStart)
-        let room = Int(answer.load(fromByteOffset: 8, as: UInt32.self)) - 1
-        let data = [UInt8](UnsafeRawBufferPointer(start: place, count: room))
-        return (head / 3, Answer(status: (place + room).load(as: UInt8.self), data: data))
+        let capacity = Int(answer.load(fromByteOffset: 8, as: UInt32.self)) - 1
+        let data = [UInt8](UnsafeRawBufferPointer(start: place, count: capacity))
+        return (head / 3, Answer(status: (place + capacity).load(as: UInt8.self), data: data))
     }
 }
 
-/// A disk that writes down what it is asked, and answers when the test says so.
+/// A disk that records its calls, and answers only when the test does.
 final class HeldDisk: Export, @unchecked Sendable {
     let size: UInt64 = 1 << 20
     var description: ExportDescription { ExportDescription(name: "held", summary: "", size: size) }

@@ -1,5 +1,5 @@
-// An NBD server as a client reads it, through libnbd. The library is loaded when it is first needed: linked to the program it
-// would take 9 ms of every start, with the twenty libraries behind it.
+// A client for reading from an NBD server, through libnbd. The library is loaded on first use: linking it and its
+// twenty dependencies would add 9 ms to every start of the program.
 #pragma once
 
 #include <stddef.h>
@@ -17,22 +17,22 @@ nacre_nbd *nacre_nbd_connect(const char *uri);
 /// Ends the connection.
 void nacre_nbd_close(nacre_nbd *nbd);
 
-/// What has failed last in this thread, for people, and its errno. ELIBACC when there is no libnbd.
+/// The message and the errno of this thread's last failure. ELIBACC if libnbd is not installed.
 const char *nacre_nbd_error(void);
 int nacre_nbd_errno(void);
 
 /// Bytes of the export; -1 when that fails.
 int64_t nacre_nbd_size(nacre_nbd *nbd);
 
-/// Gives `extent` the stretches that the range begins with, and whether they are holes that read as zeros. One of all that was
-/// asked for where the server cannot tell. -1 when that fails.
+/// Calls `extent` for the first extents of the range, with whether each reads as zeros. If the server has no block
+/// status, the whole range is one extent. Returns -1 on failure.
 int nacre_nbd_extents(
     nacre_nbd *nbd, uint64_t offset, uint64_t length, void *context,
     void (*extent)(void *context, uint64_t length, int is_zero));
 
-/// Begins to read. The buffer stays until the read has ended or the connection. Its number, or -1 when that fails.
+/// Starts a read. The buffer must stay valid until the read or the connection ends. Returns the read's ID, or -1.
 int64_t nacre_nbd_read(nacre_nbd *nbd, void *buffer, size_t length, uint64_t offset);
-/// Waits up to so many milliseconds for the end of a read: 1 when it has ended, 0 when not, -1 when it has failed.
+/// Waits up to `milliseconds` for a read. Returns 1 if it is complete, 0 if not, and -1 if it has failed.
 int nacre_nbd_wait(nacre_nbd *nbd, int64_t read, int milliseconds);
 
 #ifdef __cplusplus

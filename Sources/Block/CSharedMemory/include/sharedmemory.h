@@ -1,9 +1,9 @@
-// Memory that programs share through files, of which none can take a part away while another uses it.
+// Memory that processes share through files, sealed so that none can shrink it while another uses it.
 #pragma once
 
 #include <stddef.h>
 
-/// A new file in memory: `size` zeros, whose number stays. Closed on exec; -1 with errno.
+/// A new memory file of `size` zero bytes, whose size is sealed. Closed on exec. Returns -1 and sets errno on failure.
 int nacre_sealed_memory(size_t size);
-/// Whether a file stays as long as it is: touching mapped memory behind the end of its file would end the program.
+/// Whether a file is sealed against shrinking. Touching mapped memory beyond the end of a file would crash the program.
 int nacre_cannot_shrink(int file);

@@ -11,7 +11,6 @@ package struct BackendIdentifier: Hashable, Sendable {
     /// The export's name when it was mapped: `pool/[namespace/]image[@snap]`.
     package var export: String
 
-    /// An image at its gateways.
     package init(identity: String, gateways: GatewayList, export: String) {
         self.identity = identity
         self.gateways = gateways

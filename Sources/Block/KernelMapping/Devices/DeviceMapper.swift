@@ -20,7 +20,6 @@ package struct DeviceMapper {
         /// Whether to return an existing device of the image instead of another.
         package var isOnce = false
 
-        /// The default options.
         package init() {}
     }
 
@@ -155,7 +154,7 @@ package struct DeviceMapper {
         do throws(MappingError) { try KernelDriver.askByChild(.disconnect(device: device.number)) } catch {
             throw explained(error, device.number)
         }
-        // A process that is just looking at the device keeps it, and with it its names, for a moment longer.
+        // A process that is just probing the device keeps it, and its names, for a moment longer.
         let table = DeviceTable()
         for _ in 0..<50 where table.isInUse(device.number) { usleep(20_000) }
         table.announce(device.number)

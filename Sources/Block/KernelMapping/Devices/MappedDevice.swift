@@ -14,7 +14,6 @@ package struct MappedDevice: Hashable, Sendable {
     /// Whether it refuses writes.
     package var isReadOnly: Bool
 
-    /// A device with these values.
     package init(number: UInt32, backend: BackendIdentifier, process: Int, size: UInt64, isReadOnly: Bool) {
         self.number = number
         self.backend = backend

@@ -14,7 +14,6 @@ package struct ExportFacts: Hashable, Sendable {
     /// NBD_FLAG_READ_ONLY
     package static let readOnly: UInt16 = 1 << 1
 
-    /// An export with these values.
     package init(size: UInt64, flags: UInt16, identity: String?, name: String? = nil) {
         self.size = size
         self.flags = flags

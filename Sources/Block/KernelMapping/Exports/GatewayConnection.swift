@@ -8,7 +8,7 @@ package final class GatewayConnection {
     private let address: GatewayAddress
     private var isGreeted = false
 
-    /// Connects. Throws an error for people when no gateway is there. The time limit applies to each answer.
+    /// Connects. Throws a message for the user if no gateway answers. The timeout applies to each answer.
     package init(
         _ address: GatewayAddress, milliseconds: Int = MappingLimits.gatewayMilliseconds
     ) throws(MappingError) {

@@ -15,7 +15,6 @@ package struct DeviceKeeper: Sendable {
         case wait(milliseconds: Int)
     }
 
-    /// What has happened.
     package enum Event: Hashable, Sendable {
         /// The kernel has lost a connection.
         case connectionEnded

@@ -20,17 +20,17 @@ package final class KeeperLoop: Sendable {
         }
     }
 
-    /// A keeper that reports to `log` what people should know.
+    /// `log` receives messages for the administrator.
     package init(log: @escaping @Sendable (String) -> Void) { self.log = log }
 
     /// Runs until the process ends. Throws when the kernel has no driver.
     package func run() throws(MappingError) -> Never {
-        let news = try Self.driver()
-        try news.listen()
+        let events = try Self.driver()
+        try events.listen()
         while true {
             for device in table.devices() { keep(device) }
-            // At intervals this returns without any device. That is when devices are found that were mapped since.
-            let ended = news.devicesWithoutConnection()
+            // This also returns periodically without a device, so that newly mapped devices are found.
+            let ended = events.devicesWithoutConnection()
             bells.withLock { bells in
                 for (number, bell) in bells where ended?.contains(number) ?? true { bell.ring() }
             }

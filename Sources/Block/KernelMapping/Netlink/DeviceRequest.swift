@@ -26,7 +26,6 @@ package enum DeviceRequest: Hashable, Sendable {
         /// How many seconds a request may take before its connection is given up; nil for no limit.
         package var requestSeconds: UInt64?
 
-        /// A connection with these values.
         package init(
             socket: Int32, size: UInt64, flags: UInt16, identifier: String, reattachSeconds: UInt64,
             requestSeconds: UInt64? = nil
@@ -116,7 +115,7 @@ package struct NetlinkFamily: Hashable, Sendable {
 
     /// The kernel's names for the nbd driver and its group for events.
     package static let nbd = "nbd"
-    package static let nbdNews = "nbd_mc_group"
+    package static let nbdEventGroup = "nbd_mc_group"
 
     /// GENL_ID_CTRL, CTRL_CMD_GETFAMILY, CTRL_ATTR_FAMILY_NAME
     package static func question(_ name: String) -> NetlinkMessage {

@@ -13,8 +13,8 @@ package final class KernelDriver {
         socket = try Self.open(milliseconds)
         do throws(MappingError) {
             // The part of the kernel that knows its drivers blocks while any of them hangs.
-            let errand = NetlinkHelper(socket, Self.question)
-            let answer = try messages(try errand.run(room: Self.room))
+            let helper = NetlinkHelper(socket, Self.question)
+            let answer = try messages(try helper.run(capacity: Self.capacity))
             guard case .message(let message)? = answer.first else {
                 if case .result(let code)? = answer.first { throw .system(code, "the kernel refuses") }
                 throw MappingError(EPROTO, "the kernel does not say what its nbd driver is")
@@ -44,19 +44,19 @@ package final class KernelDriver {
     package static func askByChild(_ request: DeviceRequest, draining path: String? = nil) throws(MappingError) {
         let socket = try open(MappingLimits.kernelMilliseconds)
         defer { close(socket) }
-        var errand = NetlinkHelper(socket, request.message(family: 0).request(number: 1), question: question)
+        var helper = NetlinkHelper(socket, request.message(family: 0).request(number: 1), question: question)
         if let path {
             let file = Glibc.open(path, O_RDWR | O_CLOEXEC)
             guard file >= 0 else { throw .system(errno, path) }
-            errand.before = file
+            helper.before = file
         }
-        defer { if errand.before >= 0 { close(errand.before) } }
+        defer { if helper.before >= 0 { close(helper.before) } }
         // One at a time: a process that was left behind holds the lock while it waits.
-        guard path == nil || flock(errand.before, LOCK_EX | LOCK_NB) == 0 else {
+        guard path == nil || flock(helper.before, LOCK_EX | LOCK_NB) == 0 else {
             throw .system(ETIMEDOUT, "the kernel")
         }
         do throws(MappingError) {
-            for case .result(let code) in try messages(try errand.run(room: room)) where code != 0 {
+            for case .result(let code) in try messages(try helper.run(capacity: capacity)) where code != 0 {
                 throw .system(code, "the kernel refuses")
             }
         } catch {
@@ -66,7 +66,7 @@ package final class KernelDriver {
 
     /// From now on, receives events when devices lose their connections.
     package func listen() throws(MappingError) {
-        guard let group = family.groups[NetlinkFamily.nbdNews], nacre_netlink_join(socket, group) == 0 else {
+        guard let group = family.groups[NetlinkFamily.nbdEventGroup], nacre_netlink_join(socket, group) == 0 else {
             throw .system(errno, "the kernel does not tell when a device loses its connection")
         }
     }
@@ -97,19 +97,19 @@ package final class KernelDriver {
     private static func exchange(_ message: Bytes, _ socket: Int32) throws(MappingError) -> NetlinkMessage? {
         let count = message.withUnsafeBytes { Glibc.send(socket, $0.baseAddress, $0.count, 0) }
         guard count == message.count else { throw .system(errno, "the kernel takes no message") }
-        var said: NetlinkMessage?
+        var reply: NetlinkMessage?
         while true {
             for answer in try messages(try receive(socket)) {
                 switch answer {
-                case .message(let message): said = message
-                case .result(0): return said
+                case .message(let message): reply = message
+                case .result(0): return reply
                 case .result(let code): throw .system(code, "the kernel refuses")
                 }
             }
         }
     }
 
-    private static let room = 4096
+    private static let capacity = 4096
     private static let question = NetlinkFamily.question(NetlinkFamily.nbd).request(number: 0, isAcknowledged: false)
 
     private static func open(_ milliseconds: Int32) throws(MappingError) -> Int32 {

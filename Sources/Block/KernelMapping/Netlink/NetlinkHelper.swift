@@ -18,23 +18,22 @@ package struct NetlinkHelper {
         self.question = question.array
     }
 
-    /// Delivers the message, and returns the answer if there is `room` for one. Throws ETIMEDOUT when the time limit
-    /// has passed.
+    /// Delivers the message, and returns an answer of at most `capacity` bytes. Throws ETIMEDOUT on timeout.
     package func run(
-        room: Int = 0, milliseconds: Int32 = MappingLimits.kernelMilliseconds
+        capacity: Int = 0, milliseconds: Int32 = MappingLimits.kernelMilliseconds
     ) throws(MappingError) -> Bytes {
         var message = message
-        var answer = [UInt8](repeating: 0, count: room)
+        var answer = [UInt8](repeating: 0, count: capacity)
         let count = message.withUnsafeMutableBytes { message in
             question.withUnsafeBytes { question in
-                var errand = nacre_errand()
-                errand.file = file
-                errand.message = message.baseAddress
-                errand.length = message.count
-                errand.question = question.isEmpty ? nil : question.baseAddress
-                errand.question_length = question.count
-                errand.before = before
-                return nacre_ask_by_child(&errand, &answer, room, milliseconds)
+                var request = nacre_errand()
+                request.file = file
+                request.message = message.baseAddress
+                request.length = message.count
+                request.question = question.isEmpty ? nil : question.baseAddress
+                request.question_length = question.count
+                request.before = before
+                return nacre_ask_by_child(&request, &answer, capacity, milliseconds)
             }
         }
         guard count >= 0 else { throw .system(errno, "the kernel") }

@@ -7,7 +7,6 @@ package struct NetlinkAttribute: Hashable, Sendable {
     /// Its bytes, without padding.
     package var value: Bytes
 
-    /// An attribute that has these bytes.
     package init(_ type: UInt16, _ value: Bytes) {
         self.type = type
         self.value = value
@@ -64,7 +63,7 @@ package struct NetlinkAttribute: Hashable, Sendable {
         writer.writeU16(UInt16(4 + value.count))
         writer.writeU16(type)
         writer.writeRaw(value)
-        for _ in 0..<Self.filling(value.count) { writer.writeU8(0) }
+        for _ in 0..<Self.padding(value.count) { writer.writeU8(0) }
     }
 
     static func all(in reader: inout ByteReader) throws(WireError) -> [NetlinkAttribute] {
@@ -75,14 +74,14 @@ package struct NetlinkAttribute: Hashable, Sendable {
             let type = try reader.readU16() & 0x3fff
             guard length >= 4 else { throw WireError("netlink attribute of \(length) bytes") }
             let value = try reader.readRaw(length - 4)
-            _ = try reader.readRaw(min(filling(value.count), reader.remaining))
+            _ = try reader.readRaw(min(padding(value.count), reader.remaining))
             found.append(NetlinkAttribute(type, value))
         }
         return found
     }
 
     /// The padding after a value: everything in netlink is aligned to four bytes.
-    private static func filling(_ count: Int) -> Int { (4 - count % 4) % 4 }
+    private static func padding(_ count: Int) -> Int { (4 - count % 4) % 4 }
 }
 
 /// A message of generic netlink, in the byte order of the machine, which is little-endian.
@@ -94,7 +93,6 @@ package struct NetlinkMessage: Hashable, Sendable {
     /// Its parameters.
     package var attributes: [NetlinkAttribute]
 
-    /// A message of a family.
     package init(family: UInt16, command: UInt8, _ attributes: [NetlinkAttribute]) {
         self.family = family
         self.command = command

@@ -13,19 +13,18 @@ import Synchronization
 public final class ByteBudget: Sendable {
     private let count = Atomic(0)
 
-    /// A budget of which nothing is held.
     public init() {}
 
     /// Bytes held now.
     package var held: Int { count.load(ordering: .relaxed) }
 
     /// Whether a connection that already holds its own bytes may hold more.
-    package var hasRoom: Bool { held < Limits.serverBytesInFlight }
+    package var hasCapacity: Bool { held < Limits.serverBytesInFlight }
 
-    /// Holds so many bytes more.
+    /// Charges `bytes` to the budget.
     package func hold(_ bytes: Int) { count.wrappingAdd(bytes, ordering: .relaxed) }
 
-    /// These bytes are not held any more.
+    /// Releases `bytes`.
     package func giveBack(_ bytes: Int) {
         guard bytes != 0 else { return }
         let before = count.wrappingSubtract(bytes, ordering: .relaxed).oldValue

@@ -41,7 +41,7 @@ public protocol Export: AnyObject, Sendable {
     /// only the first extent is used.
     func status(of context: ExportContext, offset: UInt64, length: UInt64, isOne: Bool, reply: StatusReply)
 
-    /// A client begins to use the export; `client` identifies it to people by its address. Followed by one `left`.
+    /// A client begins to use the export; `client` is its address, for display. Followed by one `left`.
     func joined(by client: String)
     /// The client no longer uses the export.
     func left(by client: String)
@@ -86,7 +86,6 @@ public struct StatusExtent: Hashable, Sendable {
     /// Their meaning depends on the context; clients without extended headers get only 32 bits.
     public var flags: UInt64
 
-    /// An extent of a context.
     public init(length: UInt64, flags: UInt64) {
         self.length = length
         self.flags = flags
@@ -100,9 +99,7 @@ public struct StatusExtent: Hashable, Sendable {
 
 /// How to write zeroes.
 public struct ZeroOptions: OptionSet, Sendable {
-    /// The bits.
     public let rawValue: UInt8
-    /// The options of `rawValue`.
     public init(rawValue: UInt8) { self.rawValue = rawValue }
     /// The answer means that the zeros are durable.
     public static let durable = ZeroOptions(rawValue: 1 << 0)
@@ -115,9 +112,7 @@ public struct ZeroOptions: OptionSet, Sendable {
 
 /// What an export can do beyond reading, writing and flushing.
 public struct ExportFeatures: OptionSet, Hashable, Sendable {
-    /// The bits.
     public let rawValue: UInt8
-    /// The features of `rawValue`.
     public init(rawValue: UInt8) { self.rawValue = rawValue }
     /// `trim` may be called.
     public static let trim = ExportFeatures(rawValue: 1 << 0)
@@ -151,7 +146,6 @@ public struct BlockSizes: Hashable, Sendable {
 public struct ConnectionID: Hashable, Sendable, CustomStringConvertible {
     /// Counted from 1 by each server.
     public let rawValue: UInt64
-    /// The connection with this number.
     public init(_ rawValue: UInt64) { self.rawValue = rawValue }
     /// For messages.
     public var description: String { "connection \(rawValue)" }

@@ -63,7 +63,7 @@ public struct OpenFailure: Error, Hashable, Sendable, CustomStringConvertible {
 public struct ExportDescription: Hashable, Sendable {
     /// The name clients see, for example the image spec in its full form.
     public var name: String
-    /// One line for people, sent as NBD_INFO_DESCRIPTION.
+    /// A human-readable line, sent as NBD_INFO_DESCRIPTION.
     public var summary: String
     /// Present size in bytes.
     public var size: UInt64
@@ -76,7 +76,6 @@ public struct ExportDescription: Hashable, Sendable {
     /// The contexts that `Export.status` supports.
     public var contexts: [ExportContext]
 
-    /// An export with these properties.
     public init(
         name: String, summary: String, size: UInt64, isReadOnly: Bool = false, blockSizes: BlockSizes = BlockSizes(),
         features: ExportFeatures = [], contexts: [ExportContext] = []
@@ -98,7 +97,6 @@ public struct ExportContext: Hashable, Sendable {
     /// The export's own id for it.
     public var id: UInt64
 
-    /// A context.
     public init(name: String, id: UInt64) {
         self.name = name
         self.id = id

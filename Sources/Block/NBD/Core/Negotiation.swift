@@ -18,13 +18,13 @@ package struct Negotiation {
         case list
         /// The client uses TLS from now on: all remaining input, and all later output, belongs to TLS.
         case beginEncryption
-        /// From now on, the opened export serves the connection on these terms, beginning with the remaining input.
+        /// From now on, the opened export serves the connection with these options, beginning with the remaining input.
         case beginTransmission(NegotiatedOptions)
         /// Close the connection.
         case close(End)
 
         /// Whether the client is still served.
-        var goesOn: Bool { if case .close = self { false } else { true } }
+        var keepsConnection: Bool { if case .close = self { false } else { true } }
     }
 
     /// Why a negotiation ended without an export.
@@ -71,7 +71,7 @@ package struct Negotiation {
     /// Options since the last one that asked for an export or for names.
     private var idleOptions = 0
     /// An option has arrived since the time was last checked.
-    private var hasMoved = false
+    private var hasProgress = false
     /// The answer to every request of a client that is not served.
     private var refusal: OpenFailure?
 
@@ -110,7 +110,7 @@ package struct Negotiation {
             case .payload(let header):
                 guard let payload = input.readSlice(length: Int(header.length)) else { return .wait }
                 state = .option
-                hasMoved = true
+                hasProgress = true
                 if let action = handle(header, payload, &output) { return action }
             case .skipping(let count, let option, let reply, let text):
                 let skipped = min(count, UInt32(clamping: input.readableBytes))
@@ -120,7 +120,7 @@ package struct Negotiation {
                     return .wait
                 }
                 state = .option
-                hasMoved = true
+                hasProgress = true
                 output.writeOptionError(reply, to: option, text)
             case .asking, .listing, .ended:
                 preconditionFailure("bytes taken while \(state)")
@@ -147,14 +147,14 @@ package struct Negotiation {
         guard case .asking(let question) = state else { preconditionFailure("described while \(state)") }
         state = .option
         if let request = question.contexts {
-            tell(request, of: export, to: question.option, &output)
+            answerContexts(request, of: export, to: question.option, &output)
         } else {
             output.writeInformation(export, form, to: question.option, asked: question.types)
         }
         return .wait
     }
 
-    private mutating func tell(
+    private mutating func answerContexts(
         _ request: MetaContextRequest, of export: ExportDescription, to option: UInt32, _ output: inout ByteBuffer
     ) {
         guard option == OptionCode.setMetaContext else {
@@ -197,8 +197,8 @@ package struct Negotiation {
     /// The time for an option has passed. Returns `.wait` when one has arrived meanwhile, or while the client waits for
     /// this server: then the time starts again.
     package mutating func timeExpired() -> Action {
-        guard isWaitingForExport || (hasMoved && refusal == nil) else { return end(.tooSlow) }
-        hasMoved = false
+        guard isWaitingForExport || (hasProgress && refusal == nil) else { return end(.tooSlow) }
+        hasProgress = false
         return .wait
     }
 
@@ -227,7 +227,7 @@ package struct Negotiation {
             return end(.violation("more than \(Limits.idleOptions) options that ask for no export"))
         }
         switch header.code {
-        case _ where isTooOpen(header.code):
+        case _ where needsTLS(header.code):
             let text = "this server speaks TLS only"
             if header.code == OptionCode.exportName { return end(.refused(text)) }
             state = .skipping(header.length, option: header.code, .encryptionRequired, text)
@@ -256,7 +256,7 @@ package struct Negotiation {
     }
 
     /// Whether an option has to wait for TLS.
-    private func isTooOpen(_ option: UInt32) -> Bool {
+    private func needsTLS(_ option: UInt32) -> Bool {
         encryption == .required && !isEncrypted && option != OptionCode.startTLS && option != OptionCode.abort
     }
 

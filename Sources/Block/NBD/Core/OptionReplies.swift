@@ -7,10 +7,10 @@ extension ByteBuffer {
         _ type: OptionReply, to option: UInt32, _ payload: (inout ByteBuffer) -> Void = { _ in }
     ) {
         writeMultipleIntegers(Magic.optionReply, option, type.rawValue)
-        let place = writerIndex
+        let lengthOffset = writerIndex
         writeInteger(0 as UInt32)
         payload(&self)
-        setInteger(UInt32(writerIndex - place - 4), at: place)
+        setInteger(UInt32(writerIndex - lengthOffset - 4), at: lengthOffset)
     }
 
     /// An error with a text for the user, cut to a length that clients can handle.

@@ -24,46 +24,46 @@ package protocol Requester: AnyObject {
 ///
 /// A value of three words: storing it costs a reference count.
 public struct PendingReply {
-    let asker: any Requester
+    let requester: any Requester
     package let slot: UInt32
     /// Distinguishes a second answer to this request from the answer to the slot's next request.
     package let generation: UInt32
 
-    package init(asker: any Requester, slot: UInt32, generation: UInt32) {
-        (self.asker, self.slot, self.generation) = (asker, slot, generation)
+    package init(requester: any Requester, slot: UInt32, generation: UInt32) {
+        (self.requester, self.slot, self.generation) = (requester, slot, generation)
     }
 
     /// The connection that sent the request, as later named by `Export.connectionLost`.
-    public var connection: ConnectionID { asker.connection }
+    public var connection: ConnectionID { requester.connection }
 
     /// False when the client has gone without a disconnect request. It may have repeated the request elsewhere, and
     /// sent newer ones after it: a change that has not begun by then must not begin.
-    public var isAwaited: Bool { !asker.isAbandoned }
+    public var isAwaited: Bool { !requester.isAbandoned }
 
     /// The operation succeeded. Not for a read, which must be answered with data.
     public func complete() {
-        asker.complete(self, failure: nil)
+        requester.complete(self, failure: nil)
     }
 
     /// A read succeeded; `data` has exactly the requested length. Long data is kept in memory until the client has
     /// received it.
     public func complete(with data: Bytes) {
-        asker.complete(self, data: data)
+        requester.complete(self, data: data)
     }
 
     /// A read succeeded and everything there is zero.
     public func completeWithZeroes() {
-        asker.completeWithZeroes(self)
+        requester.completeWithZeroes(self)
     }
 
     /// A read succeeded; the parts are consecutive, none is empty, and together they have the requested length.
     public func complete(with parts: [ReadPart]) {
-        asker.complete(self, parts: parts)
+        requester.complete(self, parts: parts)
     }
 
     /// The operation failed; it may have been partly executed.
     public func fail(_ failure: IOFailure) {
-        asker.complete(self, failure: failure)
+        requester.complete(self, failure: failure)
     }
 }
 

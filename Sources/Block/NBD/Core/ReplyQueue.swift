@@ -137,7 +137,7 @@ package struct ReplyQueue: ~Copyable {
 
     /// "Simple reply message": magic, error, cookie; big-endian.
     private mutating func beginSimple(error: UInt32, _ address: ReplyAddress, dataBytes: Int) {
-        makeRoom()
+        reserveBuffer()
         current.writeU32(Magic.simpleReply.byteSwapped)
         current.writeU32(error.byteSwapped)
         current.writeU64(address.cookie.byteSwapped)
@@ -147,7 +147,7 @@ package struct ReplyQueue: ~Copyable {
     /// "Structured reply chunk message" or "Extended reply chunk message": magic, flags, type, cookie, in the extended one the
     /// request's offset, then the length of the payload in 32 or 64 bits; big-endian.
     private mutating func beginChunk(_ type: UInt16, to address: ReplyAddress, isLast: Bool, bytes: Int) {
-        makeRoom()
+        reserveBuffer()
         let isExtended = form == .extended
         current.writeU32((isExtended ? Magic.extendedReply : Magic.structuredReply).byteSwapped)
         current.writeU16((isLast ? 1 as UInt16 : 0).byteSwapped)
@@ -181,7 +181,7 @@ package struct ReplyQueue: ~Copyable {
         }
     }
 
-    private mutating func makeRoom() {
+    private mutating func reserveBuffer() {
         if current.count == 0, usualBytes > 0 { current = ByteWriter(ofPayload: usualBytes) }
     }
 

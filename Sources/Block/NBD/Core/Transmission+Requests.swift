@@ -7,7 +7,7 @@ extension Transmission {
         while end == nil, stalledAt == nil {
             switch incoming {
             case .header:
-                guard hasRoom, let header = RequestHeader(takenFrom: &input, isExtended: isExtended) else { return }
+                guard hasCapacity, let header = RequestHeader(takenFrom: &input, isExtended: isExtended) else { return }
                 handle(header, &input, for: export)
             case .payload(let header):
                 guard let data = collect(&input, of: header) else { return }
@@ -53,9 +53,9 @@ extension Transmission {
             let data = input.readWithUnsafeReadableBytes { bytes in
                 (length, Bytes(copying: UnsafeRawBufferPointer(rebasing: bytes[..<length])))
             }
-            return give(header, data, to: export)
+            return submit(header, data, to: export)
         }
-        give(header, .empty, to: export)
+        submit(header, .empty, to: export)
     }
 
     /// Why the request must not reach the export; nil when it may. If the request extends into the rest of the last
@@ -88,16 +88,16 @@ extension Transmission {
         if let refusal = refusal(of: &header, size: export.size) {
             answer(header, refusal)
         } else {
-            give(header, data, to: export)
+            submit(header, data, to: export)
         }
     }
 
     /// Gives a checked request to the export, or answers it here if the export has nothing to do.
-    private func give(_ header: RequestHeader, _ data: Bytes, to export: some Export) {
+    private func submit(_ header: RequestHeader, _ data: Bytes, to export: some Export) {
         if header.type == Command.flush { return export.flush(reply: admit(header)) }
-        if header.overhang > 0 { return giveLastSector(header, data, to: export) }
+        if header.overhang > 0 { return submitLastSector(header, data, to: export) }
         if header.length == 0 || header.type == Command.cache { return answer(header, nil) }
-        if header.type == Command.blockStatus { return giveStatus(header, to: export) }
+        if header.type == Command.blockStatus { return submitStatus(header, to: export) }
         let reply = admit(header)
         let isDurable = header.flags.contains(.fua)
         if !isWriter, header.type != Command.read {
@@ -122,7 +122,7 @@ extension Transmission {
     }
 
     /// Gives the export the part of a request that is within the disk. See `NegotiatedOptions.Form.size`.
-    private func giveLastSector(_ header: RequestHeader, _ data: Bytes, to export: some Export) {
+    private func submitLastSector(_ header: RequestHeader, _ data: Bytes, to export: some Export) {
         var inside = header
         inside.length -= header.overhang
         inside.overhang = 0
@@ -136,9 +136,9 @@ extension Transmission {
         case Command.write:
             let length = Int(inside.length)
             guard data[length..<data.count].isAllZero else { return answer(header, .noSpace) }
-            give(inside, data[0..<length], to: export)
+            submit(inside, data[0..<length], to: export)
         default:
-            give(inside, data, to: export)
+            submit(inside, data, to: export)
         }
     }
 
@@ -163,7 +163,7 @@ extension Transmission {
         outstanding += 1
         heldBytes += Int(bytes)
         budget.hold(Int(bytes))
-        return PendingReply(asker: self, slot: index, generation: generation)
+        return PendingReply(requester: self, slot: index, generation: generation)
     }
 
     /// Bytes that a request carries or asks for. For a block status request they are not known before the answer, so

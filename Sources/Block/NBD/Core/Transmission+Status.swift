@@ -10,7 +10,7 @@ struct StatusRequest {
 }
 
 extension Transmission {
-    func giveStatus(_ header: RequestHeader, to export: some Export) {
+    func submitStatus(_ header: RequestHeader, to export: some Export) {
         let reply = admit(header)
         let isOne = header.flags.contains(.requestOne)
         statuses[reply.slot] = StatusRequest(length: header.length, isOne: isOne, left: terms.contexts.count)

@@ -104,17 +104,18 @@ package final class Transmission {
     }
 
     /// Whether the shell should read from the socket.
-    package var wantsBytes: Bool { end == nil && hasRoom && stalledAt == nil }
+    package var wantsBytes: Bool { end == nil && hasCapacity && stalledAt == nil }
 
-    /// There is space again for a client that had to wait: nothing is read from it until `clientTook` reports enough.
-    package var needsLifeSign: Bool { end == nil && hasRoom && stalledAt != nil }
+    /// There is capacity again for a client that had to wait. Nothing is read from it until `clientReceived` reports
+    /// enough.
+    package var needsLifeSign: Bool { end == nil && hasCapacity && stalledAt != nil }
 
     /// Nothing more will happen: no requests are accepted, and the export has none.
     package var isFinished: Bool { end != nil && outstanding == 0 }
 
-    var hasRoom: Bool {
+    var hasCapacity: Bool {
         outstanding < Limits.requestsInFlight && heldBytes < Limits.bytesInFlight
-            && (heldBytes < Limits.ownBytes || budget.hasRoom) && replies.byteCount < Limits.replyBytes && !isSocketFull
+            && (heldBytes < Limits.ownBytes || budget.hasCapacity) && replies.byteCount < Limits.replyBytes && !isSocketFull
     }
 
     // MARK: Events
@@ -178,7 +179,7 @@ package final class Transmission {
 
     /// Nothing more happens in this turn: if there is no space now, the client has to wait.
     package func endTurn() {
-        guard end == nil, !hasRoom, stalledAt == nil else { return }
+        guard end == nil, !hasCapacity, stalledAt == nil else { return }
         // If the socket is full, the last byte of its content is still to be received. Otherwise the next reply is the
         // first one sent from now on, and there will be one, because answers make space.
         stalledAt = isSocketFull ? replies.handedOut - 1 : replies.handedOut
@@ -187,7 +188,7 @@ package final class Transmission {
     /// The client's system has received all replies except the last `count` bytes, and the client has not closed the
     /// connection. If it has received a byte that was sent after it began to wait, it is alive: the connection is in
     /// use, so the client has not repeated its requests elsewhere. `resume` then continues with the held input.
-    package func clientTook(allBut count: Int) {
+    package func clientReceived(allBut count: Int) {
         guard needsLifeSign, let mark = stalledAt else { return }
         if replies.handedOut - count > mark { stalledAt = nil }
     }

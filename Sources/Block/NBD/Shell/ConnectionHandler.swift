@@ -35,7 +35,7 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
     private var output = ByteBuffer()
     /// The export that the connection has opened.
     private var disk: Directory.Disk?
-    /// Identifies the client to people.
+    /// The client's display name.
     private var peer = ""
     private var context: ChannelHandlerContext?
     private var socket: DirectSocket?
@@ -43,8 +43,8 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
     private var encryption: ClientEncryption?
     private var timer: Scheduled<Void>?
     /// The next check whether the client is alive, if one is due, and how long to wait for the one after it.
-    private var look: Scheduled<Void>?
-    private var lookAfter = PeerLiveness.firstLook
+    private var livenessCheck: Scheduled<Void>?
+    private var checkDelay = PeerLiveness.firstCheck
     private var isInTurn = false
     private var hasJoined = false
     /// The client only gets the reason why it is not served.
@@ -136,7 +136,7 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
         self.context = nil
         socket?.stopReading()
         timer?.cancel()
-        look?.cancel()
+        livenessCheck?.cancel()
         if case .leaving(let terms, let socket?) = phase { return depart(terms, socket) }
         server.lostClient(of: self)
         switch phase {
@@ -306,16 +306,16 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
                 send(payload, by: socket, on: context)
                 guard self.context != nil else { return }
             }
-            if transmission.needsLifeSign, let count = PeerLiveness.bytesNotTaken(on: context.channel) {
-                transmission.clientTook(allBut: count)
+            if transmission.needsLifeSign, let count = PeerLiveness.unacknowledgedBytes(on: context.channel) {
+                transmission.clientReceived(allBut: count)
             }
             server.dataPath.resume(transmission, disk, !context.channel.isWritable)
         } while !transmission.replies.isEmpty
         transmission.endTurn()
         switch transmission.end {
         case nil:
-            if transmission.needsLifeSign { return lookAgain(context) }
-            lookAfter = PeerLiveness.firstLook
+            if transmission.needsLifeSign { return scheduleLivenessCheck(context) }
+            checkDelay = PeerLiveness.firstCheck
             if transmission.wantsBytes { context.read() }
         case .violation(let reason):
             server.report(.ended(connection, reason: reason))
@@ -326,13 +326,13 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
     }
 
     /// No event tells when the client has received its replies, so the shell polls.
-    private func lookAgain(_ context: ChannelHandlerContext) {
-        guard look == nil else { return }
-        look = context.eventLoop.assumeIsolated().scheduleTask(in: lookAfter) { [self] in
-            look = nil
+    private func scheduleLivenessCheck(_ context: ChannelHandlerContext) {
+        guard livenessCheck == nil else { return }
+        livenessCheck = context.eventLoop.assumeIsolated().scheduleTask(in: checkDelay) { [self] in
+            livenessCheck = nil
             turn()
         }
-        lookAfter = min(lookAfter + lookAfter, PeerLiveness.lastLook)
+        checkDelay = min(checkDelay + checkDelay, PeerLiveness.lastCheck)
     }
 
     // MARK: Exports
@@ -398,7 +398,7 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
             case .failure(let failure): action = negotiation.refused(failure, &output)
             }
             guard context != nil else { return finish() }
-            if server.isStopping, action.goesOn {
+            if server.isStopping, action.keepsConnection {
                 action = .close(.refused("the server is stopping"))
                 output.clear()
             }
@@ -471,8 +471,8 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
         let rest = input
         input = ByteBuffer()
         if rest.readableBytes > 0 {
-            guard let said = open(rest, context) else { return }
-            input = said
+            guard let plaintext = open(rest, context) else { return }
+            input = plaintext
         }
         context.read()
     }
@@ -481,14 +481,14 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
     private func open(_ bytes: ByteBuffer, _ context: ChannelHandlerContext) -> ByteBuffer? {
         guard let encryption else { return bytes }
         do throws(TLSError) {
-            let said = try encryption.open(bytes)
+            let plaintext = try encryption.open(bytes)
             sendEncrypted(context)
-            if encryption.isEnded, said.readableBytes == 0 {
+            if encryption.isEnded, plaintext.readableBytes == 0 {
                 encryption.end()
                 sendEncrypted(context)
                 context.close(promise: nil)
             }
-            return said
+            return plaintext
         } catch {
             sendEncrypted(context)
             fail(error, context)

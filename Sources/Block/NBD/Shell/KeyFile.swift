@@ -7,7 +7,6 @@ import Wire
 public enum KeyFile {
     /// Why a file cannot be used: one line that names it.
     public struct Failure: Error, CustomStringConvertible {
-        /// The line.
         public let description: String
     }
 

@@ -62,7 +62,6 @@ public enum ListenAddress: Hashable, Sendable, CustomStringConvertible {
 
 /// Why a server cannot listen: one line that names the address and what to do.
 public struct ListenFailure: Error, Hashable, Sendable, CustomStringConvertible {
-    /// The line.
     public let description: String
 
     init(_ address: ListenAddress, _ reason: String) {

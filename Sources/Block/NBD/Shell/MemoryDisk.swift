@@ -35,15 +35,15 @@ public final class MemoryDisk: Export, @unchecked Sendable {
 
     public func read(offset: UInt64, length: Int, reply: PendingReply) {
         let end = offset + UInt64(length)
-        var (position, isThere) = run(from: offset, to: end)
+        var (position, isWritten) = run(from: offset, to: end)
         guard position < end else {
-            return isThere ? reply.complete(with: bytes(offset, end)) : reply.completeWithZeroes()
+            return isWritten ? reply.complete(with: bytes(offset, end)) : reply.completeWithZeroes()
         }
-        var parts = [part(offset, position, isThere)]
+        var parts = [part(offset, position, isWritten)]
         while position < end {
             let next: UInt64
-            (next, isThere) = run(from: position, to: end)
-            parts.append(part(position, next, isThere))
+            (next, isWritten) = run(from: position, to: end)
+            parts.append(part(position, next, isWritten))
             position = next
         }
         reply.complete(with: parts)
@@ -73,9 +73,9 @@ public final class MemoryDisk: Export, @unchecked Sendable {
         var extents: [StatusExtent] = []
         var position = offset
         repeat {
-            let (next, isThere) = run(from: position, to: end)
+            let (next, isWritten) = run(from: position, to: end)
             extents.append(
-                StatusExtent(length: next - position, flags: isThere ? 0 : StatusExtent.hole | StatusExtent.zero))
+                StatusExtent(length: next - position, flags: isWritten ? 0 : StatusExtent.hole | StatusExtent.zero))
             position = next
         } while position < end && !isOne && extents.count < Limits.statusExtents
         reply.complete(with: extents)
@@ -86,11 +86,11 @@ public final class MemoryDisk: Export, @unchecked Sendable {
     // MARK: Blocks
 
     /// The end of the run that begins at `start`, at most `end`, and whether the run was written.
-    private func run(from start: UInt64, to end: UInt64) -> (end: UInt64, isThere: Bool) {
-        let isThere = isMarked(start / Self.block)
+    private func run(from start: UInt64, to end: UInt64) -> (end: UInt64, isWritten: Bool) {
+        let isWritten = isMarked(start / Self.block)
         var next = start / Self.block + 1
-        while next * Self.block < end, isMarked(next) == isThere { next += 1 }
-        return (min(next * Self.block, end), isThere)
+        while next * Self.block < end, isMarked(next) == isWritten { next += 1 }
+        return (min(next * Self.block, end), isWritten)
     }
 
     private func isMarked(_ block: UInt64) -> Bool { marks[block].load(as: UInt8.self) != 0 }
@@ -99,8 +99,8 @@ public final class MemoryDisk: Export, @unchecked Sendable {
         memset(marks[start / Self.block], 1, Int((end - 1) / Self.block - start / Self.block + 1))
     }
 
-    private func part(_ start: UInt64, _ end: UInt64, _ isThere: Bool) -> ReadPart {
-        isThere ? .data(bytes(start, end)) : .zeroes(Int(end - start))
+    private func part(_ start: UInt64, _ end: UInt64, _ isWritten: Bool) -> ReadPart {
+        isWritten ? .data(bytes(start, end)) : .zeroes(Int(end - start))
     }
 
     private func bytes(_ start: UInt64, _ end: UInt64) -> Bytes {
@@ -110,8 +110,8 @@ public final class MemoryDisk: Export, @unchecked Sendable {
     private func clear(_ start: UInt64, _ end: UInt64) {
         var position = start
         while position < end {
-            let (next, isThere) = run(from: position, to: end)
-            if isThere { forget(position, next) }
+            let (next, isWritten) = run(from: position, to: end)
+            if isWritten { forget(position, next) }
             position = next
         }
     }

@@ -5,8 +5,8 @@ import NIOCore
 enum PeerLiveness {
     /// The time before the first check, and the longest time between two checks. A client's system acknowledges at once
     /// when the client reads, and within 40 ms otherwise.
-    static let firstLook = TimeAmount.microseconds(100)
-    static let lastLook = TimeAmount.milliseconds(10)
+    static let firstCheck = TimeAmount.microseconds(100)
+    static let lastCheck = TimeAmount.milliseconds(10)
 
     /// POLLRDHUP of Linux, which Glibc's module does not show.
     private static let endOfInput: Int16 = 0x2000
@@ -17,7 +17,7 @@ enum PeerLiveness {
     /// If a program has closed or shut down its TCP socket, Linux answers data for it with a reset, never with an
     /// acknowledgement. This is so even while the end of the stream is not visible here, because unread bytes precede
     /// it. On a unix socket the end is always visible: every byte counts as received until the client has closed.
-    static func bytesNotTaken(on channel: any Channel) -> Int? {
+    static func unacknowledgedBytes(on channel: any Channel) -> Int? {
         let buffered = (try? channel.syncOptions?.getOption(.bufferedWritableBytes)) ?? 0
         let count = try? channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: NIOBSDSocket.Handle.self) {
             descriptor -> Int? in

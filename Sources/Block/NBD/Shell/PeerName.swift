@@ -2,7 +2,7 @@ import Glibc
 import NIOCore
 import NIOPosix
 
-/// Identifies a client to people: by its address, or on this host by its process.
+/// A client's display name: its address, or its process if it is on this host.
 package enum PeerName {
     /// `10.0.0.7:40112`, or `process 812 (qemu-system-x86)`.
     static func of(_ channel: any Channel) -> String {

@@ -11,7 +11,7 @@ public struct ServerEncryption: Sendable {
     let keys: [Name: Secret]?
     /// Clients without TLS get no information and no service.
     public var isRequired = true
-    /// Whether every client with TLS has proven a name.
+    /// Whether every TLS client has an authenticated name.
     public let knowsClients: Bool
     /// Reads the files again from which it was created.
     private var reading: @Sendable () throws -> ServerEncryption
@@ -55,7 +55,7 @@ final class ClientEncryption {
     private let session: TLSSession
     private let shown = Shown()
 
-    /// The name of the key that a client has shown.
+    /// The name of the key that a client has presented.
     private final class Shown { var name: Name? }
 
     init(_ encryption: ServerEncryption) throws(TLSError) {
@@ -73,7 +73,7 @@ final class ClientEncryption {
             })
     }
 
-    /// The name that the client has proven: of its key, or in its certificate.
+    /// The client's authenticated name: that of its key, or the one in its certificate.
     var user: Name? { session.isOpen ? shown.name ?? session.peerName.map { Name($0) } : nil }
 
     /// The client has ended its stream.
@@ -81,13 +81,13 @@ final class ClientEncryption {
 
     /// Decrypts `bytes`, which came from the client's socket.
     func open(_ bytes: ByteBuffer) throws(TLSError) -> ByteBuffer {
-        var said = ByteBuffer()
+        var plaintext = ByteBuffer()
         let session = session
         let result = bytes.withUnsafeReadableBytes { bytes in
-            Result { () throws(TLSError) in try session.receive(bytes) { said.writeBytes($0) } }
+            Result { () throws(TLSError) in try session.receive(bytes) { plaintext.writeBytes($0) } }
         }
         try result.get()
-        return said
+        return plaintext
     }
 
     /// Encrypts output for the client.

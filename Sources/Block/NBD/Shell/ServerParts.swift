@@ -49,9 +49,9 @@ final class ServerParts<Directory: ExportDirectory>: Sendable {
     /// All parts have stopped.
     func forget() { parts.withLock { $0.all = [:] } }
 
-    /// Connections without a client are kept by requests that one export does not answer. They should not keep clients
-    /// of other exports away.
-    var hasRoom: Bool {
+    /// Connections without a client are kept by requests that one export does not answer. They must not block clients
+    /// of other exports.
+    var hasCapacity: Bool {
         let (served, abandoned) = (served.load(ordering: .relaxed), abandoned.load(ordering: .relaxed))
         if served < options.connections { return true }
         return served - abandoned < options.connections && abandoned < options.connections * Limits.leftPerConnection

@@ -34,7 +34,7 @@ final class ServerState<Directory: ExportDirectory> {
     /// when there are too many even for that.
     func accept(_ channel: any Channel) throws {
         var refusal: OpenFailure?
-        if isStopping || !parts.hasRoom {
+        if isStopping || !parts.hasCapacity {
             let reason =
                 isStopping
                 ? "the server is stopping"
@@ -98,7 +98,7 @@ final class ServerState<Directory: ExportDirectory> {
         if abandoned.remove(connection) != nil { parts.abandoned.wrappingSubtract(1, ordering: .relaxed) }
     }
 
-    /// The client of a connection has gone. What it has asked for may still keep the connection.
+    /// The client of a connection has gone. Its pending requests may still keep the connection.
     func lostClient(of handler: ConnectionHandler<Directory>) {
         guard !handler.isRefused, abandoned.insert(handler.connection).inserted else { return }
         parts.abandoned.wrappingAdd(1, ordering: .relaxed)

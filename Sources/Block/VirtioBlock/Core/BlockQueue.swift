@@ -33,17 +33,17 @@ package final class BlockQueue: Requester {
 
     private let terms: DiskProperties
     private let budget: ByteBudget
-    /// Has `turn` called soon.
+    /// Schedules a call of `turn`.
     private let requestTurn: (BlockQueue) -> Void
     /// The same, after all other queues of the event loop have had their turn.
     private let requestLater: (BlockQueue) -> Void
-    /// Tells the driver that there are answers.
+    /// Notifies the driver of completed requests.
     private let call: () -> Void
     private var ring: SplitRing?
     private var memory: GuestMemory?
     private var record: InflightRecord?
     /// Requests that were taken before this process started, and have to be executed first.
-    private var again: [UInt16] = []
+    private var resubmitted: [UInt16] = []
     private var slots: ContiguousArray<Slot> = []
     /// Requests taken so far.
     private var number: UInt64 = 0
@@ -51,11 +51,10 @@ package final class BlockQueue: Requester {
     private var heldBytes = 0
     private var isProcessing = false
     private var isTurnRequested = false
-    private var hasNews = false
+    private var hasCompletions = false
     /// Callbacks that wait until all requests are given back; no more requests are taken meanwhile.
     private var whenIdle: [(UInt16) -> Void] = []
 
-    /// A queue that has not begun.
     package init(
         connection: ConnectionID, terms: DiskProperties, budget: ByteBudget,
         requestTurn: @escaping (BlockQueue) -> Void, requestLater: ((BlockQueue) -> Void)? = nil,
@@ -66,20 +65,20 @@ package final class BlockQueue: Requester {
     }
 
     var isRunning: Bool { ring != nil }
-    private var hasRoom: Bool { heldBytes < Limits.ownBytes || budget.hasRoom }
+    private var hasCapacity: Bool { heldBytes < Limits.ownBytes || budget.hasCapacity }
 
     // MARK: Events
 
     /// From now on, takes chains from this ring. With a record, requests that were taken but not given back are
     /// executed again, in the order in which they were taken. False when the memory does not contain the queue.
     @discardableResult
-    package func start(_ place: RingAddresses, in memory: GuestMemory, record: InflightRecord? = nil) -> Bool {
-        guard var ring = SplitRing(place, in: memory) else { return false }
+    package func start(_ addresses: RingAddresses, in memory: GuestMemory, record: InflightRecord? = nil) -> Bool {
+        guard var ring = SplitRing(addresses, in: memory) else { return false }
         if let record {
-            again = record.begin(givenBack: ring.givenBack)
-            ring.taken = ring.givenBack &+ UInt16(truncatingIfNeeded: again.count)
-            number = UInt64(again.count)
-            for (number, head) in again.enumerated() { record.took(head, number: UInt64(number)) }
+            resubmitted = record.begin(givenBack: ring.givenBack)
+            ring.taken = ring.givenBack &+ UInt16(truncatingIfNeeded: resubmitted.count)
+            number = UInt64(resubmitted.count)
+            for (number, head) in resubmitted.enumerated() { record.took(head, number: UInt64(number)) }
         }
         // The previous back end may have told the driver that it polls.
         ring.wantsKicks(true)
@@ -90,8 +89,8 @@ package final class BlockQueue: Requester {
     }
 
     /// The same queue is now in different memory.
-    func move(_ place: RingAddresses, to memory: GuestMemory) {
-        guard let taken = ring?.taken, var moved = SplitRing(place, in: memory) else { return }
+    func move(_ addresses: RingAddresses, to memory: GuestMemory) {
+        guard let taken = ring?.taken, var moved = SplitRing(addresses, in: memory) else { return }
         moved.taken = taken
         (ring, self.memory) = (moved, memory)
     }
@@ -105,7 +104,7 @@ package final class BlockQueue: Requester {
     /// The front end has gone: answers that the export still owes are dropped.
     package func abandon(_ ended: @escaping () -> Void) {
         isAbandoned = true
-        (ring, memory, record, again) = (nil, nil, nil, [])
+        (ring, memory, record, resubmitted) = (nil, nil, nil, [])
         stop { _ in ended() }
     }
 
@@ -114,12 +113,12 @@ package final class BlockQueue: Requester {
     package func turn(for disk: some Export) {
         isTurnRequested = false
         isProcessing = true
-        while whenIdle.isEmpty, hasRoom, !isBroken, let memory, !again.isEmpty {
-            begin(again.removeFirst(), in: memory, for: disk)
+        while whenIdle.isEmpty, hasCapacity, !isBroken, let memory, !resubmitted.isEmpty {
+            begin(resubmitted.removeFirst(), in: memory, for: disk)
         }
         // A driver that always has more requests must not keep others from their disks.
         var left = 4 * Int(ring?.count ?? 0)
-        while whenIdle.isEmpty, hasRoom, !isBroken, again.isEmpty, let waiting = ring?.waiting, waiting > 0 {
+        while whenIdle.isEmpty, hasCapacity, !isBroken, resubmitted.isEmpty, let waiting = ring?.waiting, waiting > 0 {
             guard left > 0 else {
                 isTurnRequested = true
                 requestLater(self)
@@ -131,13 +130,13 @@ package final class BlockQueue: Requester {
             ring?.wantsKicks(true)
         }
         isProcessing = false
-        if hasNews, ring?.wantsCalls == true { call() }
-        hasNews = false
+        if hasCompletions, ring?.wantsCalls == true { call() }
+        hasCompletions = false
         checkIdle()
     }
 
     private func checkIdle() {
-        guard outstanding == 0, !isProcessing, !hasNews, !whenIdle.isEmpty else { return }
+        guard outstanding == 0, !isProcessing, !hasCompletions, !whenIdle.isEmpty else { return }
         let (taken, waiting) = (ring?.taken ?? 0, whenIdle)
         (ring, whenIdle) = (nil, [])
         for stopped in waiting { stopped(taken) }
@@ -147,7 +146,7 @@ package final class BlockQueue: Requester {
 
     private func startRequests(_ waiting: UInt16, for disk: some Export) {
         guard let memory, let count = ring?.count, waiting <= count else { return isBroken = true }
-        for _ in 0..<waiting where hasRoom && !isBroken {
+        for _ in 0..<waiting where hasCapacity && !isBroken {
             guard let head = ring?.take(), head < count else { return isBroken = true }
             record?.took(head, number: number)
             number += 1
@@ -159,16 +158,16 @@ package final class BlockQueue: Requester {
     private func begin(_ head: UInt16, in memory: GuestMemory, for disk: some Export) {
         let index = Int(head)
         guard let ring, index < slots.count, !slots[index].isBusy,
-            slots[index].chain.collect(from: head, of: ring, in: memory), slots[index].chain.saidBytes >= 16,
-            slots[index].chain.roomBytes >= 1
+            slots[index].chain.collect(from: head, of: ring, in: memory), slots[index].chain.readableBytes >= 16,
+            slots[index].chain.writableBytes >= 1
         else { return isBroken = true }
         var (type, sector) = (0 as UInt32, 0 as UInt64)
         withUnsafeTemporaryAllocation(byteCount: 16, alignment: 8) { header in
-            slots[index].chain.copySaid(from: 0, to: header)
+            slots[index].chain.copyReadable(from: 0, to: header)
             type = header.load(as: UInt32.self)
             sector = header.load(fromByteOffset: 8, as: UInt64.self)
         }
-        let length = type == 0 ? slots[index].chain.roomBytes - 1 : slots[index].chain.saidBytes - 16
+        let length = type == 0 ? slots[index].chain.writableBytes - 1 : slots[index].chain.readableBytes - 16
         slots[index].isBusy = true
         slots[index].memory = memory
         slots[index].padding = 0
@@ -176,7 +175,7 @@ package final class BlockQueue: Requester {
         outstanding += 1
         heldBytes += slots[index].heldBytes
         budget.hold(slots[index].heldBytes)
-        let reply = PendingReply(asker: self, slot: UInt32(head), generation: slots[index].generation)
+        let reply = PendingReply(requester: self, slot: UInt32(head), generation: slots[index].generation)
         switch type {
         case 0:
             guard length <= Limits.payloadBytes, let (offset, inside) = range(sector, UInt64(length), of: disk.size)
@@ -189,16 +188,16 @@ package final class BlockQueue: Requester {
             guard !terms.isReadOnly, length <= Limits.payloadBytes,
                 let (offset, inside) = range(sector, UInt64(length), of: disk.size)
             else { return end(reply, .failed, written: 0) }
-            let data = Bytes(count: length) { slots[index].chain.copySaid(from: 16, to: $0) }
+            let data = Bytes(count: length) { slots[index].chain.copyReadable(from: 16, to: $0) }
             // Nothing can be stored beyond the end of the disk.
             guard inside == length || data[inside..<length].isAllZero else { return end(reply, .failed, written: 0) }
             disk.write(offset: offset, data: data[0..<inside], fua: false, reply: reply)
         case 4: disk.flush(reply: reply)
         case 8:
-            let room = min(20, slots[index].chain.roomBytes - 1)
+            let serialLength = min(20, slots[index].chain.writableBytes - 1)
             let serial = terms.serial + [UInt8](repeating: 0, count: 20 - terms.serial.count)
-            slots[index].chain.tell(serial, room, at: 0)
-            end(reply, .good, written: room)
+            slots[index].chain.writeReply(serial, serialLength, at: 0)
+            end(reply, .good, written: serialLength)
         case 11 where terms.canTrim, 13 where terms.canZero: clear(reply, isTrim: type == 11, length, for: disk)
         default: end(reply, .unsupported, written: 0)
         }
@@ -210,7 +209,7 @@ package final class BlockQueue: Requester {
         guard length == 16 else { return end(reply, .unsupported, written: 0) }
         var (sector, count, flags) = (0 as UInt64, 0 as UInt32, 0 as UInt32)
         withUnsafeTemporaryAllocation(byteCount: 16, alignment: 8) { segment in
-            slots[Int(reply.slot)].chain.copySaid(from: 16, to: segment)
+            slots[Int(reply.slot)].chain.copyReadable(from: 16, to: segment)
             sector = segment.load(as: UInt64.self)
             count = segment.load(fromByteOffset: 8, as: UInt32.self)
             flags = segment.load(fromByteOffset: 12, as: UInt32.self)
@@ -265,12 +264,12 @@ package final class BlockQueue: Requester {
             switch part {
             case _ where isAbandoned: break
             case .data(let data):
-                data.withUnsafeBytes { slots[index].chain.tell($0.baseAddress, $0.count, at: position) }
-            case .zeroes(let count): slots[index].chain.tell(nil, count, at: position)
+                data.withUnsafeBytes { slots[index].chain.writeReply($0.baseAddress, $0.count, at: position) }
+            case .zeroes(let count): slots[index].chain.writeReply(nil, count, at: position)
             }
             position += part.count
         }
-        if slots[index].padding > 0, !isAbandoned { slots[index].chain.tell(nil, slots[index].padding, at: position) }
+        if slots[index].padding > 0, !isAbandoned { slots[index].chain.writeReply(nil, slots[index].padding, at: position) }
         end(reply, .good, written: slots[index].heldBytes)
     }
 
@@ -281,11 +280,11 @@ package final class BlockQueue: Requester {
             "\(connection): a request was answered twice")
         if !isAbandoned {
             var byte = status.rawValue
-            slots[index].chain.tell(&byte, 1, at: slots[index].chain.roomBytes - 1)
+            slots[index].chain.writeReply(&byte, 1, at: slots[index].chain.writableBytes - 1)
             record?.givesBack(UInt16(index))
             ring?.giveBack(UInt16(index), written: UInt32(written + 1))
             if let total = ring?.givenBack { record?.gaveBack(UInt16(index), total: total) }
-            hasNews = true
+            hasCompletions = true
         }
         slots[index].isBusy = false
         slots[index].generation &+= 1

@@ -2,16 +2,16 @@ import Wire
 
 /// The pieces of a request in shared memory: the driver's data, then the space for the device's answer.
 struct Chain {
-    private(set) var said: ContiguousArray<UnsafeMutableRawBufferPointer> = []
-    private(set) var room: ContiguousArray<UnsafeMutableRawBufferPointer> = []
-    private(set) var saidBytes = 0
-    private(set) var roomBytes = 0
+    private(set) var readable: ContiguousArray<UnsafeMutableRawBufferPointer> = []
+    private(set) var writable: ContiguousArray<UnsafeMutableRawBufferPointer> = []
+    private(set) var readableBytes = 0
+    private(set) var writableBytes = 0
 
     /// Follows the descriptors from `head` on; false when they do not form a request.
     mutating func collect(from head: UInt16, of ring: SplitRing, in memory: GuestMemory) -> Bool {
-        said.removeAll(keepingCapacity: true)
-        room.removeAll(keepingCapacity: true)
-        (saidBytes, roomBytes) = (0, 0)
+        readable.removeAll(keepingCapacity: true)
+        writable.removeAll(keepingCapacity: true)
+        (readableBytes, writableBytes) = (0, 0)
         var (table, count, index) = (UnsafeRawPointer(ring.descriptors), Int(ring.count), Int(head))
         var (left, isInner) = (count, false)
         while true {
@@ -26,24 +26,24 @@ struct Chain {
                 (left, isInner) = (min(count, Limits.pieces), true)
                 continue
             }
-            guard entry.isForDevice || room.isEmpty else { return false }
+            guard entry.isForDevice || writable.isEmpty else { return false }
             // A range that is contiguous for the guest may be in two regions here.
             var (address, rest) = (entry.address, Int(entry.length))
             repeat {
                 guard let piece = memory.beginning(guest: address, atMost: rest) else { return false }
-                if entry.isForDevice { room.append(piece) } else { said.append(piece) }
+                if entry.isForDevice { writable.append(piece) } else { readable.append(piece) }
                 (address, rest) = (address &+ UInt64(piece.count), rest - piece.count)
             } while rest > 0
-            if entry.isForDevice { roomBytes += Int(entry.length) } else { saidBytes += Int(entry.length) }
+            if entry.isForDevice { writableBytes += Int(entry.length) } else { readableBytes += Int(entry.length) }
             guard entry.isFollowed else { return true }
             index = Int(entry.next)
         }
     }
 
     /// Copies the driver's data from `offset` on; `target` must not be longer than the rest of it.
-    func copySaid(from offset: Int, to target: UnsafeMutableRawBufferPointer) {
+    func copyReadable(from offset: Int, to target: UnsafeMutableRawBufferPointer) {
         var (skipped, done) = (offset, 0)
-        for piece in said where done < target.count {
+        for piece in readable where done < target.count {
             guard skipped < piece.count else {
                 skipped -= piece.count
                 continue
@@ -55,9 +55,9 @@ struct Chain {
     }
 
     /// Writes `count` bytes into the answer from `offset` on: those of `source`, or zeros.
-    func tell(_ source: UnsafeRawPointer?, _ count: Int, at offset: Int) {
+    func writeReply(_ source: UnsafeRawPointer?, _ count: Int, at offset: Int) {
         var (skipped, done) = (offset, 0)
-        for piece in room where done < count {
+        for piece in writable where done < count {
             guard skipped < piece.count else {
                 skipped -= piece.count
                 continue

@@ -15,7 +15,7 @@ package struct DiskProperties: Sendable {
     /// the same serial number.
     package static func serial(of export: String) -> String.UTF8View.SubSequence { export.utf8.suffix(serialBytes) }
 
-    /// The terms of an export, with its own serial number or another.
+    /// The properties of an export, with its own serial number or another.
     package init(_ export: ExportDescription, serial: String? = nil) {
         isReadOnly = export.isReadOnly
         canTrim = !isReadOnly && export.features.contains(.trim)

@@ -15,7 +15,6 @@ package final class GuestMemory: Sendable {
         /// Its start in the file.
         var fileOffset: UInt64
 
-        /// A part of the guest's memory.
         package init(guestAddress: UInt64, count: UInt64, userAddress: UInt64, fileOffset: UInt64) {
             (self.guestAddress, self.count) = (guestAddress, count)
             (self.userAddress, self.fileOffset) = (userAddress, fileOffset)

@@ -10,7 +10,6 @@ package struct RingAddresses: Hashable, Sendable {
     /// How many chains have been taken, in a counter that wraps.
     package var taken: UInt16
 
-    /// A queue with its parts at these addresses.
     package init(descriptors: UInt64, used: UInt64, available: UInt64, count: UInt16, taken: UInt16 = 0) {
         (self.descriptors, self.used, self.available) = (descriptors, used, available)
         (self.count, self.taken) = (count, taken)
@@ -29,15 +28,15 @@ struct SplitRing {
     private(set) var givenBack: UInt16
 
     /// Nil when the memory does not contain the ring.
-    init?(_ place: RingAddresses, in memory: GuestMemory) {
-        let entries = Int(place.count)
-        guard place.count.nonzeroBitCount == 1, entries <= Limits.entries,
-            let descriptors = memory.bytes(user: place.descriptors, 16 * entries),
-            let available = memory.bytes(user: place.available, 6 + 2 * entries),
-            let used = memory.bytes(user: place.used, 6 + 8 * entries),
+    init?(_ addresses: RingAddresses, in memory: GuestMemory) {
+        let entries = Int(addresses.count)
+        guard addresses.count.nonzeroBitCount == 1, entries <= Limits.entries,
+            let descriptors = memory.bytes(user: addresses.descriptors, 16 * entries),
+            let available = memory.bytes(user: addresses.available, 6 + 2 * entries),
+            let used = memory.bytes(user: addresses.used, 6 + 8 * entries),
             Int(bitPattern: descriptors) % 16 == 0, Int(bitPattern: available) % 2 == 0, Int(bitPattern: used) % 4 == 0
         else { return nil }
-        (count, taken) = (place.count, place.taken)
+        (count, taken) = (addresses.count, addresses.taken)
         (self.descriptors, self.available, self.used) = (descriptors, available, used)
         givenBack = (used + 2).load(as: UInt16.self)
     }

@@ -26,16 +26,16 @@ final class FrontEnd {
     /// the inflight record.
     private static let protocolFeatures: UInt64 = 1 << 0 | 1 << 3 | 1 << 5 | 1 << 9 | 1 << 12
 
-    private struct Line {
+    private struct QueueState {
         let queue: BlockQueue
-        let bell: Bell
-        var place = RingAddresses(descriptors: 0, used: 0, available: 0, count: 0)
+        let notifier: EventFile
+        var addresses = RingAddresses(descriptors: 0, used: 0, available: 0, count: 0)
         var kick: (any Channel)?
         var isEnabled = false
     }
 
     /// An event file of the front end; it is closed together with its owner.
-    private final class Bell {
+    private final class EventFile {
         var file: CInt = -1 { didSet { if oldValue >= 0 { close(oldValue) } } }
         deinit { if file >= 0 { close(file) } }
 
@@ -60,14 +60,14 @@ final class FrontEnd {
     private let disk: DiskAccess
     private let loop: any EventLoop
     private let report: (String) -> Void
-    private var lines: [Line] = []
+    private var lines: [QueueState] = []
     private var memory: GuestMemory?
     private var inflight: InflightMemory?
     private var features: UInt64 = 0
     /// The channel for messages that this back end sends on its own.
-    private let channel = Bell()
+    private let channel = EventFile()
     /// Initially no size was reported: the machine may know the disk from another gateway, before it grew.
-    private var toldSize = UInt64.max
+    private var reportedSize = UInt64.max
     private var timer: Scheduled<Void>?
     private var hasEnded = false
 
@@ -77,14 +77,14 @@ final class FrontEnd {
     ) {
         (self.connection, self.disk, self.loop, self.report) = (connection, disk, loop, report)
         lines = (0..<Limits.queues).map { _ in
-            let bell = Bell()
+            let notifier = EventFile()
             let queue = BlockQueue(
                 connection: connection, terms: disk.terms, budget: budget,
                 requestTurn: { queue in loop.assumeIsolated().execute { disk.turn(queue) } },
                 requestLater: { queue in
                     loop.assumeIsolated().scheduleTask(in: .microseconds(Limits.pauseMicroseconds)) { disk.turn(queue) }
-                }, call: { bell.ring() })
-            return Line(queue: queue, bell: bell)
+                }, call: { notifier.ring() })
+            return QueueState(queue: queue, notifier: notifier)
         }
         watchSize()
     }
@@ -96,14 +96,14 @@ final class FrontEnd {
     func receive(_ message: FrontEndMessage, answer: @escaping (FrontEndMessage?) -> Void) {
         var files = message.files
         defer { for file in files { close(file) } }
-        func say(_ payload: [UInt8]) { answer(FrontEndMessage(to: message, payload)) }
+        func reply(_ payload: [UInt8]) { answer(FrontEndMessage(to: message, payload)) }
         let index = Int(message.half(0) & 0xff)
         var isDone = true
         switch FrontEndMessage.Request(rawValue: message.request) {
-        case .getFeatures: return say(FrontEndMessage.bytes([disk.terms.features]))
-        case .getProtocolFeatures: return say(FrontEndMessage.bytes([Self.protocolFeatures]))
-        case .getQueueCount: return say(FrontEndMessage.bytes([UInt64(Limits.queues)]))
-        case .getConfiguration: return say(configuration(message))
+        case .getFeatures: return reply(FrontEndMessage.bytes([disk.terms.features]))
+        case .getProtocolFeatures: return reply(FrontEndMessage.bytes([Self.protocolFeatures]))
+        case .getQueueCount: return reply(FrontEndMessage.bytes([UInt64(Limits.queues)]))
+        case .getConfiguration: return reply(configuration(message))
         case .getInflight: return answer(makeInflight(message))
         case .setInflight:
             let (queues, entries) = Self.inflightSize(message)
@@ -113,17 +113,17 @@ final class FrontEnd {
         case .setMemory: isDone = share(message)
         case .setBackEndChannel: channel.file = files.popLast() ?? -1
         case .setRingSize where index < lines.count:
-            lines[index].place.count = UInt16(truncatingIfNeeded: message.half(4))
+            lines[index].addresses.count = UInt16(truncatingIfNeeded: message.half(4))
         case .setRingBase where index < lines.count:
-            lines[index].place.taken = UInt16(truncatingIfNeeded: message.half(4))
+            lines[index].addresses.taken = UInt16(truncatingIfNeeded: message.half(4))
         case .setRingAddresses where index < lines.count:
-            lines[index].place.descriptors = message.word(8)
-            lines[index].place.used = message.word(16)
-            lines[index].place.available = message.word(24)
+            lines[index].addresses.descriptors = message.word(8)
+            lines[index].addresses.used = message.word(16)
+            lines[index].addresses.available = message.word(24)
         case .setCall where index < lines.count:
-            lines[index].bell.replace(files.popLast())
+            lines[index].notifier.replace(files.popLast())
             // The notifications of earlier answers may have been lost.
-            lines[index].bell.ring()
+            lines[index].notifier.ring()
         case .setKick where index < lines.count:
             if let file = files.last, Self.isEventFile(file) { listen(to: files.removeLast(), index) }
             // A front end that does not negotiate the enabling of queues expects them to be enabled.
@@ -138,13 +138,13 @@ final class FrontEnd {
             let isRunning = lines[index].queue.isRunning
             return lines[index].queue.stop { [self] taken in
                 // A queue that is not running is still at its old position.
-                if isRunning { lines[index].place.taken = taken }
-                say(FrontEndMessage.bytes([UInt64(index) | UInt64(lines[index].place.taken) << 32]))
+                if isRunning { lines[index].addresses.taken = taken }
+                reply(FrontEndMessage.bytes([UInt64(index) | UInt64(lines[index].addresses.taken) << 32]))
             }
         default: break
         }
         guard message.flags & FrontEndMessage.needsReply != 0 else { return answer(nil) }
-        say(FrontEndMessage.bytes([isDone ? 0 : 1]))
+        reply(FrontEndMessage.bytes([isDone ? 0 : 1]))
     }
 
     private func configuration(_ message: FrontEndMessage) -> [UInt8] {
@@ -170,7 +170,7 @@ final class FrontEnd {
             report("its memory cannot be used: the machine needs memory-backend-memfd with share=on")
             return false
         }
-        for line in lines where line.queue.isRunning { line.queue.move(line.place, to: memory) }
+        for line in lines where line.queue.isRunning { line.queue.move(line.addresses, to: memory) }
         return true
     }
 
@@ -203,8 +203,8 @@ final class FrontEnd {
     private func start(_ index: Int) {
         let line = lines[index]
         guard line.isEnabled, !line.queue.isRunning, line.kick != nil, let memory else { return }
-        let record = inflight?.record(of: index, count: line.place.count)
-        guard line.queue.start(line.place, in: memory, record: record) else {
+        let record = inflight?.record(of: index, count: line.addresses.count)
+        guard line.queue.start(line.addresses, in: memory, record: record) else {
             return report("queue \(index) does not lie in the memory that is shared")
         }
         turn(line.queue)
@@ -245,10 +245,10 @@ final class FrontEnd {
     private func watchSize() {
         timer = loop.assumeIsolated().scheduleTask(in: .seconds(Limits.sizeSeconds)) { [self] in
             let size = disk.size()
-            if size != toldSize, channel.file >= 0, lines.contains(where: { $0.queue.isRunning }) {
+            if size != reportedSize, channel.file >= 0, lines.contains(where: { $0.queue.isRunning }) {
                 let bytes = FrontEndMessage.configurationChanged.header
                 if send(channel.file, bytes, bytes.count, Int32(MSG_DONTWAIT | MSG_NOSIGNAL)) == bytes.count {
-                    toldSize = size
+                    reportedSize = size
                 }
             }
             watchSize()

@@ -26,18 +26,18 @@ public final class VirtioBlockServer: Sendable {
     private let use = Mutex(Use())
 
     /// Listens at `path` for machines that use the export of that name, within the memory budget that all disks share.
-    /// `report` gets errors of machines, as lines for people. `serial` is the disk's serial number in
-    /// guests; by default, the end of the export's name.
+    /// `report` receives log lines about the machines' errors. `serial` is the disk's serial number in guests; by
+    /// default, the end of the export's name.
     public init<Directory: ExportDirectory>(
         path: String, export: String, serial: String? = nil, of directory: Directory,
         sharing budget: ByteBudget,
         on loop: any EventLoop,
         report: @escaping @Sendable (String) -> Void
     ) throws(ListenFailure) {
-        let place = UnixSocketFile(path: path)
-        try place.prepare()
+        let socketFile = UnixSocketFile(path: path)
+        try socketFile.prepare()
         (self.path, self.loop) = (path, loop)
-        listener = try place.listen()
+        listener = try socketFile.listen()
         file = UnixSocketFile.Made(path)
         thread.start()
         // Created here, where the compiler knows the type of the disk.
@@ -47,7 +47,7 @@ public final class VirtioBlockServer: Sendable {
             while true {
                 let socket = accept(listener, nil, nil)
                 guard socket >= 0 else {
-                    // This is how the thread is told to end.
+                    // `stop` ends the thread by shutting the listener down.
                     if errno == EINVAL || errno == EBADF { return }
                     report("\(path) takes no machine now: \(String(cString: strerror(errno)))")
                     sleep(1)

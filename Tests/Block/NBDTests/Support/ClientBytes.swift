@@ -7,15 +7,15 @@ func be(_ value: some FixedWidthInteger) -> [UInt8] {
     withUnsafeBytes(of: value.bigEndian) { [UInt8]($0) }
 }
 
-/// What a client says in the negotiation.
-enum Say {
+/// Builds the bytes that a client sends.
+enum ClientBytes {
     static func flags(_ flags: UInt32 = 3) -> [UInt8] { be(flags) }
 
     static func option(_ code: UInt32, _ payload: [UInt8] = [], length: UInt32? = nil) -> [UInt8] {
         be(Magic.option) + be(code) + be(length ?? UInt32(payload.count)) + payload
     }
 
-    /// INFO or GO; `nameLength` and `count` may lie.
+    /// INFO or GO. `nameLength` and `count` override the correct values.
     static func info(
         _ code: UInt32, _ name: String, _ types: [UInt16] = [], nameLength: UInt32? = nil, count: UInt16? = nil
     ) -> [UInt8] {
@@ -34,7 +34,7 @@ enum Say {
         be(magic) + be(flags) + be(type) + be(cookie) + be(offset) + be(length) + data
     }
 
-    /// A request with an extended header; what carries `data` has the flag for it.
+    /// A request with an extended header. The payload flag is set if there is `data`.
     static func extended(
         _ type: UInt16, flags: UInt16 = 0, cookie: UInt64 = 0, offset: UInt64 = 0, length: UInt64 = 0,
         data: [UInt8]? = nil
@@ -60,8 +60,8 @@ enum Say {
     static let disconnect = request(Command.disconnect)
 }
 
-/// What the server is expected to say.
-enum Hear {
+/// Builds the bytes that the server is expected to send.
+enum ServerBytes {
     static let greeting = Array("NBDMAGICIHAVEOPT".utf8) + be(3 as UInt16)
 
     static func option(_ code: UInt32, _ type: OptionReply, _ payload: [UInt8] = []) -> [UInt8] {
@@ -98,7 +98,7 @@ struct Handshake {
         machine = Negotiation(refusal: refusal, encryption: encryption)
         machine.begin(&output)
         if let flags {
-            _ = send(Say.flags(flags))
+            _ = send(ClientBytes.flags(flags))
             output.clear()
         }
     }
@@ -108,8 +108,8 @@ struct Handshake {
         return machine.receive(&input, &output)
     }
 
-    /// Everything said since the last time.
-    mutating func hear() -> [UInt8] {
+    /// The server's output since the last call.
+    mutating func drain() -> [UInt8] {
         output.readBytes(length: output.readableBytes)!
     }
 
@@ -128,7 +128,7 @@ struct Handshake {
 final class Session {
     let export: HeldExport
     let machine: Transmission
-    /// Turns asked for since the last look.
+    /// The number of turns requested so far.
     var turns: Int { counter.value }
     private let counter = Counter()
 
@@ -149,12 +149,12 @@ final class Session {
         machine.receive(ByteBuffer(bytes: bytes), for: export)
     }
 
-    /// What a turn of the shell sends. The client takes it at once unless it is `isSilent`.
-    func hear(isSocketFull: Bool = false, isSilent: Bool = false) -> [UInt8] {
+    /// The bytes that one turn of the shell sends. The client acknowledges them at once unless `isSilent`.
+    func drain(isSocketFull: Bool = false, isSilent: Bool = false) -> [UInt8] {
         var result: [UInt8] = []
         repeat {
             while let payload = machine.replies.next() { result += payload.joined.array }
-            if !isSilent { machine.clientTook(allBut: 0) }
+            if !isSilent { machine.clientReceived(allBut: 0) }
             machine.resume(for: export, isSocketFull: isSocketFull)
         } while !machine.replies.isEmpty
         machine.endTurn()

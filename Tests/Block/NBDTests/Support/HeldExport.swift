@@ -1,7 +1,7 @@
 import NBD
 import Wire
 
-/// An export that answers when the test says so, and writes down what it was asked.
+/// An export that records its calls, and answers only when the test does.
 final class HeldExport: Export, @unchecked Sendable {
     var description: ExportDescription {
         ExportDescription(
@@ -15,9 +15,9 @@ final class HeldExport: Export, @unchecked Sendable {
     var contexts: [ExportContext] = ["base:allocation", "x-test:colour"]
     /// One line for each call, in order.
     private(set) var calls: [String] = []
-    /// What is to be answered, oldest first: the length for a read, nil for others.
+    /// The unanswered operations, oldest first, with the length for reads.
     private(set) var pending: [(reply: PendingReply, length: Int?)] = []
-    /// Questions about the status of blocks, oldest first.
+    /// The unanswered block status requests, oldest first.
     private(set) var statuses: [StatusReply] = []
 
     init(size: UInt64 = 1 << 20) {
@@ -40,7 +40,7 @@ final class HeldExport: Export, @unchecked Sendable {
         pending.remove(at: index).reply.complete(with: parts)
     }
 
-    /// Says what a context has: lengths and flags.
+    /// Answers a block status request with lengths and flags.
     func answerStatus(_ extents: [(UInt64, UInt64)]) { answerStatus(0, extents) }
 
     func answerStatus(_ index: Int, _ extents: [(UInt64, UInt64)]) {

@@ -2,7 +2,7 @@ import NBD
 import NIOCore
 import Wire
 
-/// A disk in memory that checks what the server promises an export.
+/// A memory disk that checks the server's guarantees to exports.
 final class MemoryExport: Export, @unchecked Sendable {
     private let fixed: ExportDescription
     var description: ExportDescription {
@@ -11,18 +11,18 @@ final class MemoryExport: Export, @unchecked Sendable {
         return description
     }
     private(set) var contents: [UInt8]
-    /// Which blocks are there: what was written, and not trimmed or zeroed since.
+    /// Which blocks are allocated: written, and not trimmed or zeroed since.
     private var blocks: [Bool]
     static let block = 4096
     var size: UInt64 { UInt64(contents.count) }
-    /// Called at the beginning of each read, for tests that look around there.
+    /// Called at the start of each read, for tests that inspect the call stack.
     var onRead: (() -> Void)?
     private(set) var lost: [ConnectionID] = []
     /// While set, reads are not answered.
     private var holdsReads = false
     private var heldReads: [() -> Void] = []
     var heldReadCount: Int { heldReads.count }
-    /// Where answers are put off to the next turn, as those of a cluster are; nil answers at once.
+    /// The loop on which answers are deferred to the next turn, like a cluster's; nil answers at once.
     private let later: (any EventLoop)?
     var loop: (any EventLoop)? { later }
     private var waiting: [() -> Void] = []
@@ -39,41 +39,41 @@ final class MemoryExport: Export, @unchecked Sendable {
         self.later = later
     }
 
-    /// A context of its own: 1 for what is there.
+    /// A custom context that reports 1 for allocated blocks.
     static let written = ExportContext(name: "x-test:written", id: 1)
 
-    /// The runs of blocks in a range that are there, or are not.
-    private func runs(_ offset: Int, _ length: Int) -> [(length: Int, isThere: Bool)] {
-        var result: [(length: Int, isThere: Bool)] = []
+    /// The allocated and unallocated extents of a range.
+    private func runs(_ offset: Int, _ length: Int) -> [(length: Int, isAllocated: Bool)] {
+        var result: [(length: Int, isAllocated: Bool)] = []
         var position = offset
         while position < offset + length {
             let end = min((position / Self.block + 1) * Self.block, offset + length)
-            let isThere = blocks[position / Self.block]
-            if result.last?.isThere == isThere {
+            let isAllocated = blocks[position / Self.block]
+            if result.last?.isAllocated == isAllocated {
                 result[result.count - 1].length += end - position
             } else {
-                result.append((end - position, isThere))
+                result.append((end - position, isAllocated))
             }
             position = end
         }
         return result
     }
 
-    private func mark(_ offset: UInt64, _ length: UInt64, isThere: Bool) {
+    private func mark(_ offset: UInt64, _ length: UInt64, isAllocated: Bool) {
         let (start, end) = (Int(offset), Int(offset + length))
-        // Of a block that is cleared in part the rest stays.
-        let first = isThere ? start / Self.block : (start + Self.block - 1) / Self.block
-        let last = isThere || end == contents.count ? (end + Self.block - 1) / Self.block : end / Self.block
-        for index in first..<max(first, last) { blocks[index] = isThere }
+        // A block that is only partly cleared stays allocated.
+        let first = isAllocated ? start / Self.block : (start + Self.block - 1) / Self.block
+        let last = isAllocated || end == contents.count ? (end + Self.block - 1) / Self.block : end / Self.block
+        for index in first..<max(first, last) { blocks[index] = isAllocated }
     }
 
     func status(of context: ExportContext, offset: UInt64, length: UInt64, isOne: Bool, reply: StatusReply) {
         check(offset, length)
-        // It looks no further than 16 MiB at a time.
+        // Report at most 16 MiB at a time.
         let extents = runs(Int(offset), min(Int(length), 16 << 20)).map { run in
             let flags =
                 context == Self.written
-                ? (run.isThere ? 1 : 0) : run.isThere ? 0 : StatusExtent.hole | StatusExtent.zero
+                ? (run.isAllocated ? 1 : 0) : run.isAllocated ? 0 : StatusExtent.hole | StatusExtent.zero
             return StatusExtent(length: UInt64(run.length), flags: flags)
         }
         guard later != nil else { return reply.complete(with: extents) }
@@ -96,7 +96,7 @@ final class MemoryExport: Export, @unchecked Sendable {
         var position = Int(offset)
         let parts = runs(position, length).map { run -> ReadPart in
             defer { position += run.length }
-            guard run.isThere else { return .zeroes(run.length) }
+            guard run.isAllocated else { return .zeroes(run.length) }
             return contents.withUnsafeBytes {
                 .data(Bytes(copying: UnsafeRawBufferPointer(rebasing: $0[position..<position + run.length])))
             }
@@ -113,12 +113,12 @@ final class MemoryExport: Export, @unchecked Sendable {
         answerLater(answer)
     }
 
-    /// From now on reads wait until they are let go.
+    /// Holds back the answers to reads until `releaseReads`.
     func holdReads() {
         holdsReads = true
     }
 
-    func letReadsGo() {
+    func releaseReads() {
         holdsReads = false
         let reads = heldReads
         heldReads = []
@@ -132,7 +132,7 @@ final class MemoryExport: Export, @unchecked Sendable {
                 UnsafeMutableRawBufferPointer(rebasing: target[Int(offset)...]).copyMemory(from: $0)
             }
         }
-        mark(offset, UInt64(data.count), isThere: true)
+        mark(offset, UInt64(data.count), isAllocated: true)
         succeed(reply)
     }
 
@@ -149,7 +149,7 @@ final class MemoryExport: Export, @unchecked Sendable {
     func writeZeroes(offset: UInt64, length: UInt64, options: ZeroOptions, reply: PendingReply) {
         check(offset, length)
         zero(offset, length)
-        if options.contains(.noHole) { mark(offset, length, isThere: true) }
+        if options.contains(.noHole) { mark(offset, length, isAllocated: true) }
         succeed(reply)
     }
 
@@ -177,7 +177,7 @@ final class MemoryExport: Export, @unchecked Sendable {
             _ = UnsafeMutableRawBufferPointer(rebasing: target[Int(offset)..<Int(offset + length)])
                 .initializeMemory(as: UInt8.self, repeating: 0)
         }
-        mark(offset, length, isThere: false)
+        mark(offset, length, isAllocated: false)
     }
 
     private func check(_ offset: UInt64, _ length: UInt64) {

@@ -2,8 +2,8 @@ import Dispatch
 import Glibc
 import NBD
 
-/// A client socket for what no well-behaved client does. Its calls block a thread of its own, never one of those that run
-/// tasks: the server's exports are opened there.
+/// A raw client socket, for behaviour that real clients do not have. Its calls block a dedicated thread, because the
+/// server opens exports on the threads that run tasks.
 final class RawClient: @unchecked Sendable {
     private let descriptor: Int32
     private let thread = DispatchQueue(label: "RawClient")
@@ -29,7 +29,7 @@ final class RawClient: @unchecked Sendable {
         }
     }
 
-    /// A socket that listens there, to be handed to a server.
+    /// A listening socket at `path`, to be handed to a server.
     static func listen(at path: String) throws -> CInt {
         let descriptor = socket(AF_UNIX, Int32(SOCK_STREAM.rawValue), 0)
         var name = sockaddr_un()
@@ -71,7 +71,7 @@ final class RawClient: @unchecked Sendable {
         await blocking { self.receiveNow(count) }
     }
 
-    /// Waits for the server to close and says what came before.
+    /// Returns everything received until the server closes.
     func receiveToEnd() async -> [UInt8] {
         await blocking {
             var all: [UInt8] = []
@@ -113,21 +113,21 @@ final class RawClient: @unchecked Sendable {
         return Array(bytes[..<have])
     }
 
-    /// Makes closing send a reset instead of taking leave.
+    /// Makes closing send a reset instead of an orderly shutdown.
     func resetOnClose() {
         var option = linger(l_onoff: 1, l_linger: 0)
         setsockopt(descriptor, SOL_SOCKET, SO_LINGER, &option, socklen_t(MemoryLayout<linger>.size))
     }
 
-    /// Closes, as far as the server can tell.
+    /// Shuts the socket down, which the server sees as a close.
     func hangUp() {
         shutdown(descriptor, Int32(SHUT_RDWR))
     }
 
     /// Greets and opens `export`; ready for requests.
     func open(_ export: String) async -> Bool {
-        guard await receive(18) == Hear.greeting else { return false }
-        await send(Say.flags() + Say.option(OptionCode.exportName, Array(export.utf8)))
+        guard await receive(18) == ServerBytes.greeting else { return false }
+        await send(ClientBytes.flags() + ClientBytes.option(OptionCode.exportName, Array(export.utf8)))
         return await receive(10).count == 10
     }
 }

@@ -14,8 +14,8 @@ struct RunningServer {
     let scratch: TemporaryDirectory
     let events: NIOLockedValueBox<[ServerEvent]>
 
-    /// Runs `body` with a server of the disks that `disks` makes, stops it and expects every export to be closed. The disks
-    /// have the event loop of the server, or one that is `apart`.
+    /// Runs `body` with a server for `disks`, then stops it and checks that every export is closed. With `apart`, the
+    /// disks have a different event loop from the server.
     static func with(
         connections: Int = Limits.connections, encryption: ServerEncryption? = nil, access: ExportAccess? = nil,
         apart: Bool = false, _ disks: (any EventLoop) -> [MemoryExport], _ body: (RunningServer) async throws -> Void

@@ -43,7 +43,7 @@ struct Tool {
             errors: try String(contentsOfFile: errors, encoding: .utf8))
     }
 
-    /// Runs the program and records an issue with what it said unless it succeeds.
+    /// Runs the program, and records an issue with its output if it fails.
     @discardableResult
     func succeed(_ arguments: [String], sourceLocation: SourceLocation = #_sourceLocation) async throws -> String {
         let outcome = try await run(arguments)
@@ -54,7 +54,7 @@ struct Tool {
     }
 }
 
-/// A directory that goes with its last owner. Its path is short, since unix sockets in it must fit into `sun_path`.
+/// A directory that is removed on deinit. Its path is short, since unix sockets in it must fit into `sun_path`.
 final class TemporaryDirectory: Sendable {
     let path: String
 
