@@ -10,14 +10,14 @@ struct Bench {
         }
         let arguments = Array(CommandLine.arguments.dropFirst())
         switch arguments.first {
-        case "doors": TransportBench.run(Array(arguments.dropFirst()))
+        case "transports": TransportBench.run(Array(arguments.dropFirst()))
         case "growth": GrowthBench.run(Array(arguments.dropFirst()))
         case "images": ImageBench.run(Array(arguments.dropFirst()))
         case "map": MapBench.run()
         case "monitors": MonitorBench.run(Array(arguments.dropFirst()))
         case "store": StoreBench.run(Array(arguments.dropFirst()))
         case "writes": WriteBench.run(Array(arguments.dropFirst()))
-        default: fail("say what to measure; there are: doors, growth, images, map, monitors, store, writes")
+        default: fail("say what to measure; there are: growth, images, map, monitors, store, transports, writes")
         }
     }
 

@@ -7,7 +7,7 @@ import NIOCore
 import NIOPosix
 import VirtioBlock
 
-/// `bench doors [SECONDS]`: the cost of a request to a disk in memory by each protocol, with a small client in this
+/// `bench transports [SECONDS]`: the cost of a request to a disk in memory by each protocol, with a small client in this
 /// process. In awake mode, both sides poll, and the result is the elapsed time. In asleep mode, they are woken, and the
 /// result is the processor time.
 enum TransportBench {
@@ -23,7 +23,7 @@ enum TransportBench {
         let seconds = arguments.first.flatMap { Double($0) } ?? 1
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let loop = group.next()
-        var template = Array("/tmp/nacre-doors-XXXXXX".utf8CString)
+        var template = Array("/tmp/nacre-transports-XXXXXX".utf8CString)
         guard mkdtemp(&template) != nil, let disk = MemoryDisk(size: diskBytes) else { Bench.fail("no directory") }
         let directory = template.withUnsafeBufferPointer { String(cString: $0.baseAddress!) }
         let (nbd, shared) = ("\(directory)/nbd", "\(directory)/vhost")

@@ -64,7 +64,7 @@ final class BenchOSD: OSDEnvironment {
     func close(_ session: SessionID) {}
     func setReading(_ isReading: Bool, from session: SessionID) {}
     func requestTurn() {}
-    func tellMonitor(_ message: MonitorMessage) {}
+    func sendToMonitor(_ message: MonitorMessage) {}
     func stop(because reason: String) { Bench.fail("\(id) stopped: \(reason)") }
     func note(_ text: String) {}
     func warn(_ text: String) {}

@@ -58,42 +58,42 @@ static uint16_t family(const void *answer, ssize_t length) {
 }
 
 // Sends the message unless it is obsolete. -1 with errno.
-static ssize_t run(const struct nacre_errand *errand, int result, void *answer, size_t room) {
-    if (errand->question) {
-        if (write(errand->file, errand->question, errand->question_length) < 0) return -1;
-        uint16_t number = family(answer, read(errand->file, answer, room));
+static ssize_t run(const struct nacre_netlink_helper *helper, int result, void *answer, size_t room) {
+    if (helper->question) {
+        if (write(helper->file, helper->question, helper->question_length) < 0) return -1;
+        uint16_t number = family(answer, read(helper->file, answer, room));
         if (number == 0) return -1;
-        ((struct nlmsghdr *)errand->message)->nlmsg_type = number;
+        ((struct nlmsghdr *)helper->message)->nlmsg_type = number;
     }
-    if (errand->before >= 0) {
+    if (helper->before >= 0) {
         char text[64];
-        ssize_t length = pread(errand->before, text, sizeof text, 0);
-        if (length <= 0 || pwrite(errand->before, text, length, 0) < 0) return -1;
+        ssize_t length = pread(helper->before, text, sizeof text, 0);
+        if (length <= 0 || pwrite(helper->before, text, length, 0) < 0) return -1;
     }
     // The caller has stopped waiting, so a size may be wrong by now. A message that removes a device is sent all the
     // same.
     struct pollfd end = {.fd = result};
-    if (errand->before >= 0 && poll(&end, 1, 0) != 0) _exit(0);
-    if (write(errand->file, errand->message, errand->length) < 0) return -1;
-    return room > 0 ? read(errand->file, answer, room) : 0;
+    if (helper->before >= 0 && poll(&end, 1, 0) != 0) _exit(0);
+    if (write(helper->file, helper->message, helper->length) < 0) return -1;
+    return room > 0 ? read(helper->file, answer, room) : 0;
 }
 
 // Runs in the fork of a process with threads, whose locks may be held. So it makes only system calls.
-static void ask(struct nacre_errand errand, int result, void *answer, size_t room) {
+static void ask(struct nacre_netlink_helper helper, int result, void *answer, size_t room) {
     int nowhere = open("/dev/null", O_RDWR);
     // A process that waits for the end of our output must not wait for this one.
     for (int n = 0; n < 3; n++) dup2(nowhere, n);
-    int file = fcntl(errand.file, F_DUPFD, 8), before = fcntl(errand.before, F_DUPFD, 8);
+    int file = fcntl(helper.file, F_DUPFD, 8), before = fcntl(helper.before, F_DUPFD, 8);
     result = dup2(fcntl(result, F_DUPFD, 8), 3);
-    errand.file = dup2(file, 4);
-    if (errand.before >= 0) errand.before = dup2(before, 5);
-    close_range(errand.before >= 0 ? 6 : 5, ~0u, 0);
+    helper.file = dup2(file, 4);
+    if (helper.before >= 0) helper.before = dup2(before, 5);
+    close_range(helper.before >= 0 ? 6 : 5, ~0u, 0);
     setsid();
-    ssize_t count = run(&errand, result, answer, room);
+    ssize_t count = run(&helper, result, answer, room);
     tell(result, count < 0 ? errno : 0, answer, count < 0 ? 0 : (size_t)count);
 }
 
-ssize_t nacre_ask_by_child(const struct nacre_errand *errand, void *answer, size_t room, int milliseconds) {
+ssize_t nacre_ask_by_child(const struct nacre_netlink_helper *helper, void *answer, size_t room, int milliseconds) {
     int ends[2];
     if (pipe2(ends, O_CLOEXEC) != 0) return -1;
     pid_t child = fork();
@@ -102,7 +102,7 @@ ssize_t nacre_ask_by_child(const struct nacre_errand *errand, void *answer, size
         // A grandchild whose parent has ended belongs to the system, so if it is left behind, the caller need not reap
         // it.
         pid_t asking = _Fork();
-        if (asking == 0) ask(*errand, ends[1], answer, room);
+        if (asking == 0) ask(*helper, ends[1], answer, room);
         if (asking < 0) tell(ends[1], errno, answer, 0);
         _exit(0);
     }

@@ -168,7 +168,7 @@ package struct FailureDetector {
             if let verdict = verdict(on: run, map, now: now, countsSilence: true) { found.append(verdict) }
         }
         if let run = partitioned(now: now).flatMap(map.run) {
-            let reason = "it and others hear nothing of each other for \(times.estrangement) ms"
+            let reason = "it and others hear nothing of each other for \(times.partitionTimeout) ms"
             found.append(Verdict(run: run, reason: reason))
         }
         return found.sorted { $0.run < $1.run }
@@ -181,7 +181,7 @@ package struct FailureDetector {
         var lost: [OSDID: Set<OSDID>] = [:]
         for (run, entry) in entries {
             for (accuser, report) in entry.accusers
-            where report.until > now && now - report.since >= times.estrangement {
+            where report.until > now && now - report.since >= times.partitionTimeout {
                 lost[run.id, default: []].insert(accuser)
                 lost[accuser, default: []].insert(run.id)
             }

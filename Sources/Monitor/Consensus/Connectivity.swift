@@ -15,7 +15,7 @@ struct Connectivity {
         /// Thousandths of the recent time in which it was heard.
         var score: Int = 1000
         /// Since when it has granted a lease to this incarnation, by the local clock.
-        var pledgedAt: UInt64?
+        var grantedAt: UInt64?
     }
 
     let me: MemberID

@@ -34,15 +34,15 @@ extension ConsensusCore {
         guard let members = state.members, members.contains(me) else { return }
         guard isFit, !hasForgotten else { return stopLeading() }
         if let leading {
-            let isSupported = support(for: times.pledge).map { $0 > now } ?? false
-            if !isSupported, now > leading.since + 2 * times.pledge { return stopLeading() }
+            let isSupported = support(for: times.leaderLease).map { $0 > now } ?? false
+            if !isSupported, now > leading.since + 2 * times.leaderLease { return stopLeading() }
             // A member that promised a higher ballot cannot accept this one. A member that has more epochs and is gone
             // cannot send them.
-            let isStuck = highestPromise > leading.ballot || (isBehind && now > leading.asked + times.pledge)
+            let isStuck = highestPromise > leading.ballot || (isBehind && now > leading.asked + times.leaderLease)
             guard isStuck, leading.promises[me] != nil, isSupported || !hasMajority else { return }
         } else {
             let claim = hearing.claim(members, committed: state.committed, now: now)
-            guard choice(claim: claim) == me, pledge.until <= now || pledge.leader == me,
+            guard choice(claim: claim) == me, leaderLease.until <= now || leaderLease.leader == me,
                 hearing.isChosen(members, now: now)
             else { return }
         }
@@ -64,7 +64,9 @@ extension ConsensusCore {
     mutating func stopLeading() {
         guard leading != nil else { return }
         // Its leases are still valid.
-        if let end = support(for: times.lease), end > now { pledge = LeaderLease(until: end, leader: me, run: run) }
+        if let end = support(for: times.lease), end > now {
+            leaderLease = LeaderLease(until: end, leader: me, run: run)
+        }
         leading = nil
     }
 
@@ -131,8 +133,8 @@ extension ConsensusCore {
     /// Until when a majority votes for no other leader, counting `span` from the heartbeats that they have answered.
     func support(for span: UInt64) -> UInt64? {
         guard let members = state.members else { return nil }
-        let pledges = members.ids.compactMap { $0 == me ? now : hearing[$0]?.pledgedAt }.sorted(by: >)
-        return pledges.count < members.majority ? nil : pledges[members.majority - 1] + span
+        let grants = members.ids.compactMap { $0 == me ? now : hearing[$0]?.grantedAt }.sorted(by: >)
+        return grants.count < members.majority ? nil : grants[members.majority - 1] + span
     }
 
     /// Until when this leader may answer reads.

@@ -17,7 +17,7 @@ public struct ConsensusCore: Sendable {
     let times: ConsensusTimes
     var now: UInt64
     var hearing: Connectivity
-    var pledge: LeaderLease
+    var leaderLease: LeaderLease
     /// The ballot of the leader that this member follows.
     var following: Ballot?
     var leading: Leadership?
@@ -34,10 +34,10 @@ public struct ConsensusCore: Sendable {
     private var toMyself: [ConsensusMessage] = []
     var actions: [ConsensusAction] = []
 
-    /// A pledge: until a deadline, this member votes for no other leader.
+    /// Until a deadline, this member votes for no other leader.
     struct LeaderLease {
         var until: UInt64
-        /// Nil after a start, when this member votes for no leader at all: it has forgotten earlier pledges.
+        /// Nil after a start, when this member votes for no leader at all: it has forgotten the leases that it gave.
         var leader: MemberID?
         var run: UInt64 = 0
     }
@@ -55,8 +55,8 @@ public struct ConsensusCore: Sendable {
         self.now = now
         hearing = Connectivity(me: me, times: times)
         word = state.word
-        // A sole voter cannot have pledged to another leader.
-        pledge = LeaderLease(until: state.members == Members(alone: me) ? now : now + times.pledge)
+        // A sole voter cannot have given a lease to another leader.
+        leaderLease = LeaderLease(until: state.members == Members(alone: me) ? now : now + times.leaderLease)
     }
 
     // MARK: Events
@@ -69,7 +69,7 @@ public struct ConsensusCore: Sendable {
             core.hearing.age(core.state.members, now: core.now)
             core.confirmed.formIntersection(core.hearing.neighbours.keys)
             core.knowingMore = core.knowingMore.filter { core.hearing[$0.key] != nil }
-            if core.pledge.until <= core.now { core.following = nil }
+            if core.leaderLease.until <= core.now { core.following = nil }
             core.considerLeading()
             core.resendRequests()
             core.catchUp()
@@ -198,7 +198,7 @@ public struct ConsensusCore: Sendable {
     /// while this member's own leases may be valid.
     private func yields(to member: MemberID, _ run: UInt64) -> Bool {
         if leading != nil, member != me, let end = support(for: times.lease), end > now { return false }
-        return pledge.until <= now || (pledge.leader == member && pledge.run == run)
+        return leaderLease.until <= now || (leaderLease.leader == member && leaderLease.run == run)
     }
 
     /// Promises a ballot if it is higher, unless another leader relies on this member. True when the ballot is
@@ -240,7 +240,7 @@ public struct ConsensusCore: Sendable {
         guard hearing.record(beat, from: member, state.members, now: now) else { return }
         remember(beat, from: member)
         if let leading, beat.follows == leading.ballot, let echo = beat.echo, echo.run == run, echo.time <= now {
-            hearing.update(member) { $0.pledgedAt = max($0.pledgedAt ?? 0, echo.time) }
+            hearing.update(member) { $0.grantedAt = max($0.grantedAt ?? 0, echo.time) }
         }
         let before = following
         follow(beat, from: member)
@@ -259,7 +259,7 @@ public struct ConsensusCore: Sendable {
         guard raise(to: ballot, of: leader, beat.sent.run) else { return }
         if isNew { persist(.promise(ballot), then: [.init(message: myPromise, to: leader)]) }
         following = ballot
-        pledge = LeaderLease(until: now + times.pledge, leader: leader, run: beat.sent.run)
+        leaderLease = LeaderLease(until: now + times.leaderLease, leader: leader, run: beat.sent.run)
         // In one ballot, there is only one value for an epoch.
         if let accepted = state.accepted, accepted.ballot == ballot, accepted.epoch <= beat.committed {
             commit(accepted.entry)
@@ -289,7 +289,7 @@ public struct ConsensusCore: Sendable {
     /// The member that should lead. This is the current leader while it relies on this member.
     func choice(claim: UInt8) -> MemberID? {
         if leading != nil { return me }
-        if pledge.until > now, pledge.leader != me { return pledge.leader }
+        if leaderLease.until > now, leaderLease.leader != me { return leaderLease.leader }
         return hearing.best(state.members, claim: claim, now: now)
     }
 }

@@ -34,13 +34,13 @@ public struct ConsensusTimes: Hashable, Sendable {
     /// Between two heartbeats.
     public var beat: UInt64 = 200
     /// After a leader's heartbeat, a follower votes for no other leader for this long.
-    public var pledge: UInt64 = 1400
+    public var leaderLease: UInt64 = 1400
 
     /// The values for production.
     public init() {}
 
     /// A member that was not heard for this long is gone.
     var silence: UInt64 { beat * 7 / 2 }
-    /// How much of a pledge a leader relies on: less than all, since its clock may be slow.
-    var lease: UInt64 { pledge * 9 / 10 }
+    /// How much of its lease a leader relies on: less than all, since its clock may be slow.
+    var lease: UInt64 { leaderLease * 9 / 10 }
 }

@@ -29,7 +29,7 @@ public struct Stamp: Hashable, Sendable {
     public var time: UInt64
 }
 
-/// A heartbeat. One exchange shows how well two members hear each other, and renews the follower's pledge.
+/// A heartbeat. One exchange shows how well two members hear each other, and renews the lease of the leader.
 public struct QuorumHeartbeat: Hashable, Sendable {
     /// When it was sent.
     public var sent: Stamp

@@ -101,13 +101,13 @@ extension ObjectStore {
 
     /// Clears the list of damaged objects, after the owner has submitted transactions that record it. Until then, each
     /// start reports it: the first start may have been only a check of the store, or may have ended early.
-    public func forgetUnvouched() {
+    public func clearDamagedObjects() {
         guard !lossKeys.isEmpty else { return }
         log { _, writer in
             for key in lossKeys { writer.remove(key) }
         }
         lossKeys = []
-        unvouched = []
+        damagedObjects = []
     }
 
     /// Lists the damaged blocks by object. Candidates are the blocks that replay had to skip, and those beyond the end
@@ -139,7 +139,7 @@ extension ObjectStore {
         guard !found.isEmpty else { return }
         try forEach(StoreKeys.objectTag) { key, value throws(WireError) in
             guard let blocks = found[try ObjectRecord(value).number] else { return }
-            unvouched.append(DamagedObject(object: try StoreKeys.objectID(key), blocks: blocks))
+            damagedObjects.append(DamagedObject(object: try StoreKeys.objectID(key), blocks: blocks))
         }
     }
 

@@ -37,7 +37,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
     /// Blocks that could not be restored because the journal was damaged or the block file was truncated, in the order
     /// of the objects. This start found them, or an earlier one whose owner did not clear the list. Reads of these
     /// blocks fail until they are overwritten completely. Everything else is as it was committed.
-    public internal(set) var unvouched: [DamagedObject] = []
+    public internal(set) var damagedObjects: [DamagedObject] = []
     /// The keys that record these losses in the metadata store.
     var lossKeys: [Bytes] = []
 
@@ -229,7 +229,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
     /// Requests that the commit point on the device cover everything submitted so far. If a damaged record is not
     /// covered, it looks like one that a crash has cut off: a start would silently go back to the state before it.
     /// Later records extend the commit point, so this request is for the last ones. `isMarked` tells when it is done.
-    public func requestMark() { journal.requestMark() }
+    public func requestCommitPoint() { journal.requestCommitPoint() }
 
     /// True when the commit point on the device covers everything submitted.
     public var isMarked: Bool { journal.isCommitPointCurrent }

@@ -106,14 +106,14 @@ public final class StoreDirectory: Sendable {
     }
 
     /// Throws when the file systems do not allow a store here. Leaves nothing behind.
-    public func checkPlace(options: StoreOptions = StoreOptions()) throws(StoreError) {
-        try Self.checkPlace(path)
+    public func checkFileSystems(options: StoreOptions = StoreOptions()) throws(StoreError) {
+        try Self.checkFileSystems(path)
         guard let fast = options.fastDirectory else { return }
         guard access(fast + "/.", W_OK) == 0 else { throw .system(errno, "cannot put the journal into \(fast)") }
-        try Self.checkPlace(fast)
+        try Self.checkFileSystems(fast)
     }
 
-    private static func checkPlace(_ path: String) throws(StoreError) {
+    private static func checkFileSystems(_ path: String) throws(StoreError) {
         // If the file system has no unnamed files, the format will find out.
         let file = nacre_open_unnamed(path)
         guard file >= 0 else { return }

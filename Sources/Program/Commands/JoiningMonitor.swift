@@ -6,28 +6,28 @@ import Wire
 
 extension ClusterConnection {
     /// Fetches the state that a new monitor with this name needs to join the cluster.
-    public static func primer(
+    public static func bootstrapState(
         forMonitor name: String, of monitors: [Endpoint], key: KeyChoice
     ) async throws(CommandError) -> BootstrapState {
-        try await primer("monitor", ["name": name], monitors, key)
+        try await bootstrapState("monitor", ["name": name], monitors, key)
     }
 
     /// The same for a monitor that gets a vote automatically as soon as there are enough. A monitor at another address
     /// may already be called `name`, so the returned key determines the name. Nil if the cluster has enough monitors,
     /// unless `always` is set.
-    public static func primer(
+    public static func bootstrapState(
         forVolunteer name: String, at place: Endpoint, always: Bool, of monitors: [Endpoint], key: KeyChoice
     ) async throws(CommandError) -> BootstrapState? {
         do throws(CommandError) {
             let arguments = ["name": name, "address": "\(place)", "always": "\(always)"]
-            return try await primer("volunteer", arguments, monitors, key)
+            return try await bootstrapState("volunteer", arguments, monitors, key)
         } catch {
             guard error.errno == EEXIST else { throw error }
             return nil
         }
     }
 
-    private static func primer(
+    private static func bootstrapState(
         _ word: String, _ arguments: [String: String], _ monitors: [Endpoint], _ key: KeyChoice
     ) async throws(CommandError) -> BootstrapState {
         let cluster = try await open(monitors: monitors, key: key, timeoutSeconds: 30)

@@ -48,8 +48,8 @@ struct S3Command: AsyncParsableCommand {
                 """)
         @Flag(help: "Also remove what was replaced or removed within the last hour. Downloads of it are cut off.")
         var includeAll = false
-        @OptionGroup var asking: ClientOptions
-        func run() async throws { try await asking.s3 { try await $0.sweep(isAll: includeAll) } }
+        @OptionGroup var clientOptions: ClientOptions
+        func run() async throws { try await clientOptions.s3 { try await $0.sweep(isAll: includeAll) } }
     }
 
     struct User: AsyncParsableCommand {
@@ -63,9 +63,9 @@ struct S3Command: AsyncParsableCommand {
             @Argument(help: "The user's name.") var name: Name
             @Option(help: "The name of the user in lists. Default: the name.") var displayName: String?
             @OptionGroup var key: S3KeyOptions
-            @OptionGroup var asking: ClientOptions
+            @OptionGroup var clientOptions: ClientOptions
             func run() async throws {
-                try await asking.s3 {
+                try await clientOptions.s3 {
                     try await $0.createUser(
                         name, displayName: displayName, accessKey: key.accessKey, secretKey: key.secretKey,
                         endpoint: key.endpoint)
@@ -76,16 +76,16 @@ struct S3Command: AsyncParsableCommand {
         struct List: AsyncParsableCommand {
             static let configuration = CommandConfiguration(
                 commandName: "ls", abstract: "Show the names of all users.", aliases: ["list"])
-            @OptionGroup var asking: ClientOptions
-            func run() async throws { try await asking.s3 { try await $0.listUsers() } }
+            @OptionGroup var clientOptions: ClientOptions
+            func run() async throws { try await clientOptions.s3 { try await $0.listUsers() } }
         }
 
         struct Info: AsyncParsableCommand {
             static let configuration = CommandConfiguration(
                 commandName: "info", abstract: "Show a user's keys, limits and buckets with their sizes.")
             @Argument(help: "The user's name.") var name: Name
-            @OptionGroup var asking: ClientOptions
-            func run() async throws { try await asking.s3 { try await $0.showUser(name) } }
+            @OptionGroup var clientOptions: ClientOptions
+            func run() async throws { try await clientOptions.s3 { try await $0.showUser(name) } }
         }
 
         struct Quota: AsyncParsableCommand {
@@ -100,14 +100,14 @@ struct S3Command: AsyncParsableCommand {
                 help: ArgumentHelp(
                     "The size of all objects, with suffix K, M, G or T. 0 removes the limit.", valueName: "size"))
             var maxSize: String?
-            @OptionGroup var asking: ClientOptions
+            @OptionGroup var clientOptions: ClientOptions
 
             func run() async throws {
                 guard maxObjects != nil || maxSize != nil else {
                     throw CommandError(errno: EINVAL, "give --max-objects, --max-size, or both")
                 }
                 let size = try maxSize.map { try SizeText.parse($0, unit: 1, what: "max-size", allowsZero: true) }
-                try await asking.s3 { try await $0.limitUser(name, objects: maxObjects, size: size) }
+                try await clientOptions.s3 { try await $0.limitUser(name, objects: maxObjects, size: size) }
             }
         }
 
@@ -115,8 +115,8 @@ struct S3Command: AsyncParsableCommand {
             static let configuration = CommandConfiguration(
                 commandName: "rm", abstract: "Remove a user who has no buckets, with the keys.", aliases: ["remove"])
             @Argument(help: "The user's name.") var name: Name
-            @OptionGroup var asking: ClientOptions
-            func run() async throws { try await asking.s3 { try await $0.removeUser(name) } }
+            @OptionGroup var clientOptions: ClientOptions
+            func run() async throws { try await clientOptions.s3 { try await $0.removeUser(name) } }
         }
     }
 
@@ -130,9 +130,9 @@ struct S3Command: AsyncParsableCommand {
                 commandName: "create", abstract: "Give a user one more key.")
             @Argument(help: "The user's name.") var name: Name
             @OptionGroup var key: S3KeyOptions
-            @OptionGroup var asking: ClientOptions
+            @OptionGroup var clientOptions: ClientOptions
             func run() async throws {
-                try await asking.s3 {
+                try await clientOptions.s3 {
                     try await $0.createKey(
                         of: name, accessKey: key.accessKey, secretKey: key.secretKey, endpoint: key.endpoint)
                 }
@@ -145,8 +145,8 @@ struct S3Command: AsyncParsableCommand {
                 aliases: ["remove"])
             @Argument(help: "The user's name.") var name: Name
             @Argument(help: "The access key.") var accessKey: String
-            @OptionGroup var asking: ClientOptions
-            func run() async throws { try await asking.s3 { try await $0.removeKey(accessKey, of: name) } }
+            @OptionGroup var clientOptions: ClientOptions
+            func run() async throws { try await clientOptions.s3 { try await $0.removeKey(accessKey, of: name) } }
         }
     }
 }

@@ -80,9 +80,9 @@ extension RunningDaemon {
     ) async throws(CommandError) -> RunningDaemon {
         var configuration = configuration
         if !configuration.join.isEmpty, !hasMaps(in: configuration.directory) {
-            let primer = try await ClusterConnection.primer(
+            let bootstrapState = try await ClusterConnection.bootstrapState(
                 forMonitor: configuration.name, of: configuration.join, key: key)
-            (configuration.firstMap, configuration.key) = (primer.firstMap, primer.key)
+            (configuration.firstMap, configuration.key) = (bootstrapState.firstMap, bootstrapState.key)
         }
         return try await monitorServing(configuration).daemon
     }

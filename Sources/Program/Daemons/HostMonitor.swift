@@ -78,15 +78,15 @@ struct HostMonitor {
             )
         }
         guard
-            let primer = try await ClusterConnection.primer(
+            let bootstrapState = try await ClusterConnection.bootstrapState(
                 forVolunteer: Self.ownName, at: listen, always: isWanted, of: others, key: key)
         else { return nil }
-        guard let entry = primer.key else {
+        guard let entry = bootstrapState.key else {
             throw CommandError(errno: EPROTO, "the monitors gave no key for another one")
         }
         try Membership.keep(entry, in: directory)
         var configuration = configuration(String(entry.name.text.dropFirst(Up.monitorPrefix.count)), listen)
-        (configuration.firstMap, configuration.key) = (primer.firstMap, entry)
+        (configuration.firstMap, configuration.key) = (bootstrapState.firstMap, entry)
         return configuration
     }
 

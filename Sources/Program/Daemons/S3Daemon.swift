@@ -69,7 +69,7 @@ private actor S3Daemon {
         func stop(within bound: Duration) async {
             sweeping.cancel()
             await server.stop(within: bound)
-            await store.endRun()
+            await store.endInstance()
             await watch.close()
             await cluster.shutdown()
         }
@@ -112,7 +112,7 @@ private actor S3Daemon {
             report: report)
         let watch: ObjectWatch
         do {
-            watch = try await pools.index.watch(try await store.beginRun()) { [weak self] event in
+            watch = try await pools.index.watch(try await store.beginInstance()) { [weak self] event in
                 if case .ended = event { Task { [weak self] in await self?.ended(number) } }
                 return .empty
             }
@@ -130,7 +130,7 @@ private actor S3Daemon {
             return (Run(cluster: cluster, store: store, server: server, watch: watch, sweeping: sweeping), endpoint)
         } catch {
             await server.stop(within: .zero)
-            await store.endRun()
+            await store.endInstance()
             await watch.close()
             throw CommandError(errno: EADDRINUSE, error.description)
         }

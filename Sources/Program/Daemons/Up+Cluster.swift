@@ -117,7 +117,7 @@ extension Up {
         if makesKeys {
             home.settled = { [home] () async throws(CommandError) in
                 printClientSetup()
-                say(try await Self.asking(home) { asked throws(CommandError) in try await asked.invitation() })
+                say(try await Self.clientOptions(home) { asked throws(CommandError) in try await asked.invitation() })
             }
         }
         return home
@@ -141,7 +141,7 @@ extension Up {
         let asked = Home(monitors: home.monitors, key: administrator, host: home.host)
         let entry: Keyring.Entry
         do throws(CommandError) {
-            entry = try await Self.asking(asked) { asked throws(CommandError) in
+            entry = try await Self.clientOptions(asked) { asked throws(CommandError) in
                 try await asked.key(of: name, serverCapabilities)
             }
         } catch {
@@ -167,7 +167,7 @@ extension Up {
             let path = "\(directory)/\(Membership.keyring)"
             // The key exists already if an earlier attempt was interrupted here.
             let home = Home(monitors: [place.endpoint], key: ownKey, host: place.endpoint.host)
-            try await Self.asking(home) { administration throws(CommandError) in
+            try await Self.clientOptions(home) { administration throws(CommandError) in
                 try await administration.enableAuthentication(keyring: path, cluster: nil)
             }
             result = .success(())
@@ -178,7 +178,7 @@ extension Up {
         try result.get()
     }
 
-    static func asking<Answer: Sendable>(
+    static func clientOptions<Answer: Sendable>(
         _ home: Home, _ body: (Administration) async throws(CommandError) -> Answer
     ) async throws(CommandError) -> Answer {
         let connection = try await ClusterConnection.open(monitors: home.monitors, key: home.key, timeoutSeconds: 10)

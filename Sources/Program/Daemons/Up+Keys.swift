@@ -67,7 +67,7 @@ extension Up {
         guard administrator.entry != nil else { return true }
         let asked = Home(monitors: home.monitors, key: administrator, host: home.host)
         do throws(CommandError) {
-            try await Self.asking(asked) { asked throws(CommandError) in
+            try await Self.clientOptions(asked) { asked throws(CommandError) in
                 try await asked.allow(Self.serverEntity, serverCapabilities)
             }
             return true

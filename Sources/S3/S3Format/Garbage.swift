@@ -12,14 +12,14 @@ public struct Garbage: Hashable, Sendable {
     /// Content up to this size is read in a single request, so removing it cannot interrupt a download.
     public static let readAtOnce: UInt64 = 1 << 20
     /// How long larger content is kept, in milliseconds.
-    public static let patience: UInt64 = 3_600_000
+    public static let gracePeriod: UInt64 = 3_600_000
 
     /// The content of an object that was just replaced or removed. Nil if it was stored in the index shard.
     public init?(of entry: ObjectEntry, at now: UInt64) {
         guard entry.place != .leaf else { return nil }
         var isSmall = entry.size <= Self.readAtOnce
         if case .upload = entry.place { isSmall = false }
-        self.init(due: now + (isSmall ? 0 : Self.patience), place: entry.place, size: entry.size)
+        self.init(due: now + (isSmall ? 0 : Self.gracePeriod), place: entry.place, size: entry.size)
     }
 
     public init(due: UInt64, place: ContentLocation, size: UInt64) {

@@ -227,7 +227,7 @@ extension IndexShardChange {
     }
 
     /// Whether the change uses more space than it frees, ignoring garbage.
-    public var needsRoom: Bool {
+    public var needsCapacity: Bool {
         switch self {
         case .put, .begin: true
         case .remove, .abandon, .forget: false

@@ -83,7 +83,8 @@ import Wire
     @Test func refusalsKeepServerMessage() throws {
         var question = ExportQuery(.open, "a")
         #expect(throws: ExportRefusal.unknown("there is no image 'a'")) {
-            _ = try feed([Self.greeting] + reply(to: 7, 0x8000_0006, Array("there is no image 'a'".utf8)), to: &question)
+            _ = try feed(
+                [Self.greeting] + reply(to: 7, 0x8000_0006, Array("there is no image 'a'".utf8)), to: &question)
         }
         question = ExportQuery(.open, "a")
         #expect(throws: ExportRefusal.refused("no")) {

@@ -13,7 +13,8 @@ import Testing
         let disk = running.directory.disks[0]
         try await running.loop.submit { disk.holdReads() }.get()
         let write = ClientBytes.write(0, [UInt8](repeating: byte, count: Self.block))
-        await client.send((0..<Limits.requestsInFlight).flatMap { ClientBytes.read(0, 1, cookie: UInt64($0)) } + write + write)
+        await client.send(
+            (0..<Limits.requestsInFlight).flatMap { ClientBytes.read(0, 1, cookie: UInt64($0)) } + write + write)
         while try await running.loop.submit({ disk.heldReadCount }).get() < Limits.requestsInFlight {
             await Task.yield()
         }

@@ -21,11 +21,13 @@ import Wire
     @Test func readIsAnsweredInChunks() {
         let session = Session(structured)
         session.send(
-            ClientBytes.read(4096, 3, cookie: 1) + ClientBytes.write(0, [1], cookie: 2) + ClientBytes.request(Command.flush, cookie: 3))
+            ClientBytes.read(4096, 3, cookie: 1) + ClientBytes.write(0, [1], cookie: 2)
+                + ClientBytes.request(Command.flush, cookie: 3))
         session.export.answer(0, fill: 9)
         #expect(session.drain() == ServerBytes.chunk(ChunkType.offsetData, 1, be(4096 as UInt64) + [9, 9, 9]))
         session.export.answerAll()
-        #expect(session.drain() == ServerBytes.reply(2) + ServerBytes.reply(3), "success without data has the short form")
+        #expect(
+            session.drain() == ServerBytes.reply(2) + ServerBytes.reply(3), "success without data has the short form")
     }
 
     @Test func holesAreSentAsHoleChunks() {
@@ -199,7 +201,8 @@ import Wire
         let extents = [size - 2, 3, 1, 0].flatMap { be($0) }
         #expect(
             session.drain()
-                == ServerBytes.extended(ChunkType.blockStatusExtended, 5, 1, be(0 as UInt32) + be(2 as UInt32) + extents))
+                == ServerBytes.extended(
+                    ChunkType.blockStatusExtended, 5, 1, be(0 as UInt32) + be(2 as UInt32) + extents))
         session.send(ClientBytes.extended(Command.read, cookie: 6, length: 1 << 33))
         #expect(error(.overflow, in: session.drain(), headerBytes: 32))
     }
@@ -208,7 +211,8 @@ import Wire
         let session = Session(extended)
         let junk = [UInt8](repeating: 0x21, count: 100)
         for request in [
-            ClientBytes.extended(Command.blockStatus, cookie: 1, data: junk), ClientBytes.extended(Command.read, cookie: 1, data: junk),
+            ClientBytes.extended(Command.blockStatus, cookie: 1, data: junk),
+            ClientBytes.extended(Command.read, cookie: 1, data: junk),
             ClientBytes.extended(99, cookie: 1, data: junk),
         ] {
             session.send(request + ClientBytes.extended(Command.read, cookie: 2, length: 1))
@@ -225,7 +229,8 @@ import Wire
 
     @Test func requestsMustUseNegotiatedFormat() {
         for (terms, request) in [
-            (extended, ClientBytes.read(0, 1) + [0, 0, 0, 0]), (structured, ClientBytes.extended(Command.read, length: 1)),
+            (extended, ClientBytes.read(0, 1) + [0, 0, 0, 0]),
+            (structured, ClientBytes.extended(Command.read, length: 1)),
         ] {
             let session = Session(terms)
             session.send(request)
@@ -243,18 +248,22 @@ import Wire
         let size: UInt64 = 202_893
         let session = Session(HeldExport(size: size))
         session.send(
-            ClientBytes.read(202_752, 512, cookie: 1) + ClientBytes.read(202_900, 4, cookie: 2) + ClientBytes.read(202_752, 513, cookie: 3))
+            ClientBytes.read(202_752, 512, cookie: 1) + ClientBytes.read(202_900, 4, cookie: 2)
+                + ClientBytes.read(202_752, 513, cookie: 3))
         #expect(session.export.takeCalls() == ["read 202752+141"])
         session.export.answer(fill: 8)
         let sector = [UInt8](repeating: 8, count: 141) + [UInt8](repeating: 0, count: 371)
         #expect(
-            session.drain() == ServerBytes.reply(2, data: [0, 0, 0, 0]) + ServerBytes.reply(3, .invalid) + ServerBytes.reply(1, data: sector))
+            session.drain() == ServerBytes.reply(2, data: [0, 0, 0, 0]) + ServerBytes.reply(3, .invalid)
+                + ServerBytes.reply(1, data: sector))
         let sum = String(Checksum.crc32c(Bytes(Array(sector[..<141]))), radix: 16)
         session.send(ClientBytes.write(202_752, sector, cookie: 4))
         #expect(session.export.takeCalls() == ["write 202752+141 \(sum)"])
         session.export.answer()
         #expect(session.drain() == ServerBytes.reply(4))
-        session.send(ClientBytes.write(202_752, Array(sector.dropLast()) + [1], cookie: 5) + ClientBytes.write(202_900, [0], cookie: 6))
+        session.send(
+            ClientBytes.write(202_752, Array(sector.dropLast()) + [1], cookie: 5)
+                + ClientBytes.write(202_900, [0], cookie: 6))
         #expect(session.drain() == ServerBytes.reply(5, .noSpace) + ServerBytes.reply(6))
         session.send(
             ClientBytes.request(Command.trim, cookie: 7, offset: 202_752, length: 512)

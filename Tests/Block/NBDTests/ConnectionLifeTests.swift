@@ -166,7 +166,9 @@ import Testing
     @Test func stalledClientIsServedOnlyAfterSignOfLife() {
         let session = Session()
         let count = Limits.requestsInFlight
-        session.send((0..<count).flatMap { ClientBytes.read(UInt64($0), 1, cookie: UInt64($0)) } + ClientBytes.write(0, [1], cookie: 7))
+        session.send(
+            (0..<count).flatMap { ClientBytes.read(UInt64($0), 1, cookie: UInt64($0)) }
+                + ClientBytes.write(0, [1], cookie: 7))
         _ = session.drain(isSilent: true)
         _ = session.export.takeCalls()
         #expect(!session.machine.wantsBytes && !session.machine.needsLifeSign, "there is no room to begin with")
@@ -255,7 +257,9 @@ import Testing
         session.send((0..<32).flatMap { ClientBytes.read(0, 4096, cookie: UInt64($0)) })
         session.export.answerAll()
         #expect(session.machine.replies.next()?.count == 32 * 4112 && session.machine.replies.isEmpty)
-        session.send(ClientBytes.read(0, 4096, cookie: 1) + ClientBytes.read(0, 65_536, cookie: 2) + ClientBytes.read(0, 4096, cookie: 3))
+        session.send(
+            ClientBytes.read(0, 4096, cookie: 1) + ClientBytes.read(0, 65_536, cookie: 2)
+                + ClientBytes.read(0, 4096, cookie: 3))
         session.export.answerAll()
         #expect(session.machine.replies.next()?.count == 4112 + 65_552, "long data ends what is gathered")
         #expect(session.machine.replies.next()?.count == 4112 && session.machine.replies.isEmpty)

@@ -50,7 +50,8 @@ import Testing
         var handshake = handshake(.required)
         let options = [
             ClientBytes.go("disk"), ClientBytes.info(OptionCode.info, "disk"), ClientBytes.option(OptionCode.list),
-            ClientBytes.option(OptionCode.structuredReply), ClientBytes.option(OptionCode.extendedHeaders), ClientBytes.option(99, [1, 2]),
+            ClientBytes.option(OptionCode.structuredReply), ClientBytes.option(OptionCode.extendedHeaders),
+            ClientBytes.option(99, [1, 2]),
             ClientBytes.contexts(OptionCode.setMetaContext, "disk", []), ClientBytes.option(OptionCode.go, [0]),
         ]
         for option in options {

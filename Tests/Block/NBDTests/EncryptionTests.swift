@@ -82,7 +82,9 @@ import Wire
             }
             // Plaintext that follows STARTTLS is not parsed as an option.
             let client = try RawClient(running.tcp)
-            await client.send(ClientBytes.flags() + ClientBytes.option(OptionCode.startTLS) + ClientBytes.go("memory") + ClientBytes.read(0, 512))
+            await client.send(
+                ClientBytes.flags() + ClientBytes.option(OptionCode.startTLS) + ClientBytes.go("memory")
+                    + ClientBytes.read(0, 512))
             let received = await client.receiveToEnd()
             let expected = ServerBytes.greeting + ServerBytes.option(OptionCode.startTLS, .ack)
             #expect(Array(received.prefix(expected.count)) == expected && received.count < expected.count + 100)

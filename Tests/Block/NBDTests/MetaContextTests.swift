@@ -91,8 +91,10 @@ import Testing
     @Test func inconsistentLengthsAreInvalid() {
         var handshake = structured()
         let lies = [
-            ClientBytes.option(set, []), ClientBytes.option(set, be(9 as UInt32) + [1]), ClientBytes.option(set, be(0 as UInt32)),
-            ClientBytes.contexts(set, "disk", ["base:allocation"], count: .max), ClientBytes.contexts(set, "disk", ["a"], count: 0),
+            ClientBytes.option(set, []), ClientBytes.option(set, be(9 as UInt32) + [1]),
+            ClientBytes.option(set, be(0 as UInt32)),
+            ClientBytes.contexts(set, "disk", ["base:allocation"], count: .max),
+            ClientBytes.contexts(set, "disk", ["a"], count: 0),
             ClientBytes.option(set, be(0 as UInt32) + be(1 as UInt32) + be(0xffff_ffff as UInt32)),
         ]
         for lie in lies {
@@ -113,7 +115,8 @@ import Testing
             #expect(ask(&handshake, set, ["base:allocation"])?.count == 1)
             var old = handshake
             #expect(go(&handshake) == NegotiatedOptions(form: .extended, contexts: ["base:allocation"]))
-            guard case .close(.violation) = old.send(ClientBytes.option(OptionCode.exportName, Array("disk".utf8))) else {
+            guard case .close(.violation) = old.send(ClientBytes.option(OptionCode.exportName, Array("disk".utf8)))
+            else {
                 Issue.record("EXPORT_NAME after extended headers is served")
                 continue
             }
@@ -130,7 +133,8 @@ import Testing
                 for option in options { _ = handshake.send(ClientBytes.option(option)) }
                 _ = handshake.drain()
                 _ = handshake.send(
-                    code == OptionCode.exportName ? ClientBytes.option(code, Array("disk".utf8)) : ClientBytes.info(code, "disk"))
+                    code == OptionCode.exportName
+                        ? ClientBytes.option(code, Array("disk".utf8)) : ClientBytes.info(code, "disk"))
                 _ =
                     code == OptionCode.info
                     ? handshake.machine.described(disk, &handshake.output)

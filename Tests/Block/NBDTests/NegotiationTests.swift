@@ -12,7 +12,8 @@ import Testing
     func information(_ code: UInt32, extra: [[UInt8]] = []) -> [UInt8] {
         let export = be(0 as UInt16) + be(disk.size) + be(flags)
         let blocks = be(3 as UInt16) + be(1 as UInt32) + be(4096 as UInt32) + be(33_554_432 as UInt32)
-        return ([export] + extra + [blocks]).flatMap { ServerBytes.option(code, .info, $0) } + ServerBytes.option(code, .ack)
+        return ([export] + extra + [blocks]).flatMap { ServerBytes.option(code, .info, $0) }
+            + ServerBytes.option(code, .ack)
     }
 
     @Test func greetingIsFixedNewstyleWithNoZeroes() {
@@ -156,7 +157,8 @@ import Testing
     @Test func shutdownRefusesToOpenAndStillAcknowledgesAbort() {
         var handshake = Handshake()
         handshake.machine.stop()
-        for bytes in [ClientBytes.go("x"), ClientBytes.info(OptionCode.info, "x"), ClientBytes.option(OptionCode.list)] {
+        for bytes in [ClientBytes.go("x"), ClientBytes.info(OptionCode.info, "x"), ClientBytes.option(OptionCode.list)]
+        {
             #expect(handshake.send(bytes) == .wait)
             #expect(handshake.replies() == [.shutdown])
         }
@@ -181,7 +183,9 @@ import Testing
     @Test func refusedClientGetsReason() {
         var handshake = Handshake(refusal: OpenFailure(.refused, "full"))
         for code in [OptionCode.info, OptionCode.go, OptionCode.list] {
-            #expect(handshake.send(code == OptionCode.list ? ClientBytes.option(code) : ClientBytes.info(code, "x")) == .wait)
+            #expect(
+                handshake.send(code == OptionCode.list ? ClientBytes.option(code) : ClientBytes.info(code, "x"))
+                    == .wait)
             #expect(handshake.drain() == ServerBytes.option(code, .policy, Array("full".utf8)))
         }
         #expect(handshake.machine.timeExpired() == .close(.tooSlow), "and keeps its place no longer than it takes")
@@ -194,8 +198,10 @@ import Testing
         let lies = [
             ClientBytes.info(code, "name", nameLength: 0xffff_ffff), ClientBytes.info(code, "name", nameLength: 5),
             ClientBytes.info(code, "name", [1], nameLength: 7), ClientBytes.info(code, "name", [1, 2], count: 0xffff),
-            ClientBytes.info(code, "name", [1, 2], count: 1), ClientBytes.option(code, []), ClientBytes.option(code, [0, 0, 0, 0, 0]),
-            ClientBytes.info(code, "na\0me"), ClientBytes.option(code, be(2 as UInt32) + [0xc3, 0x28] + be(0 as UInt16)),
+            ClientBytes.info(code, "name", [1, 2], count: 1), ClientBytes.option(code, []),
+            ClientBytes.option(code, [0, 0, 0, 0, 0]),
+            ClientBytes.info(code, "na\0me"),
+            ClientBytes.option(code, be(2 as UInt32) + [0xc3, 0x28] + be(0 as UInt16)),
             ClientBytes.info(code, String(repeating: "n", count: 4097)),
         ]
         var handshake = Handshake()
@@ -203,7 +209,8 @@ import Testing
             #expect(handshake.send(lie) == .wait)
             #expect(handshake.replies() == [.invalid])
         }
-        #expect(handshake.send(ClientBytes.go(String(repeating: "n", count: 4096))) != .wait, "the longest name is taken")
+        #expect(
+            handshake.send(ClientBytes.go(String(repeating: "n", count: 4096))) != .wait, "the longest name is taken")
     }
 
     @Test func oversizedOptionsAreConsumedWithoutBeingKept() {
@@ -244,7 +251,8 @@ import Testing
         var flood = Handshake()
         for _ in 0..<3 {
             for _ in 1..<Limits.idleOptions { #expect(flood.send(ClientBytes.option(99)) == .wait) }
-            #expect(flood.send(ClientBytes.option(OptionCode.list)) == .list, "whoever asks for exports may go on")
+            #expect(
+                flood.send(ClientBytes.option(OptionCode.list)) == .list, "a client that lists exports may continue")
             #expect(flood.machine.listed(["a"], &flood.output) == .wait)
         }
         for _ in 0..<Limits.idleOptions { #expect(flood.send(ClientBytes.option(99)) == .wait) }
@@ -256,7 +264,9 @@ import Testing
 
     @Test func handshakeCanArriveByteByByte() {
         var handshake = Handshake(flags: nil)
-        let bytes = ClientBytes.flags() + ClientBytes.option(77, [1, 2, 3]) + ClientBytes.info(OptionCode.go, "pool/image", [1, 3])
+        let bytes =
+            ClientBytes.flags() + ClientBytes.option(77, [1, 2, 3])
+            + ClientBytes.info(OptionCode.go, "pool/image", [1, 3])
         var last = Negotiation.Action.wait
         for byte in bytes {
             #expect(last == .wait)

@@ -134,21 +134,26 @@ import Testing
                 let client = try RawClient(address)
                 let data = (0..<100_000).map { UInt8(truncatingIfNeeded: $0) }
                 let name = ClientBytes.option(OptionCode.exportName, Array("memory".utf8))
-                await client.send(ClientBytes.flags() + name + ClientBytes.write(0, data, cookie: 1) + ClientBytes.read(5, 9, cookie: 2))
+                await client.send(
+                    ClientBytes.flags() + name + ClientBytes.write(0, data, cookie: 1)
+                        + ClientBytes.read(5, 9, cookie: 2))
                 #expect(await client.receive(18 + 10).count == 28)
-                #expect(await client.receive(16 + 16 + 9) == ServerBytes.reply(1) + ServerBytes.reply(2, data: Array(data[5..<14])))
+                #expect(
+                    await client.receive(16 + 16 + 9) == ServerBytes.reply(1)
+                        + ServerBytes.reply(2, data: Array(data[5..<14])))
             }
         }
     }
 
     // MARK: Clients that behave badly
 
-    @Test(arguments: [false, true]) func disconnectAtAnyByteIsHarmless(apart: Bool) async throws
-    {
+    @Test(arguments: [false, true]) func disconnectAtAnyByteIsHarmless(apart: Bool) async throws {
         try await withMemory(apart: apart) { running in
             let talk =
-                ClientBytes.flags() + ClientBytes.option(OptionCode.list) + ClientBytes.info(OptionCode.info, "memory", [1]) + ClientBytes.go("memory")
-                + ClientBytes.write(0, [UInt8](repeating: 1, count: 100)) + ClientBytes.read(0, 100) + ClientBytes.disconnect
+                ClientBytes.flags() + ClientBytes.option(OptionCode.list)
+                + ClientBytes.info(OptionCode.info, "memory", [1]) + ClientBytes.go("memory")
+                + ClientBytes.write(0, [UInt8](repeating: 1, count: 100)) + ClientBytes.read(0, 100)
+                + ClientBytes.disconnect
             for address in [running.tcp, running.unix] {
                 for length in 0...talk.count {
                     let client = try RawClient(address)
@@ -176,7 +181,8 @@ import Testing
                     end.wait()
                 }
             }
-            await client.send(ClientBytes.flags() + ClientBytes.option(OptionCode.structuredReply) + ClientBytes.go("memory"))
+            await client.send(
+                ClientBytes.flags() + ClientBytes.option(OptionCode.structuredReply) + ClientBytes.go("memory"))
             client.hangUp()
             end.signal()
             // The next clients may connect before the server has handled the first.

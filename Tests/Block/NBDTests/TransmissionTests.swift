@@ -11,7 +11,8 @@ import Wire
         let session = Session()
         session.send(
             ClientBytes.read(4096, 3, cookie: 1) + ClientBytes.write(0, [1, 2, 3, 4], cookie: 2)
-                + ClientBytes.request(Command.flush, cookie: 3) + ClientBytes.request(Command.trim, cookie: 4, offset: 8, length: 16)
+                + ClientBytes.request(Command.flush, cookie: 3)
+                + ClientBytes.request(Command.trim, cookie: 4, offset: 8, length: 16)
                 + ClientBytes.request(Command.writeZeroes, cookie: 5, offset: 24, length: 8))
         let sum = String(Checksum.crc32c(Bytes([1, 2, 3, 4])), radix: 16)
         #expect(session.export.calls == ["read 4096+3", "write 0+4 \(sum)", "flush", "trim 8+16", "zero 24+8"])
@@ -83,9 +84,11 @@ import Wire
         let session = Session(export)
         session.send(
             ClientBytes.write(0, [1, 2, 3], cookie: 1) + ClientBytes.request(Command.trim, cookie: 2, length: 1)
-                + ClientBytes.request(Command.writeZeroes, cookie: 3, length: 1) + ClientBytes.request(Command.flush, cookie: 4))
+                + ClientBytes.request(Command.writeZeroes, cookie: 3, length: 1)
+                + ClientBytes.request(Command.flush, cookie: 4))
         #expect(
-            session.drain() == ServerBytes.reply(1, .notPermitted) + ServerBytes.reply(2, .notPermitted) + ServerBytes.reply(3, .notPermitted)
+            session.drain() == ServerBytes.reply(1, .notPermitted) + ServerBytes.reply(2, .notPermitted)
+                + ServerBytes.reply(3, .notPermitted)
         )
         #expect(export.calls == ["flush"])
         #expect(
@@ -97,11 +100,14 @@ import Wire
     @Test func unknownCommandsAndFlagsAreInvalid() {
         let session = Session()
         let bad: [[UInt8]] = [
-            ClientBytes.request(8, cookie: 1), ClientBytes.request(7, cookie: 1, length: 1), ClientBytes.request(0xffff, cookie: 1, length: 9),
-            ClientBytes.request(Command.read, flags: 4, cookie: 1, length: 1), ClientBytes.write(0, [1, 2], cookie: 1, flags: 2),
+            ClientBytes.request(8, cookie: 1), ClientBytes.request(7, cookie: 1, length: 1),
+            ClientBytes.request(0xffff, cookie: 1, length: 9),
+            ClientBytes.request(Command.read, flags: 4, cookie: 1, length: 1),
+            ClientBytes.write(0, [1, 2], cookie: 1, flags: 2),
             ClientBytes.request(Command.cache, flags: 2, cookie: 1, length: 1),
             ClientBytes.request(Command.trim, flags: 0x8000, cookie: 1, length: 1),
-            ClientBytes.request(Command.flush, cookie: 1, length: 1), ClientBytes.request(Command.flush, cookie: 1, offset: 1),
+            ClientBytes.request(Command.flush, cookie: 1, length: 1),
+            ClientBytes.request(Command.flush, cookie: 1, offset: 1),
         ]
         for request in bad {
             session.send(request)
@@ -115,7 +121,8 @@ import Wire
         export.features = []
         let session = Session(export)
         session.send(
-            ClientBytes.request(Command.trim, cookie: 1, length: 1) + ClientBytes.request(Command.writeZeroes, cookie: 2, length: 1))
+            ClientBytes.request(Command.trim, cookie: 1, length: 1)
+                + ClientBytes.request(Command.writeZeroes, cookie: 2, length: 1))
         #expect(session.drain() == ServerBytes.reply(1, .invalid) + ServerBytes.reply(2, .invalid))
         export.features = [.writeZeroes]
         let slow = Session(export)
@@ -128,8 +135,12 @@ import Wire
         let export = HeldExport()
         export.blockSizes = BlockSizes(minimum: 512, preferred: 4096)
         let session = Session(export)
-        session.send(ClientBytes.read(1, 512, cookie: 1) + ClientBytes.read(512, 511, cookie: 2) + ClientBytes.write(0, [1, 2], cookie: 3))
-        #expect(session.drain() == ServerBytes.reply(1, .invalid) + ServerBytes.reply(2, .invalid) + ServerBytes.reply(3, .invalid))
+        session.send(
+            ClientBytes.read(1, 512, cookie: 1) + ClientBytes.read(512, 511, cookie: 2)
+                + ClientBytes.write(0, [1, 2], cookie: 3))
+        #expect(
+            session.drain() == ServerBytes.reply(1, .invalid) + ServerBytes.reply(2, .invalid)
+                + ServerBytes.reply(3, .invalid))
         session.send(ClientBytes.read(512, 1024))
         #expect(export.calls == ["read 512+1024"])
     }
@@ -146,7 +157,8 @@ import Wire
     @Test func trimsAndZeroesOfFourGibibytesAreOneRequest() {
         let session = Session(HeldExport(size: 1 << 40))
         session.send(
-            ClientBytes.request(Command.trim, offset: 1 << 33, length: .max) + ClientBytes.request(Command.writeZeroes, length: .max))
+            ClientBytes.request(Command.trim, offset: 1 << 33, length: .max)
+                + ClientBytes.request(Command.writeZeroes, length: .max))
         #expect(session.export.calls == ["trim 8589934592+4294967295", "zero 0+4294967295"])
     }
 
@@ -226,7 +238,9 @@ import Wire
     @Test func requestsCanArriveByteByByte() {
         let session = Session()
         let data = (0..<200).map { UInt8($0) }
-        for byte in ClientBytes.write(100, data) + ClientBytes.read(1, 2) + ClientBytes.request(99, cookie: 5) { session.send([byte]) }
+        for byte in ClientBytes.write(100, data) + ClientBytes.read(1, 2) + ClientBytes.request(99, cookie: 5) {
+            session.send([byte])
+        }
         let sum = String(Checksum.crc32c(Bytes(data)), radix: 16)
         #expect(session.export.calls == ["write 100+200 \(sum)", "read 1+2"])
         #expect(session.drain() == ServerBytes.reply(5, .invalid))

@@ -65,7 +65,8 @@ final class Driver {
         (start + request + 16).copyMemory(from: data, byteCount: data.count)
         let answer = request + 16 + data.count
         // Three descriptors, whose boundaries do not match the request's fields.
-        let pieces = [(request, 7, 0), (request + 7, 9 + data.count, 0), (answer, capacity + 1, 2)] as [(Int, Int, UInt64)]
+        let pieces =
+            [(request, 7, 0), (request + 7, 9 + data.count, 0), (answer, capacity + 1, 2)] as [(Int, Int, UInt64)]
         for (index, (offset, count, flags)) in pieces.enumerated() {
             let entry = start + 16 * (3 * slot + index)
             entry.storeBytes(of: Self.guestStart + UInt64(offset), as: UInt64.self)

@@ -5,7 +5,7 @@ import Testing
 import Wire
 
 /// cephx authentication and msgr2 secure mode.
-@Suite struct ProofTests {
+@Suite struct AuthHandshakeTests {
     private let peer = AuthenticatedPeer(entity: "client.vms", capabilities: .everything)
 
     private func gate(_ secret: Secret) -> Gate {

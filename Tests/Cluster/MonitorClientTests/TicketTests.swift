@@ -46,7 +46,7 @@ import Wire
         func monitorReachable(_ isReachable: Bool) {}
         func commandEnded(_ number: UInt64, _ result: Result<CommandReply, MonitorClientError>) {}
         func report(_ line: String) { lines.append(line) }
-        func keyOfNow() -> Keyring.Entry? { present }
+        func reloadKey() -> Keyring.Entry? { present }
         func keep(keyring: String) -> Bool {
             kept.append(keyring)
             return true

@@ -53,10 +53,11 @@ import Wire
         let scratch = try Scratch()
         let a = try await monitor("a", scratch)
         #expect(try await ask([a.endpoint], "pool create", ["pool": "first"]).errno == 0)
-        let primer = try BootstrapState(decoding: try await ask([a.endpoint], "auth monitor", ["name": "b"]).output)
-        #expect(primer.key == nil)
-        let b = try await monitor("b", scratch, join: [a.endpoint], primer.firstMap)
-        let c = try await monitor("c", scratch, join: [a.endpoint], primer.firstMap)
+        let bootstrapState = try BootstrapState(
+            decoding: try await ask([a.endpoint], "auth monitor", ["name": "b"]).output)
+        #expect(bootstrapState.key == nil)
+        let b = try await monitor("b", scratch, join: [a.endpoint], bootstrapState.firstMap)
+        let c = try await monitor("c", scratch, join: [a.endpoint], bootstrapState.firstMap)
 
         // Refused until both are connected and have all epochs.
         try await ask([a.endpoint], "mon add", ["names": "b c"]) { $0.errno == 0 }

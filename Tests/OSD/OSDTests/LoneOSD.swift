@@ -116,9 +116,9 @@ final class LoneOSD: OSDEnvironment {
     private var mayStop = false
     private(set) var requests: UInt64 = 0
     private(set) var acknowledged: UInt64 = 0
-    /// The errnos of failed requests. `objections` has their messages.
+    /// The errnos of failed requests. `denials` has their messages.
     private(set) var failures: [Int32] = []
-    private(set) var objections: [String] = []
+    private(set) var denials: [String] = []
     /// The sessions from which reading is suspended. `ended` has those that the OSD has closed.
     private(set) var unread: Set<SessionID> = []
     private(set) var ended: [SessionID] = []
@@ -343,7 +343,7 @@ final class LoneOSD: OSDEnvironment {
         case .operationReply(let reply):
             guard case .done(let errno) = reply.outcome else { return }
             if errno == 0 { acknowledged += 1 } else { failures.append(errno) }
-            if errno != 0, let objection = reply.outputs.first { objections.append(String(objection)) }
+            if errno != 0, let denial = reply.outputs.first { denials.append(String(denial)) }
         case .group(let message):
             toPeers.append(message)
             sentOn.append(session)
@@ -363,7 +363,7 @@ final class LoneOSD: OSDEnvironment {
     }
 
     func requestTurn() {}
-    func tellMonitor(_ message: MonitorMessage) {
+    func sendToMonitor(_ message: MonitorMessage) {
         messages += 1
         toMonitor.append(message)
     }

@@ -109,7 +109,7 @@ import Wire
         let (osd, pool, epoch) = try serving()
         osd.open(session, provenAs: "client.vms", "allow r")
         osd.ask([.remove], of: 1, in: pool, under: epoch, from: session)
-        #expect(osd.objections == ["client.vms lacks osd 'allow w pool=rbd'"])
+        #expect(osd.denials == ["client.vms lacks osd 'allow w pool=rbd'"])
     }
 
     @Test func renamedPoolNoLongerMatchesCapability() throws {
@@ -137,7 +137,7 @@ import Wire
         osd.send(1, to: pool, under: epoch, from: session)
         osd.send(1, to: pool, under: epoch, from: other)
         osd.settle()
-        #expect(osd.acknowledged == 1 && osd.objections == ["client.b speaks as a run of somebody else"])
+        #expect(osd.acknowledged == 1 && osd.denials == ["client.b speaks as a run of somebody else"])
         // The instance's owner may use another session, even after the first has closed.
         osd.leave(session)
         osd.open(session, provenAs: "client.b", "allow rw")

@@ -161,17 +161,17 @@ import Wire
                     store.endOfTurn()
                     store.poll()
                 }
-                #expect(store.unvouched.isEmpty)
+                #expect(store.damagedObjects.isEmpty)
                 withExtendedLifetime(directory) {}
             }
             let start = Int(options.dataStart)
             #expect(truncate(path + "/block", start + (2 << 20) + 8192) == 0)
             let directory = try StoreDirectory(path)
             // The first start restores the file's length, and ends before the owner has recorded the damaged blocks.
-            let named = try directory.openStore(options: options).unvouched
+            let named = try directory.openStore(options: options).damagedObjects
             let store = try directory.openStore(options: options)
-            #expect(store.unvouched == named)
-            let lost = Dictionary(uniqueKeysWithValues: store.unvouched.map { ($0.object, $0.blocks) })
+            #expect(store.damagedObjects == named)
+            let lost = Dictionary(uniqueKeysWithValues: store.damagedObjects.map { ($0.object, $0.blocks) })
             #expect(lost.values.reduce(0) { $0 + $1.count } == 6 * 256 - 2)
             for id in ids {
                 for block in [0, 1, 2, 255] as [UInt64] {

@@ -143,7 +143,7 @@ import Wire
         #expect(isData, "opened with record at \(record) damaged at \(at)")
         harness.device.unreadable = 0..<0
         let model = harness.states[harness.committed]
-        let named = harness.store.unvouched
+        let named = harness.store.damagedObjects
         // Later records may have overwritten the block, partly or completely.
         #expect(named.count <= 1 && named.allSatisfy { $0.blocks.count == 1 })
         for (id, object) in model.objects {
@@ -199,7 +199,7 @@ import Wire
             #expect(location == .header && error.description.contains("journal is damaged at record"), "\(error)")
             return
         }
-        #expect(location != .header && harness.store.unvouched.map(\.object) == (location == .journal ? [id] : []))
+        #expect(location != .header && harness.store.damagedObjects.map(\.object) == (location == .journal ? [id] : []))
         let error = #expect(throws: StoreError.self) { try harness.read(id, offset: 0, length: 4096) }
         #expect(error?.code == .corrupt(id, block: 0))
     }
@@ -222,14 +222,14 @@ import Wire
         try check.run(readingData: false) { _ in }
         for _ in 0..<2 {
             harness.store = try SimulatedStore.open(harness.device, harness.keys, options: harness.options)
-            #expect(harness.store.unvouched.map(\.object) == [id])
+            #expect(harness.store.damagedObjects.map(\.object) == [id])
         }
-        harness.store.forgetUnvouched()
+        harness.store.clearDamagedObjects()
         try harness.settle()
         harness.device.crash(using: &harness.chooser)
         harness.keys.crash(using: &harness.chooser)
         harness.store = try SimulatedStore.open(harness.device, harness.keys, options: harness.options)
-        #expect(harness.store.unvouched.isEmpty)
+        #expect(harness.store.damagedObjects.isEmpty)
     }
 
     /// An unreadable sector in the torn tail is treated like one that was never written.
@@ -249,7 +249,7 @@ import Wire
         let start = (torn ?? end) + UInt64(n % 4 * 4096)
         harness.device.unreadable = start..<start + 512
         harness.store = try SimulatedStore.open(harness.device, harness.keys, options: harness.options)
-        #expect(harness.store.unvouched.isEmpty)
+        #expect(harness.store.damagedObjects.isEmpty)
         try harness.compareContents(with: harness.states[harness.committed])
     }
 

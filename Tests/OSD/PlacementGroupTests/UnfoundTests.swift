@@ -184,8 +184,7 @@ extension Script {
     }
 
     /// The first parts of the newer version can be read, but not the last. Both the primary and another member have an older one.
-    @Test(arguments: [[2, 0, 1], [0, 2, 1]] as [[Int32]]) func olderVersionSurvivesFailedTransfer(order: [Int32])
-    {
+    @Test(arguments: [[2, 0, 1], [0, 2, 1]] as [[Int32]]) func olderVersionSurvivesFailedTransfer(order: [Int32]) {
         let script = Script.withOlderCopy("older version", under: "newer version")
         script.kill(1)
         script.drain()

@@ -112,8 +112,7 @@ import Testing
         #expect(Program.imageCommands.count == Self.subjects.count, "two commands have one name")
     }
 
-    @Test(.whenOptimised, arguments: subjects.keys.sorted()) func namesResolveToTargets(by command: String) throws
-    {
+    @Test(.whenOptimised, arguments: subjects.keys.sorted()) func namesResolveToTargets(by command: String) throws {
         let subject = try #require(Self.subjects[command])
         let line = command.replacing("purge-schedule", with: "purge schedule")
         switch subject {

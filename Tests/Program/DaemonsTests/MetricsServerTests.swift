@@ -8,7 +8,7 @@ import Testing
 import Wire
 
 /// The metrics and names of gateways, and the address of the metrics server.
-@Suite struct MetricsDoorTests {
+@Suite struct MetricsServerTests {
     private func statistics(reads: UInt64, writes: UInt64) -> ImageStatistics {
         var statistics = ImageStatistics()
         (statistics.reads.requests, statistics.reads.nanoseconds) = (reads, reads * 1000)

@@ -47,7 +47,7 @@ import Wire
         #expect(await fixture.ask("PUT", "/mails").status == 200)
         let content = [UInt8](repeating: 1, count: 2049)
         for _ in 0..<1001 { #expect(await fixture.ask("PUT", "/mails/a", content).status == 200) }
-        await fixture.store.endRun()
+        await fixture.store.endInstance()
         #expect(!fixture.index.objects.names.contains("run.7"))
     }
 
@@ -91,7 +91,7 @@ import Wire
             #expect(await fixture.ask("PUT", "/mails/a", [], fields).status == 200)
         }
         #expect(try await fixture.ask("GET", "/mails/a").bytes == content)
-        await fixture.store.endRun()
+        await fixture.store.endInstance()
         #expect(!fixture.index.objects.names.contains("run.7"))
     }
 

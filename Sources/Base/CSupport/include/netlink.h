@@ -16,7 +16,7 @@ int nacre_netlink_open(int milliseconds);
 int nacre_netlink_join(int fd, uint32_t group);
 
 /// A message to the kernel.
-struct nacre_errand {
+struct nacre_netlink_helper {
     /// A netlink socket, or a file of /sys.
     int file;
     /// The message that is written to it.
@@ -36,7 +36,7 @@ struct nacre_errand {
 /// The kernel acts while it receives the message, and may hang there, so that not even a signal ends the caller. So
 /// another process does this, and is left behind if it hangs. It has none of our files except these, so the message
 /// cannot refer to any.
-ssize_t nacre_ask_by_child(const struct nacre_errand *errand, void *answer, size_t room, int milliseconds);
+ssize_t nacre_ask_by_child(const struct nacre_netlink_helper *helper, void *answer, size_t room, int milliseconds);
 
 #ifdef __cplusplus
 }

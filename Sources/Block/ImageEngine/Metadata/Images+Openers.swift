@@ -30,7 +30,7 @@ extension Images {
     /// confirmed this and whose watches have expired. They are dead, or suspended with requests in transit.
     ///
     /// Throws ETIMEDOUT, naming one that is alive and does not answer. `undone` describes the state in that case.
-    package func tellOpeners(
+    package func notifyOpeners(
         of info: ImageInfo, for lease: ChangeLease, _ progress: Progress?, undone: String
     ) async throws(RBDError) -> [Opener] {
         var waited = 0

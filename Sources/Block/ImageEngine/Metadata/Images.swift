@@ -277,30 +277,30 @@ public struct Images: Sendable {
 
     package func perform(
         _ steps: [ObjectOperation], on object: ObjectName, _ name: Name, in scope: SnapshotScope = .head,
-        needsRoom: Bool = false
+        needsCapacity: Bool = false
     ) async throws(RBDError) {
         do {
-            try await pool.perform(Self.steps(steps, on: object, needsRoom), on: object, in: scope)
+            try await pool.perform(Self.steps(steps, on: object, needsCapacity), on: object, in: scope)
         } catch {
             throw RBDError(error, shown(name))
         }
     }
 
     /// Metadata of images takes little space, and changing it often frees much, so it is also written when OSDs are
-    /// full. With `needsRoom`, it is not: this is for new images and snapshots, because there would be no space for their data.
+    /// full. With `needsCapacity`, it is not: this is for new images and snapshots, because there would be no space for their data.
     private static func steps(
-        _ steps: [ObjectOperation], on object: ObjectName, _ needsRoom: Bool
+        _ steps: [ObjectOperation], on object: ObjectName, _ needsCapacity: Bool
     ) -> [ObjectOperation] {
-        needsRoom || ImageNaming.isOfData(object) ? steps : [.tryWhenFull] + steps
+        needsCapacity || ImageNaming.isOfData(object) ? steps : [.tryWhenFull] + steps
     }
 
     /// False when a guard does not hold: the object does not exist, or is not as expected.
     package func performGuarded(
         _ steps: [ObjectOperation], on object: ObjectName, _ name: Name, failing errno: Int32 = Errno.canceled,
-        in scope: SnapshotScope = .head, needsRoom: Bool = false
+        in scope: SnapshotScope = .head, needsCapacity: Bool = false
     ) async throws(RBDError) -> Bool {
         do {
-            try await pool.perform(Self.steps(steps, on: object, needsRoom), on: object, in: scope)
+            try await pool.perform(Self.steps(steps, on: object, needsCapacity), on: object, in: scope)
             return true
         } catch {
             if error.isAnswer, error.errno == errno || error.errno == Errno.noEntry { return false }

@@ -26,7 +26,7 @@ package struct NetlinkHelper {
         var answer = [UInt8](repeating: 0, count: capacity)
         let count = message.withUnsafeMutableBytes { message in
             question.withUnsafeBytes { question in
-                var request = nacre_errand()
+                var request = nacre_netlink_helper()
                 request.file = file
                 request.message = message.baseAddress
                 request.length = message.count

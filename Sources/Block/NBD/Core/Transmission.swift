@@ -115,7 +115,8 @@ package final class Transmission {
 
     var hasCapacity: Bool {
         outstanding < Limits.requestsInFlight && heldBytes < Limits.bytesInFlight
-            && (heldBytes < Limits.ownBytes || budget.hasCapacity) && replies.byteCount < Limits.replyBytes && !isSocketFull
+            && (heldBytes < Limits.ownBytes || budget.hasCapacity) && replies.byteCount < Limits.replyBytes
+            && !isSocketFull
     }
 
     // MARK: Events

@@ -48,7 +48,7 @@ extension Images {
                 info.header.parent = nil
             }
             if info.header.flattensDeeply { try await detachSnapshots(of: info, lease) }
-            let silent = try await tellOpeners(
+            let silent = try await notifyOpeners(
                 of: info, for: lease, nil,
                 undone: "image '\(shown(name))' has all its data, but still keeps its parent: repeat the command")
             try await shutOut(silent, of: info, for: lease)

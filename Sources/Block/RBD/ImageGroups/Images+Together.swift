@@ -17,7 +17,7 @@ extension Images {
                 made.append((info, try await enterSnapshot(snapshotName, info, lease, with: [hold])))
             }
             _ = try await sideBySide(leases) { image async throws(RBDError) in
-                _ = try await tellOpeners(
+                _ = try await notifyOpeners(
                     of: image.info, for: image.lease, nil, undone: "the snapshot of the group was not made")
             }
             // This is also correct after the clock was set back.

@@ -84,7 +84,7 @@ extension Images {
             guard let claim = try await claim(name) else {
                 let steps: [ObjectOperation] = [.create(exclusive: true), content, .setOmap(entries: entries)]
                 let object = ImageNaming.idObject(name)
-                if try await performGuarded(steps, on: object, name, failing: Errno.exists, needsRoom: true) {
+                if try await performGuarded(steps, on: object, name, failing: Errno.exists, needsCapacity: true) {
                     return nil
                 }
                 try await clearMovedName(name)
@@ -104,7 +104,7 @@ extension Images {
                 .compareOmap(key: ImageNaming.creating, expected: claim.isCreating ? Bytes("1") : nil),
                 content, .setOmap(entries: entries),
             ]
-            if try await performGuarded(steps, on: ImageNaming.idObject(name), name, needsRoom: true) {
+            if try await performGuarded(steps, on: ImageNaming.idObject(name), name, needsCapacity: true) {
                 return claim.id
             }
         }

@@ -50,7 +50,7 @@ extension Images {
             guard try await performGuarded(steps, on: ImageNaming.header(info.id), name) else {
                 throw .contended(shown(name))
             }
-            _ = try await tellOpeners(
+            _ = try await notifyOpeners(
                 of: info, for: lease, nil, undone: "image '\(shown(name))' has its features, but not for all who use it"
             )
             try await end(lease, name)

@@ -8,7 +8,7 @@ extension Images {
     /// `allowShrink`, and frees everything beyond the new end. Returns the state of the image after that.
     ///
     /// 1. A smaller size is written to the header.
-    /// 2. The command waits for all clients that have the image open (`tellOpeners`). From here on, no write beyond the
+    /// 2. The command waits for all clients that have the image open (`notifyOpeners`). From here on, no write beyond the
     ///    end is started or in progress. If a client is alive and does not answer, the command fails (ETIMEDOUT, with
     ///    its name), and the image gets back its old size. If the image became smaller, clients whose watches have
     ///    expired are blocklisted.
@@ -60,7 +60,7 @@ extension Images {
             try await setSize(size, isShrinking: true, &info, lease)
         }
         do throws(RBDError) {
-            let silent = try await tellOpeners(
+            let silent = try await notifyOpeners(
                 of: info, for: lease, nil, undone: "image '\(shown(name))' was not resized")
             // Growing takes no data from them, unless a command that made the image smaller has died before it reached
             // this step.
@@ -76,7 +76,7 @@ extension Images {
         try await trim(info, lease, progress)
         if size > old {
             try await setSize(size, isShrinking: false, &info, lease)
-            _ = try await tellOpeners(
+            _ = try await notifyOpeners(
                 of: info, for: lease, nil,
                 undone: "image '\(shown(name))' has \(size) bytes now, but not for all who use it")
         }

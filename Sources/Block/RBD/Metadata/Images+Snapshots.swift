@@ -15,7 +15,7 @@ extension Images {
     ///
     /// It contains all changes that were answered before the call, and none that are started after it has returned. The
     /// header gets the snapshot in one guarded request. Then the command waits for all clients that have the image open
-    /// (`tellOpeners`). From then on, they send the snapshot with their writes, and none of their earlier writes is in
+    /// (`notifyOpeners`). From then on, they send the snapshot with their writes, and none of their earlier writes is in
     /// progress. If a client is alive and does not answer, this fails (ETIMEDOUT, with its name), and the snapshot is
     /// removed again. If several clients write while the snapshot is made, it may contain their writes in another order
     /// than they were answered in.
@@ -42,7 +42,7 @@ extension Images {
         do throws(RBDError) {
             let snapshot = try await enterSnapshot(snapshotName, seen, lease, by: schedule)
             do throws(RBDError) {
-                let silent = try await tellOpeners(
+                let silent = try await notifyOpeners(
                     of: seen, for: lease, progress,
                     undone: "snapshot '\(shown(name))@\(ImageSpec.shown(snapshotName))' was not made")
                 // Their requests in transit would get into the snapshot after it was copied, and no later difference
@@ -115,7 +115,7 @@ extension Images {
             // Writers need space for the data that the snapshot keeps.
             guard
                 try await performGuarded(
-                    steps + more, on: ImageNaming.header(info.id), info.name, needsRoom: true)
+                    steps + more, on: ImageNaming.header(info.id), info.name, needsCapacity: true)
             else { throw .contended(shown(info.name)) }
         } catch {
             // Without an answer, the snapshot may still get into the header.

@@ -166,7 +166,7 @@ public struct ImageMover: Sendable {
                 }
             }
             // A gateway of an earlier version does not know the feature, and does not answer.
-            _ = try await images.tellOpeners(
+            _ = try await images.notifyOpeners(
                 of: info, for: lease, nil, undone: "image '\(images.shown(info.name))' is not moved")
         } catch {
             if let made { try? await undo((images, info), made, other) }
@@ -315,7 +315,7 @@ public struct ImageMover: Sendable {
         do throws(RBDError) {
             let hold = KeyValue(ImageNaming.hold, lease.value)
             _ = try await images.enterSnapshot(hiddenName(old), seen.info, lease, with: [.setOmap(entries: [hold])])
-            let silent = try await images.tellOpeners(
+            let silent = try await images.notifyOpeners(
                 of: seen.info, for: lease, nil, undone: "image '\(images.shown(name))' was not moved")
             try await images.shutOut(silent, of: seen.info, for: lease)
             try await catchUp(old, new)

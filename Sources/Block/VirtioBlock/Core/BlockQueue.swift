@@ -269,7 +269,9 @@ package final class BlockQueue: Requester {
             }
             position += part.count
         }
-        if slots[index].padding > 0, !isAbandoned { slots[index].chain.writeReply(nil, slots[index].padding, at: position) }
+        if slots[index].padding > 0, !isAbandoned {
+            slots[index].chain.writeReply(nil, slots[index].padding, at: position)
+        }
         end(reply, .good, written: slots[index].heldBytes)
     }
 

@@ -123,7 +123,8 @@ final class CephChannel: ChannelInboundHandler {
         guard !isClosed, let context, let socket else { return }
         guard !isBackedUp else {
             guard link?.outputCount ?? 0 > SessionLimits.unsentBytes.most else { return }
-            server.logger.notice("ended the connection of a client of Ceph's at \(address): it does not take its answers")
+            server.logger.notice(
+                "ended the connection of a client of Ceph's at \(address): it does not take its answers")
             return close()
         }
         if let output = link?.takeOutput() { socket.send(output, on: context) }

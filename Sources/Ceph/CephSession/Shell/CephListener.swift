@@ -115,7 +115,7 @@ public final class CephListener {
     }
 
     /// Disconnects clients whose tickets have expired, so that they reconnect with new ones. Call it periodically.
-    public func endInvalid() {
+    public func closeExpiredSessions() {
         for channel in channels.values {
             if let proven = channel.proven, !gatekeeper.isStillValid(proven) { channel.close() }
         }

@@ -36,7 +36,7 @@ public final class Messenger<Handler: MessengerHandler> {
     /// Another protocol that is spoken on the same ports; nil for none.
     public var guest: ForeignProtocol?
     /// Whether frames to other hosts are encrypted.
-    public var sealsFrames: Bool { core.encryption != .never }
+    public var encryptsFrames: Bool { core.encryption != .never }
     /// Made once, so that ending a turn allocates nothing.
     private var turnEnd: @Sendable () -> Void = {}
     private var directTurnEnd: DirectTask?

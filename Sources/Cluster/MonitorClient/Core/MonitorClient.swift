@@ -192,7 +192,7 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
     public func interrupted(_ session: SessionID, why: Interruption) {
         guard owns(session) else { return }
         turn(to: session)
-        if why.isRefusal, let gatekeeper, let entry = owner.keyOfNow(), gatekeeper.adopt(entry) {
+        if why.isRefusal, let gatekeeper, let entry = owner.reloadKey(), gatekeeper.adopt(entry) {
             // The messenger reconnects by itself, with the new key.
             return owner.report(
                 "monitor at \(monitors[current]): \(why). There is another key of \(entry.name) by now")
@@ -485,7 +485,7 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
             case .wrongResult(let epoch):
                 let reason = "increment \(epoch) makes another map here than at the monitor"
                 // An owner that has processed every epoch cannot undo what followed from a wrong one.
-                guard !owner.mapHasParted(reason) else { return }
+                guard !owner.mapHasDiverged(reason) else { return }
                 return fetchWhole(reason)
             }
         }

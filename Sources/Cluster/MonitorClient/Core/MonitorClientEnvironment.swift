@@ -29,7 +29,7 @@ public protocol MonitorClientEnvironment: AnyObject, SendableMetatype {
     func convertStore()
     /// The map here differs from the monitor's map of the same epoch. True when the owner stops for that reason;
     /// otherwise the whole map is fetched.
-    func mapHasParted(_ reason: String) -> Bool
+    func mapHasDiverged(_ reason: String) -> Bool
     /// All monitors refuse this program for a permanent reason, so waiting is useless. Repeated while this is so.
     func refusedByAll(_ reason: String)
     /// There are too few monitors for any to answer. Repeated while this is so.
@@ -37,7 +37,7 @@ public protocol MonitorClientEnvironment: AnyObject, SendableMetatype {
     /// Stores the keyring of this OSD for its next start. False when that is not possible.
     func keep(keyring: String) -> Bool
     /// The key of this program that is in its file now; nil without one. Called when the current key is refused.
-    func keyOfNow() -> Keyring.Entry?
+    func reloadKey() -> Keyring.Entry?
     /// One line for the log: a monitor that cannot be used, and why.
     func report(_ line: String)
 }
@@ -50,7 +50,7 @@ extension MonitorClientEnvironment {
     /// Clients get their keys from administrators.
     public func keep(keyring: String) -> Bool { false }
     /// The key of a command does not change while it runs.
-    public func keyOfNow() -> Keyring.Entry? { nil }
+    public func reloadKey() -> Keyring.Entry? { nil }
     /// Settings arrive only after `followSettings`.
     public func settingsChanged(_ settings: DaemonSettings) {}
     /// Clients do not boot.
@@ -58,7 +58,7 @@ extension MonitorClientEnvironment {
     /// Clients have no store.
     public func convertStore() {}
     /// A client continues with the whole map.
-    public func mapHasParted(_ reason: String) -> Bool { false }
+    public func mapHasDiverged(_ reason: String) -> Bool { false }
 }
 
 /// A timer of a `MonitorClient`.

@@ -16,7 +16,7 @@ public struct FailureTimeouts: Hashable, Sendable {
     public var reconnect: UInt64 = 1000
     /// If one OSD has reported another for this long, and too few others do, one of the two is marked down. This is
     /// more than `grace`, after which OSDs are marked down that are silent to the monitor too.
-    public var estrangement: UInt64 = 25_000
+    public var partitionTimeout: UInt64 = 25_000
     /// A monitor whose tick was this late was stalled, perhaps together with the OSDs. Their silence during that time
     /// is no evidence of failure.
     public var heldUp: UInt64 = 2000

@@ -371,7 +371,7 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
         firstMap = nil
     }
 
-    func keyOfNow() -> Keyring.Entry? { keyAgain?() }
+    func reloadKey() -> Keyring.Entry? { keyAgain?() }
 
     func report(_ line: String) {
         lastReport = line

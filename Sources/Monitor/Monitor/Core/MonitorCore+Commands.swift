@@ -9,7 +9,7 @@ extension MonitorCore {
         if request.words == Self.followWords { return followSettings(request, from: session) }
         if let known = sessions.key(of: request.number, from: session).flatMap(sessions.reply) {
             reply = known
-        } else if let refusal = sessions[session].flatMap({ objection(to: request, by: $0.peer) }) {
+        } else if let refusal = sessions[session].flatMap({ denial(to: request, by: $0.peer) }) {
             reply = CommandReply(number: request.number, errno: refusal.errno, message: Text.cut(refusal.message))
         } else {
             if request.words == Self.gatewayWords { hearGateway(request, from: session) }

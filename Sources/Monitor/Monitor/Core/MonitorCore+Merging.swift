@@ -85,7 +85,8 @@ extension MonitorCore {
                 let primary = table[Int(seed)].placement.primary,
                 let reported = watch.reports[primary]?.groups[PGID(pool: pool.id, seed: seed)],
                 // Reported for the interval in which the PG was paused, or for a later one in which it still is.
-                reported.interval >= table[Int(seed)].since, reported.state.isSuperset(of: [.active, .clean, .premerge])
+                reported.interval >= table[Int(seed)].since,
+                reported.state.isSuperset(of: [.active, .clean, .premerge])
             else { return nil }
             versions[seed] = reported.lastUpdate
         }

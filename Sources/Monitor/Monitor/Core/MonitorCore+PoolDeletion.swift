@@ -26,11 +26,11 @@ extension MonitorCore {
         // The name may belong to another pool by the end of the inspection.
         var inspected = request
         inspected.arguments["poolid"] = request.arguments["poolid"] ?? "\(pool.id.rawValue)"
-        inspector.inspect(name, key) { [weak self] objection in
+        inspector.inspect(name, key) { [weak self] denial in
             guard let self else { return }
-            guard let objection else { return want(inspected, from: session) }
+            guard let denial else { return want(inspected, from: session) }
             let reply = CommandReply(
-                number: request.number, errno: objection.errno, message: Text.cut(objection.message))
+                number: request.number, errno: denial.errno, message: Text.cut(denial.message))
             process.send(.commandReply(reply), to: session)
         }
     }

@@ -15,7 +15,7 @@ extension MonitorCore {
     }
 
     /// Why a peer may not use a command; nil when it may.
-    func objection(to request: CommandRequest, by peer: MonitorPeer) -> CommandFailure? {
+    func denial(to request: CommandRequest, by peer: MonitorPeer) -> CommandFailure? {
         guard let proven = peer.proven, let function = CommandTable.find(request.words) else { return nil }
         let words = CommandTable.fullWords(request.words)
         var rights: MonitorRights = .read
@@ -32,7 +32,7 @@ extension MonitorCore {
         }
         if capabilities.allowsCommand(words, request.arguments, needing: rights) { return nil }
         if words.hasPrefix("osd pool selfmanaged-snap ") {
-            return objection(toSnapshotsWith: request, by: proven, capabilities)
+            return denial(toSnapshotsWith: request, by: proven, capabilities)
         }
         let needed = "\(rights.contains(.write) ? "rw" : "r")\(rights.contains(.execute) ? "x" : "")"
         return CommandFailure(
@@ -42,7 +42,7 @@ extension MonitorCore {
 
     /// A client that may write to a pool, or to one of its namespaces, may take snapshots there, and remove snapshots
     /// that were taken there.
-    private func objection(
+    private func denial(
         toSnapshotsWith request: CommandRequest, by peer: AuthenticatedPeer, _ capabilities: Capabilities
     ) -> CommandFailure? {
         let arguments = CommandArguments(request)

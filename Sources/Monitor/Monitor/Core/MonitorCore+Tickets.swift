@@ -92,7 +92,7 @@ extension MonitorCore {
         guard var keys = draft.records.serviceKeys, areServiceKeysDue else { return }
         draft.countRotation()
         // Invitations are valid for one rotation period.
-        draft.forgetGuests(at: view.clocks.lowerBound)
+        draft.forgetForeignClients(at: view.clocks.lowerBound)
         keys.turn(view.newSecret(), now: process.wallSeconds)
         draft.setRecord(MonitorRecords.serviceKeys, to: keys.encoded)
     }

@@ -171,7 +171,7 @@ extension OSDStatistics {
     /// Adds what an earlier report of the same OSD contains and this one does not.
     fileprivate mutating func follow(_ old: OSDStatistics) {
         guard old.id == id, old.incarnation == incarnation else { return }
-        // The first report carries the position that the OSD had reported before: see `OSDCore.toldJournalEnd`.
+        // The first report carries the position that the OSD had reported before: see `OSDCore.reportedJournalEnd`.
         journalEnd = min(journalEnd, old.journalEnd)
         guard !isWhole else { return }
         let named = Set(groups.map(\.group))

@@ -99,7 +99,7 @@ final class MonitorQuorum {
     /// True when no monitor can have answered with a newer epoch.
     var mayRead: Bool { core.mayRead(now: process.nowMilliseconds) && newer.epoch <= map.epoch }
     /// Why this monitor must not serve clients; nil unless its maps are an older copy.
-    var objection: String? {
+    var denial: String? {
         guard newer.epoch > map.epoch else { return nil }
         return
             "\(newer.peer) knows epoch \(newer.epoch), and the maps of mon.\(me.name) end at \(map.epoch): they are an older copy. "
@@ -173,7 +173,7 @@ final class MonitorQuorum {
         sessions.greet(process)
         // A sole voter has no other monitor to hand over to. A leader that must not serve would block the others too.
         let isWriting = writes.first.map { process.nowMilliseconds < $0 + Self.hanging } ?? true
-        core.isFit = objection == nil && (isWriting || core.state.members?.ids.count == 1)
+        core.isFit = denial == nil && (isWriting || core.state.members?.ids.count == 1)
         turn { $0.tick(now: $1) }
         let now = process.nowMilliseconds
         if missing == nil || now > lastTick + Self.heldUp { metMajority = now }
@@ -242,9 +242,9 @@ final class MonitorQuorum {
     /// Records that a peer knows an epoch that this monitor lacks.
     func lacks(_ epoch: Epoch, knownBy peer: String) {
         guard epoch > max(map.epoch, newer.epoch) else { return }
-        let wasKnown = objection != nil
+        let wasKnown = denial != nil
         newer = (epoch, peer)
-        if !wasKnown, let objection { process.note(objection) }
+        if !wasKnown, let denial { process.note(denial) }
         write(QuorumRecords.note(newer: epoch)) {}
     }
 

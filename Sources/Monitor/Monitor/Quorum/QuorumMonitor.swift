@@ -145,7 +145,7 @@ public final class QuorumMonitor {
         // A leader that has just lost its own vote still answers the request that caused it.
         let isAnswering = quorum.isFit && proposed.map { $0.monitors != nil && $0.epoch <= quorum.map.epoch } ?? false
         let isDeciding =
-            quorum.objection == nil && (core == nil ? quorum.isReadyToLead : quorum.leads || isAnswering)
+            quorum.denial == nil && (core == nil ? quorum.isReadyToLead : quorum.leads || isAnswering)
         let place: ClientSessions.Place =
             isDeciding ? .here : quorum.sessionToLeader(present).map { .leader($0) } ?? .nowhere
         if place != clients.place {
@@ -215,9 +215,9 @@ public final class QuorumMonitor {
     package var outage: String? {
         guard let idleSince else { return nil }
         let idle = process.nowMilliseconds - idleSince
-        if let objection = quorum.objection {
+        if let denial = quorum.denial {
             // If other monitors are reachable, they send the missing epochs in a moment.
-            return idle >= Self.longestWaitForQuorum ? objection : nil
+            return idle >= Self.longestWaitForQuorum ? denial : nil
         }
         if let (since, missing) = quorum.missing {
             guard since >= Self.longestWaitForQuorum else { return nil }

@@ -51,7 +51,8 @@ final class CephMonitorFront {
         lastNumber = UInt64(UInt32.random(in: 1 ... .max)) << 20
         peers = CephPeers(monitor.identity, monitor.map, records: monitor.records)
         listener = CephListener(
-            of: CephDaemon(.monitor, number: peers.rank, seals: messenger.sealsFrames), gatekeeper: self, owner: self,
+            of: CephDaemon(.monitor, number: peers.rank, seals: messenger.encryptsFrames), gatekeeper: self,
+            owner: self,
             on: messenger.loop, logger: logger)
         messenger.guest = ForeignProtocol(firstByte: CephListener.firstByte) { [unowned listener] in
             try listener!.accept($0)

@@ -177,9 +177,9 @@ extension MonitorShell: MonitorProcess {
         guard let inspect = configuration.inspectPool, let endpoint = monitor?.identity.endpoint else { return nil }
         return PoolInspector { [loop] pool, key, done in
             loop.makeFutureWithTask { await inspect(pool, [endpoint], key) }.assumeIsolated().whenSuccess {
-                [weak self] objection in
+                [weak self] denial in
                 guard let self, !isStopped else { return }
-                done(objection)
+                done(denial)
                 messenger?.requestTurnEnd()
             }
         }

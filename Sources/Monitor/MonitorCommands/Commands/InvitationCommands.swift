@@ -29,7 +29,7 @@ enum InvitationCommands {
                 "other hosts cannot reach the monitor at \(place): start it with an address of this host's network")
         }
         let now = view.clocks.lowerBound
-        draft.forgetGuests(at: now)
+        draft.forgetForeignClients(at: now)
         let secret = view.newSecret()
         let number = view.unguessable(4).array.map { String($0 >> 4, radix: 16) + String($0 & 15, radix: 16) }.joined()
         guard let name = EntityName(Invitation.prefix + number) else {
@@ -77,8 +77,8 @@ enum InvitationCommands {
         var (name, number) = (wanted, 2)
         while isTaken(name) { (name, number) = ("\(wanted)-\(number)", number + 1) }
         let request = CommandRequest(number: 0, words: ["auth", "monitor"], arguments: ["name": name])
-        let primer = try MonCommands.prime(&draft, view, CommandArguments(request))
+        let bootstrapState = try MonCommands.prime(&draft, view, CommandArguments(request))
         draft.setRecord(MonitorRecords.volunteer(name), to: Bytes(address ?? ""))
-        return primer
+        return bootstrapState
     }
 }

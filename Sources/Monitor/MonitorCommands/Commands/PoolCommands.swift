@@ -70,7 +70,7 @@ enum PoolCommands {
             id: draft.map.nextPool, name: name, size: size, minSize: minSize, groupCount: groups, rule: rule.rawValue,
             created: draft.epoch, application: try application(arguments.optional("application") ?? ""))
         try guardFits(pool, draft.map)
-        if let objection = draft.map.objection(toRuleOf: pool) { throw CommandFailure(EINVAL, objection) }
+        if let denial = draft.map.denial(toRuleOf: pool) { throw CommandFailure(EINVAL, denial) }
         draft.add(pool)
         return CommandResult("pool '\(name)' created")
     }

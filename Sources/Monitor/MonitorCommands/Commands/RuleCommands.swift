@@ -180,8 +180,8 @@ enum RuleCommands {
         do throws(CRUSHError) { crush = try CRUSHMap(file: arguments.input) } catch {
             throw CommandFailure(EINVAL, "the CRUSH map is not valid: \(error)")
         }
-        if let objection = draft.map.objection(to: crush) {
-            throw CommandFailure(EINVAL, "the CRUSH map is refused: \(objection)")
+        if let denial = draft.map.denial(to: crush) {
+            throw CommandFailure(EINVAL, "the CRUSH map is refused: \(denial)")
         }
         if crush == draft.map.crush { return CommandResult("the CRUSH map is this one already") }
         draft.setCRUSH(crush)
@@ -195,7 +195,7 @@ extension OSDMap {
     /// Why `crush` must not become the CRUSH map: the first pool that could not use it. Nil when all can.
     ///
     /// If the PGs of a pool have no OSDs now, because there are none, that is no reason to refuse.
-    func objection(to crush: CRUSHMap) -> String? {
+    func denial(to crush: CRUSHMap) -> String? {
         var next = self
         next.crush = crush
         for pool in poolsInOrder {
@@ -213,7 +213,7 @@ extension OSDMap {
 
     /// Why a new pool must not have its rule: the rule finds none of the OSDs that are in. Nil when it finds one, or
     /// when no OSD is in.
-    func objection(toRuleOf pool: Pool) -> String? {
+    func denial(toRuleOf pool: Pool) -> String? {
         let count = osds.count { $0.value.isIn }
         var buffer = PlacementBuffer()
         let isEmpty = (0..<min(pool.groupCount, UInt32(Self.countedLosses))).allSatisfy { seed in

@@ -2,7 +2,7 @@ import Authentication
 
 extension MapDraft {
     /// Deletes the invitations that have expired.
-    package mutating func forgetGuests(at seconds: UInt64) {
+    package mutating func forgetForeignClients(at seconds: UInt64) {
         for guest in records.entities where guest.name.isInvited && !guest.isStillInvited(at: seconds) {
             remove(guest.name)
         }

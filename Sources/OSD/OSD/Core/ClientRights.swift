@@ -36,7 +36,7 @@ struct ClientRights {
     func mapChanged() { for client in clients.values { client.known = [:] } }
 
     /// The reason for refusing a request; nil if it is allowed.
-    mutating func objection(to request: OperationRequest, on session: SessionID, in map: OSDMap?) -> String? {
+    mutating func denial(to request: OperationRequest, on session: SessionID, in map: OSDMap?) -> String? {
         guard let client = clients[session] else { return nil }
         if client.run != request.id.client {
             guard runs.belongs(request.id.client, to: client.peer.entity) else {

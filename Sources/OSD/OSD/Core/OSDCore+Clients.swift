@@ -8,7 +8,7 @@ import Wire
 extension OSDCore {
     /// Whether the key of a session's client allows a request.
     func allows(_ request: OperationRequest, on session: SessionID) -> Bool {
-        rights.objection(to: request, on: session, in: map) == nil
+        rights.denial(to: request, on: session, in: map) == nil
     }
 
     // MARK: Waiting for an epoch

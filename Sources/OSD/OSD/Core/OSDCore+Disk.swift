@@ -12,7 +12,7 @@ extension OSDCore {
     func watchDisk() {
         let operation = environment.store.hangingOperation()
         // The connection to the monitor may have been broken the last time.
-        if let operation { tellMonitor(DiskFault(.hangs, operation)) }
+        if let operation { sendToMonitor(DiskFault(.hangs, operation)) }
         guard isDiskHanging != (operation != nil) else { return }
         isDiskHanging.toggle()
         if let operation {
@@ -25,15 +25,15 @@ extension OSDCore {
 
     /// The store has failed. The monitors learn why, so that they do not blame the network.
     func stop(after error: StoreError) {
-        tellMonitor(DiskFault(.failed, error.description))
+        sendToMonitor(DiskFault(.failed, error.description))
         stop(because: error.description)
     }
 
-    private func tellMonitor(_ fault: DiskFault) {
+    private func sendToMonitor(_ fault: DiskFault) {
         guard let map, map.level >= .third else { return }
         var report = OSDStatistics(id: id, incarnation: incarnation, epoch: map.epoch, capacity: 0, used: 0, groups: [])
         (report.diskFault, report.repairs, report.place) = (fault, repairs, place)
-        tellMonitor(.statistics(report))
+        sendToMonitor(.statistics(report))
     }
 
     public func foundDamage(in object: ObjectID) {

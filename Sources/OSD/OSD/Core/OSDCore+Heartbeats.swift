@@ -80,7 +80,7 @@ extension OSDCore {
         for (osd, peer) in heartbeats.peers.sorted(by: { $0.key < $1.key })
         where now - peer.heard >= environment.times.silence {
             heartbeats.peers[osd]?.isReported = true
-            tellMonitor(.failure(report(osd, peer, silence: now - peer.heard)))
+            sendToMonitor(.failure(report(osd, peer, silence: now - peer.heard)))
         }
     }
 
@@ -125,7 +125,7 @@ extension OSDCore {
         }
         if peer.isReported {
             peer.isReported = false
-            tellMonitor(.failureWithdrawn(report(osd, peer, silence: 1)))
+            sendToMonitor(.failureWithdrawn(report(osd, peer, silence: 1)))
         }
         heartbeats.peers[osd] = peer
         for group in hosted.all where group.isPrimary {

@@ -99,13 +99,13 @@ extension OSDCore {
         isServing = true
         environment.note("\(id) is up in epoch \(map?.epoch ?? .none)")
         // Empty for most starts.
-        let damaged = environment.store.unvouched.map(\.object)
+        let damaged = environment.store.damagedObjects.map(\.object)
         if !damaged.isEmpty {
             environment.warn(
                 "\(id): the store cannot vouch for all data of \(damaged.count) objects, which count as missing")
         }
         for group in hosted.all { group.begin(damaged: damaged) }
-        environment.store.forgetUnvouched()
+        environment.store.clearDamagedObjects()
     }
 
     // MARK: PGs that do not move

@@ -111,7 +111,7 @@ extension OSDCore {
         guard !acting.isTold, !acting.wanted.isEmpty, isUpInMap else { return }
         acting.isTold = true
         let requests = acting.wanted.sorted { $0.key < $1.key }.map { ActingRequest(group: $0.key, osds: $0.value) }
-        tellMonitor(.acting(id, incarnation: incarnation, requests))
+        sendToMonitor(.acting(id, incarnation: incarnation, requests))
     }
 
     public func requestReservation(_ kind: ReservationKind, for group: PGSlot) { turns.request(kind, group) }

@@ -38,7 +38,7 @@ extension OSDCore {
     /// What the monitor does not know yet: the state of the OSD, and the PGs that have changed. At intervals, all
     /// PGs are included, because earlier reports may have been lost with a session.
     func news(at now: UInt64) -> OSDStatistics {
-        if isUpInMap, told.wholeAt != nil { toldJournalEnd = environment.store.journalEnd }
+        if isUpInMap, told.wholeAt != nil { reportedJournalEnd = environment.store.journalEnd }
         var news = statistics
         let isWhole = told.wholeAt.map { now - $0 >= OSDLimits.wholeStatisticsInterval } ?? true
         let before = told.groups

@@ -87,7 +87,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
     /// A machine can be rolled back with its memory, as a running virtual machine is by a snapshot. Its OSD does not
     /// notice, but its sessions break. So a boot message, and the first report after reconnecting to a monitor, repeat
     /// this position. Monitors that have seen a higher one know that the disk is an older copy.
-    var toldJournalEnd: UInt64
+    var reportedJournalEnd: UInt64
     /// Copies of objects that PGs of this primary recovered, and their bytes, since the OSD started.
     var recovered = (objects: UInt64(0), bytes: UInt64(0))
     /// The first lost epoch, while the OSD goes through the lost ones: see `noteLost`.
@@ -115,7 +115,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
         self.machine = machine
         self.place = place
         self.environment = environment
-        toldJournalEnd = environment.store.journalEnd
+        reportedJournalEnd = environment.store.journalEnd
     }
 
     // MARK: The monitor
@@ -145,7 +145,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
         if let last = lastAlive, last.epoch >= wantedUpThru, now - last.at < OSDLimits.aliveInterval { return }
         // Names the newest epoch: then this also covers the intervals of other PGs that have begun by now.
         lastAlive = (now, map.epoch)
-        tellMonitor(.alive(id, incarnation: incarnation, epoch: map.epoch))
+        sendToMonitor(.alive(id, incarnation: incarnation, epoch: map.epoch))
     }
 
     // MARK: Sessions
@@ -223,7 +223,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
     public func refused(_ session: SessionID) {
         guard let (osd, incarnation) = sessions.target(of: session) else { return }
         guard let record = map?.osds[osd], record.isUp, record.incarnation == incarnation else { return }
-        tellMonitor(.failure(OSDFailure(reporter: id, target: osd, incarnation: incarnation)))
+        sendToMonitor(.failure(OSDFailure(reporter: id, target: osd, incarnation: incarnation)))
     }
 
     // MARK: Messages
@@ -261,9 +261,9 @@ public final class OSDCore<Environment: OSDEnvironment> {
         // A client resends a request that it sent under a map older than the PG's interval. Executing the stale copy
         // now could reorder it with newer requests.
         guard !hasLeft else { return }
-        if !rights.isEmpty, let objection = rights.objection(to: request, on: session, in: map) {
+        if !rights.isEmpty, let denial = rights.denial(to: request, on: session, in: map) {
             let reply = OperationReply(
-                number: request.id.number, outcome: .done(errno: Errno.notPermitted), outputs: [Bytes(objection)])
+                number: request.id.number, outcome: .done(errno: Errno.notPermitted), outputs: [Bytes(denial)])
             return send(.operationReply(reply), to: session)
         }
         guard let group = hosted[request.group], group.isPrimary != request.isForReplica, isUpInMap,
@@ -355,7 +355,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
         let mayBoot = map != nil && !isUpInMap && !hasLeft && !isCatchingUp && !isDiskHanging && mayComeUp
         if mayBoot, lastBoot.map({ now - $0 >= OSDLimits.bootInterval }) ?? true {
             lastBoot = now
-            tellMonitor(announcement)
+            sendToMonitor(announcement)
         }
         sendAlive()
         if isServing, now - lastGroupTick >= OSDLimits.groupTick {
@@ -387,7 +387,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
         // Monitors compare the epoch with their own. Monitors of release 0.1 cannot decode it.
         if let map, map.level >= .second {
             boot.known = isServing ? KnownEpoch(map) : storedContent
-            boot.journalEnd = toldJournalEnd
+            boot.journalEnd = reportedJournalEnd
         }
         return .boot(boot)
     }
@@ -411,7 +411,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
         guard !isDiskHanging else { return }
         lastStatistics = environment.nowMilliseconds
         isReportDue = false
-        tellMonitor(.statistics(news(at: lastStatistics)))
+        sendToMonitor(.statistics(news(at: lastStatistics)))
     }
 
     /// Whether a version of a PG is on this OSD's disk, for tests; true for a version of an older interval.
@@ -446,7 +446,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
         result.machine = machine
         result.place = place
         result.release = Release.name
-        result.journalEnd = toldJournalEnd
+        result.journalEnd = reportedJournalEnd
         result.images = environment.imageUse
         result.conversion = environment.store.conversionState
         (result.wallSeconds, result.repairs) = (environment.wallNanoseconds / 1_000_000_000, repairs)
@@ -461,7 +461,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
         // Others take this as proof that it has ended, so from now on it may not even answer a read that waits.
         hasLeft = true
         for group in hosted.all { group.giveUpLease() }
-        tellMonitor(.leaving(id, incarnation: incarnation))
+        sendToMonitor(.leaving(id, incarnation: incarnation))
     }
 
     // MARK: Outgoing messages
@@ -472,8 +472,8 @@ public final class OSDCore<Environment: OSDEnvironment> {
     }
 
     /// Sends a message to the monitor, unless this OSD has stopped.
-    func tellMonitor(_ message: MonitorMessage) {
-        if !hasStopped { environment.tellMonitor(message) }
+    func sendToMonitor(_ message: MonitorMessage) {
+        if !hasStopped { environment.sendToMonitor(message) }
     }
 
     /// This OSD cannot continue.

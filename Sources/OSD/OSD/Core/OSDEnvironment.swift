@@ -44,7 +44,7 @@ public protocol OSDEnvironment: AnyObject {
     func setReading(_ isReading: Bool, from session: SessionID)
     /// Has `endOfTurn` called again soon, even if nothing else happens until then.
     func requestTurn()
-    func tellMonitor(_ message: MonitorMessage)
+    func sendToMonitor(_ message: MonitorMessage)
     /// The OSD cannot go on: the process ends with this reason, and replays its journal at the next start.
     func stop(because reason: String)
     /// Logs a line for administrators that want more than warnings.

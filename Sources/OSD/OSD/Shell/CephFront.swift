@@ -31,7 +31,7 @@ final class CephFront {
         listener = CephListener(
             of: CephDaemon(
                 .osd, number: Int64(core.id.rawValue), nonce: CephOSDMap.nonce(of: core.incarnation),
-                seals: messenger.sealsFrames),
+                seals: messenger.encryptsFrames),
             gatekeeper: self, owner: self,
             on: messenger.loop, logger: logger)
         messenger.guest = ForeignProtocol(firstByte: CephListener.firstByte) { [unowned listener] in
@@ -49,7 +49,7 @@ final class CephFront {
 
     /// To be called several times a second.
     func tick() {
-        listener.endInvalid()
+        listener.closeExpiredSessions()
         guests.tick()
     }
 

@@ -124,7 +124,7 @@ public final class OSDDaemon: Sendable {
             let directory = try StoreDirectory(configuration.directory)
             guard try !directory.isFormatted() else { return (directory, nil) }
             // Check before the OSD is registered.
-            try directory.checkPlace(options: options)
+            try directory.checkFileSystems(options: options)
             return (directory, try directory.reservedID())
         }.get()
         if let reserved {

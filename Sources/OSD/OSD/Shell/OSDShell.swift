@@ -74,8 +74,8 @@ final class OSDShell {
             monitors: configuration.monitors, cluster: identity.cluster, gatekeeper: gatekeeper, environment: self)
         return listen(on: configuration.listen, upTo: configuration.lastPort).assumeIsolated().flatMap {
             [self] bound -> EventLoopFuture<(Endpoint, Endpoint?)> in
-            guard let door = configuration.clusterListen else { return loop.makeSucceededFuture((bound, nil)) }
-            return listen(on: door, upTo: configuration.lastPort).map { (bound, $0) }
+            guard let address = configuration.clusterListen else { return loop.makeSucceededFuture((bound, nil)) }
+            return listen(on: address, upTo: configuration.lastPort).map { (bound, $0) }
         }.flatMapThrowing { [self] (bound: Endpoint, cluster: Endpoint?) in
             let endpoint = configuration.announced.map {
                 Endpoint(host: $0.host, port: $0.port == 0 ? bound.port : $0.port)
@@ -128,7 +128,7 @@ final class OSDShell {
     /// Ends when the messages have had time to get out and the store is done, or after a number of checks: a disk that
     /// hangs must not keep its OSD from stopping.
     private func end(_ ended: EventLoopPromise<Void>, looks: Int) {
-        store.requestMark()
+        store.requestCommitPoint()
         messenger.requestTurnEnd()
         loop.assumeIsolated().scheduleTask(in: .milliseconds(50)) { [self] in
             guard isStopped || store.isMarked || looks == 1 else { return end(ended, looks: looks - 1) }
@@ -183,7 +183,7 @@ extension OSDShell: OSDEnvironment {
         }
     }
 
-    func tellMonitor(_ message: MonitorMessage) { monitor.send(message) }
+    func sendToMonitor(_ message: MonitorMessage) { monitor.send(message) }
 
     func stop(because reason: String) {
         guard !isStopped else { return }
@@ -307,19 +307,19 @@ extension OSDShell: MonitorClientEnvironment {
         return true
     }
 
-    func keyOfNow() -> Keyring.Entry? { try? keyring.entry(of: .osd(store.identity.osd.rawValue)) }
+    func reloadKey() -> Keyring.Entry? { try? keyring.entry(of: .osd(store.identity.osd.rawValue)) }
 
     /// Monitors of another cluster, or monitors that consider this OSD an impostor, will not change their mind. But
     /// while its key is being replaced, they compare it with the old and the new one in turn, so a single refusal may
     /// be wrong.
     func refusedByAll(_ reason: String) {
         refusals += 1
-        if !core.isServing, refusals > 1 || keyOfNow() == nil {
+        if !core.isServing, refusals > 1 || reloadKey() == nil {
             stop(because: "\(store.identity.osd) is refused: \(reason)")
         }
     }
 
-    func mapHasParted(_ reason: String) -> Bool {
+    func mapHasDiverged(_ reason: String) -> Bool {
         stop(because: "\(reason): start it again, to go through every epoch anew")
         return true
     }

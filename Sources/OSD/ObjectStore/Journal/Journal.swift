@@ -173,7 +173,7 @@ struct Journal {
     // MARK: The commit point
 
     /// Requests that the commit point on the device cover every batch so far.
-    mutating func requestMark() { wantedCommitPoint = lastLSN }
+    mutating func requestCommitPoint() { wantedCommitPoint = lastLSN }
 
     /// True when the commit point on the device covers every batch.
     @inline(__always)

@@ -49,14 +49,14 @@ extension ObjectStore {
         secondsSinceRead += 1
         logEpoch()
         if isQuiet {
-            requestMark()
+            requestCommitPoint()
             checkpointIfWorthwhile()
         }
         allowWriteback(isQuiet: isQuiet)
         refreshGrowable()
         guard space.isMetadataShort, checkpoint == .idle, stopReason == nil else { return }
         // Holes wait for the commit point, and there may be no later record to advance it.
-        if space.nextHoleLSN.map({ $0 > journal.durableCommitPoint }) ?? chooseHoles() { requestMark() }
+        if space.nextHoleLSN.map({ $0 > journal.durableCommitPoint }) ?? chooseHoles() { requestCommitPoint() }
     }
 
     /// Asks the device how much space is left. This is a system call, so it happens at growth, at checkpoints and once

@@ -22,14 +22,14 @@ struct Asked<Command: ClusterCommand>: AsyncParsableCommand {
         name: [.short, .customLong("out-file"), .customLong("out")],
         help: ArgumentHelp("The file for the answer. Default: standard output.", valueName: "file"))
     var output: String?
-    @OptionGroup var asking: ClientOptions
+    @OptionGroup var clientOptions: ClientOptions
 
     /// Errors that can be found without a cluster are reported before connecting.
     func validate() throws { _ = try command.arguments }
 
     func run() async throws {
         let files = CommandFiles(input: input, output: output)
-        try await asking.administrate { try await $0.run(command, files: files) }
+        try await clientOptions.administrate { try await $0.run(command, files: files) }
     }
 }
 

@@ -20,10 +20,11 @@ struct AuthCommand: AsyncParsableCommand {
                 The administrator's key is written to the file that --keyring names. The default is \
                 /etc/nacre/nacre.client.admin.keyring, or the keyring of the service `nacre` on its host.
                 """)
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
-            try await asking.administrate {
-                try await $0.enableAuthentication(keyring: asking.identity.keyring, cluster: asking.cluster.cluster)
+            try await clientOptions.administrate {
+                try await $0.enableAuthentication(
+                    keyring: clientOptions.identity.keyring, cluster: clientOptions.cluster.cluster)
             }
         }
     }
@@ -31,7 +32,7 @@ struct AuthCommand: AsyncParsableCommand {
     struct Disable: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "disable", abstract: "Stop requiring keys, in a cluster on one host.")
-        @OptionGroup var asking: ClientOptions
-        func run() async throws { try await asking.administrate { try await $0.disableAuthentication() } }
+        @OptionGroup var clientOptions: ClientOptions
+        func run() async throws { try await clientOptions.administrate { try await $0.disableAuthentication() } }
     }
 }

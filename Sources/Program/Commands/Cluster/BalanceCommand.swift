@@ -18,7 +18,7 @@ struct BalanceCommand: AsyncParsableCommand {
     @Option(help: ArgumentHelp("The map to look at, with --dry-run.", valueName: "file")) var map: String?
     @Option(name: .customLong("pool"), help: "Only this pool; may be given several times.") var pools: [String] = []
     @Option(help: "The most copies to move at a time.") var maxMoves: Int?
-    @OptionGroup var asking: ClientOptions
+    @OptionGroup var clientOptions: ClientOptions
 
     func run() async throws {
         if let maxMoves, maxMoves < 1 {
@@ -28,9 +28,9 @@ struct BalanceCommand: AsyncParsableCommand {
             guard dryRun else {
                 throw CommandError(errno: EINVAL, "a map in a file is only looked at: add --dry-run")
             }
-            return try Administration.balance(map: map, pools: pools, limit: maxMoves, output: asking.output)
+            return try Administration.balance(map: map, pools: pools, limit: maxMoves, output: clientOptions.output)
         }
-        try await asking.administrate { try await $0.balance(pools: pools, isDryRun: dryRun, limit: maxMoves) }
+        try await clientOptions.administrate { try await $0.balance(pools: pools, isDryRun: dryRun, limit: maxMoves) }
     }
 }
 

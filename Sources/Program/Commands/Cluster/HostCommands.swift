@@ -20,14 +20,15 @@ struct HostCommand: AsyncParsableCommand {
                 """)
         @Argument(help: "Its name, as `host ls` has it.") var host: String
         @Flag(help: "Give it data again.") var undo = false
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
-            try await asking.administrate { monitor in
+            try await clientOptions.administrate { monitor in
                 guard !undo else {
-                    return asking.output.say(try await monitor.tell("host drain", ["host": host, "undo": "true"]))
+                    return clientOptions.output.say(
+                        try await monitor.tell("host drain", ["host": host, "undo": "true"]))
                 }
-                asking.output.say(try await monitor.tell("host drain", ["host": host]))
+                clientOptions.output.say(try await monitor.tell("host drain", ["host": host]))
                 var last = -1
                 while true {
                     guard let now = try await Self.hosts(monitor).first(where: { $0.host == host }) else {
@@ -38,7 +39,7 @@ struct HostCommand: AsyncParsableCommand {
                     }
                     if now.pgs == 0, try await Self.areNeedless(now.osds, monitor) { break }
                     if now.pgs != last {
-                        asking.output.say(
+                        clientOptions.output.say(
                             now.pgs == 0
                                 ? "the others complete their copies"
                                 : "\(now.pgs) placement groups still need host \(host)")
@@ -46,7 +47,7 @@ struct HostCommand: AsyncParsableCommand {
                     last = now.pgs
                     do { try await Task.sleep(for: .seconds(1)) } catch { throw CommandError.interrupted }
                 }
-                asking.output.say(
+                clientOptions.output.say(
                     "host \(host) has no data. `nacre host rm \(host)` removes it, `nacre host drain \(host) --undo` gives it data again"
                 )
             }
@@ -78,14 +79,15 @@ struct HostCommand: AsyncParsableCommand {
                 """, aliases: ["remove"])
         @Argument(help: "Its name, as `host ls` has it.") var host: String
         @Flag(help: "Give up the data that only its OSDs have.") var yesIReallyMeanIt = false
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
-            func key() -> KeyChoice { asking.identity.key(of: asking.cluster.cluster) }
-            var steps = try HostRemovalSteps(host: host, isForced: yesIReallyMeanIt, key: key(), output: asking.output)
+            func key() -> KeyChoice { clientOptions.identity.key(of: clientOptions.cluster.cluster) }
+            var steps = try HostRemovalSteps(
+                host: host, isForced: yesIReallyMeanIt, key: key(), output: clientOptions.output)
             var isUnfinished = true
             while isUnfinished {
                 do {
-                    try await asking.administrate { isUnfinished = try await steps.next($0, key: key()) }
+                    try await clientOptions.administrate { isUnfinished = try await steps.next($0, key: key()) }
                 } catch let error as CommandError {
                     guard steps.isTransient(error) else { throw error }
                 }

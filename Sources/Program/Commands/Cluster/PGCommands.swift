@@ -17,9 +17,9 @@ struct PlacementGroupCommand: AsyncParsableCommand {
             discussion: "`nacre pg ls inconsistent` shows only the damaged ones.")
         @Argument(help: "States; a group in any of them is shown. Default: all.") var states: [String] = []
         @Option(help: "Only groups of this pool.") var pool: Name?
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
-            try await asking.administrate { try await $0.groupList(pool: pool, states: states) }
+            try await clientOptions.administrate { try await $0.groupList(pool: pool, states: states) }
         }
     }
 
@@ -28,9 +28,9 @@ struct PlacementGroupCommand: AsyncParsableCommand {
             commandName: "ls-by-pool", abstract: "Show the groups of a pool, as `pg ls` does.")
         @Argument(help: "The pool's name.") var pool: Name
         @Argument(help: "States; a group in any of them is shown. Default: all.") var states: [String] = []
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
-            try await asking.administrate { try await $0.groupList(pool: pool, states: states) }
+            try await clientOptions.administrate { try await $0.groupList(pool: pool, states: states) }
         }
     }
 
@@ -39,9 +39,9 @@ struct PlacementGroupCommand: AsyncParsableCommand {
             commandName: "ls-by-osd", abstract: "Show the groups that an OSD has copies of, as `pg ls` does.")
         @Argument(help: "A number, or osd.N.") var osd: String
         @Argument(help: "States; a group in any of them is shown. Default: all.") var states: [String] = []
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
-            try await asking.administrate { try await $0.groupList(states: states, on: osd) }
+            try await clientOptions.administrate { try await $0.groupList(states: states, on: osd) }
         }
     }
 
@@ -50,9 +50,9 @@ struct PlacementGroupCommand: AsyncParsableCommand {
             commandName: "ls-by-primary", abstract: "Show the groups that an OSD leads, as `pg ls` does.")
         @Argument(help: "A number, or osd.N.") var osd: String
         @Argument(help: "States; a group in any of them is shown. Default: all.") var states: [String] = []
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
-            try await asking.administrate { try await $0.groupList(states: states, on: osd, isPrimary: true) }
+            try await clientOptions.administrate { try await $0.groupList(states: states, on: osd, isPrimary: true) }
         }
     }
 
@@ -60,8 +60,8 @@ struct PlacementGroupCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "query", abstract: "Show the state of a group, as its primary knows it.")
         @Argument(help: "The group, such as 1.2f.") var pgid: String
-        @OptionGroup var asking: ClientOptions
-        func run() async throws { try await asking.actOnGroups { try await $0.query(pgid) } }
+        @OptionGroup var clientOptions: ClientOptions
+        func run() async throws { try await clientOptions.actOnGroups { try await $0.query(pgid) } }
     }
 
     struct Scrub: AsyncParsableCommand {
@@ -69,16 +69,16 @@ struct PlacementGroupCommand: AsyncParsableCommand {
             commandName: "scrub",
             abstract: "Compare which objects the copies of a group have, and their metadata.")
         @Argument(help: "The group, such as 1.2f.") var pgid: String
-        @OptionGroup var asking: ClientOptions
-        func run() async throws { try await asking.actOnGroups { try await $0.order(.scrub, pgid) } }
+        @OptionGroup var clientOptions: ClientOptions
+        func run() async throws { try await clientOptions.actOnGroups { try await $0.order(.scrub, pgid) } }
     }
 
     struct DeepScrub: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "deep-scrub", abstract: "Compare the data of all copies of a group.")
         @Argument(help: "The group, such as 1.2f.") var pgid: String
-        @OptionGroup var asking: ClientOptions
-        func run() async throws { try await asking.actOnGroups { try await $0.order(.deepScrub, pgid) } }
+        @OptionGroup var clientOptions: ClientOptions
+        func run() async throws { try await clientOptions.actOnGroups { try await $0.order(.deepScrub, pgid) } }
     }
 
     struct Repair: AsyncParsableCommand {
@@ -90,8 +90,8 @@ struct PlacementGroupCommand: AsyncParsableCommand {
                 others. An object without such a copy stays in the list.
                 """)
         @Argument(help: "The group, such as 1.2f.") var pgid: String
-        @OptionGroup var asking: ClientOptions
-        func run() async throws { try await asking.actOnGroups { try await $0.order(.repair, pgid) } }
+        @OptionGroup var clientOptions: ClientOptions
+        func run() async throws { try await clientOptions.actOnGroups { try await $0.order(.repair, pgid) } }
     }
 
     struct ListInconsistent: AsyncParsableCommand {
@@ -100,8 +100,8 @@ struct PlacementGroupCommand: AsyncParsableCommand {
             abstract:
                 "Show the objects of a group that have inconsistent copies, and what is wrong with each copy.")
         @Argument(help: "The group, such as 1.2f.") var pgid: String
-        @OptionGroup var asking: ClientOptions
-        func run() async throws { try await asking.actOnGroups { try await $0.listInconsistent(pgid) } }
+        @OptionGroup var clientOptions: ClientOptions
+        func run() async throws { try await clientOptions.actOnGroups { try await $0.listInconsistent(pgid) } }
     }
 
     struct ListUnfound: AsyncParsableCommand {
@@ -110,8 +110,8 @@ struct PlacementGroupCommand: AsyncParsableCommand {
             abstract: "Show the lost objects of a group, and the OSDs that may still have them.",
             aliases: ["list_unfound"])
         @Argument(help: "The group, such as 1.2f.") var pgid: String
-        @OptionGroup var asking: ClientOptions
-        func run() async throws { try await asking.actOnGroups { try await $0.listUnfound(pgid) } }
+        @OptionGroup var clientOptions: ClientOptions
+        func run() async throws { try await clientOptions.actOnGroups { try await $0.listUnfound(pgid) } }
     }
 
     struct GiveUpUnfound: AsyncParsableCommand {
@@ -126,8 +126,8 @@ struct PlacementGroupCommand: AsyncParsableCommand {
                 """, aliases: ["mark_unfound_lost"])
         @Argument(help: "The group, such as 1.2f.") var pgid: String
         @Argument(help: "revert to older versions, or delete.") var remedy: PGActions.Remedy
-        @OptionGroup var asking: ClientOptions
-        func run() async throws { try await asking.actOnGroups { try await $0.giveUpUnfound(pgid, remedy) } }
+        @OptionGroup var clientOptions: ClientOptions
+        func run() async throws { try await clientOptions.actOnGroups { try await $0.giveUpUnfound(pgid, remedy) } }
     }
 }
 
@@ -151,10 +151,10 @@ struct ScrubOrder<Kind: ScrubKind, Scope: ScrubScope>: AsyncParsableCommand {
     }
 
     @Argument(help: ArgumentHelp(Scope.isPool ? "The pools' names." : "A number, osd.N, or all.")) var names: [String]
-    @OptionGroup var asking: ClientOptions
+    @OptionGroup var clientOptions: ClientOptions
 
     func run() async throws {
-        try await asking.actOnGroups { actions in
+        try await clientOptions.actOnGroups { actions in
             for name in names { try await actions.orderAll(Kind.order, of: name, isPool: Scope.isPool) }
         }
     }

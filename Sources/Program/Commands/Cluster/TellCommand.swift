@@ -11,12 +11,12 @@ struct TellCommand: AsyncParsableCommand {
             `nacre tell osd.3 config show`, `nacre tell 'osd.*' injectargs '--osd-max-backfills 1'`. The monitors \
             answer, and store what is set, so it also applies after a restart.
             """, aliases: ["daemon"])
-    @OptionGroup var asking: ClientOptions
+    @OptionGroup var clientOptions: ClientOptions
     @Argument(parsing: .captureForPassthrough, help: "The daemon, such as osd.3 or osd.*, and what it is asked.")
     var words: [String]
 
     func run() async throws {
-        var (asking, rest) = (asking, words[...])
+        var (clientOptions, rest) = (clientOptions, words[...])
         guard let who = rest.popFirst() else { throw ValidationError("say which daemon") }
         // All words after the daemon's name arrive here, including the format of the answer.
         var asked: [String] = []
@@ -29,9 +29,9 @@ struct TellCommand: AsyncParsableCommand {
                 continue
             }
             guard let format = OutputForm(rawValue: name) else { throw ValidationError("there is no form '\(name)'") }
-            asking.format = format
+            clientOptions.format = format
         }
-        try await asking.administrate { [asked] in try await $0.tell(who, asked) }
+        try await clientOptions.administrate { [asked] in try await $0.tell(who, asked) }
     }
 }
 

@@ -52,16 +52,16 @@ struct TurnCommand: AsyncParsableCommand {
 struct TurnOptions: ParsableArguments {
     @Flag(help: "Stop daemons also if the other hosts cannot serve without them, so that disks wait.")
     var yesIReallyMeanIt = false
-    @OptionGroup var asking: ClientOptions
+    @OptionGroup var clientOptions: ClientOptions
 
     func administrate(_ purpose: String, _ body: (OwnMaintenanceLock, Output) async throws -> Void) async throws {
-        try await asking.administrate { asked in
+        try await clientOptions.administrate { asked in
             let own = OwnMaintenanceLock(
                 host: HostName.current, purpose: purpose, asked: asked, isForced: yesIReallyMeanIt
             ) { () throws(CommandError) in
                 do { try await Task.sleep(for: .seconds(1)) } catch { throw CommandError(error) }
             }
-            try await body(own, asking.output)
+            try await body(own, clientOptions.output)
         }
     }
 }

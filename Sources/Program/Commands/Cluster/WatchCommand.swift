@@ -8,18 +8,18 @@ struct WatchCommand: AsyncParsableCommand {
         commandName: "watch",
         abstract: "Show the state of the cluster, and then each new line of its log, until Ctrl-C.",
         aliases: ["-w", "--watch"])
-    @OptionGroup var asking: ClientOptions
+    @OptionGroup var clientOptions: ClientOptions
 
     /// Returns only with an error.
     func run() async throws {
-        try await asking.administrate { monitor in
+        try await clientOptions.administrate { monitor in
             let status: ClusterStatus = try await monitor.report("status")
-            asking.output.show(status) { $0.text }
+            clientOptions.output.show(status) { $0.text }
             var last = try await Self.newest(monitor).last?.seq
             while true {
                 do { try await Task.sleep(for: .seconds(1)) } catch { throw CommandError(error) }
                 for line in try await Self.newest(monitor) where last.map({ line.seq > $0 }) ?? true {
-                    asking.output.show(line) { $0.text }
+                    clientOptions.output.show(line) { $0.text }
                     last = line.seq
                 }
             }

@@ -103,7 +103,7 @@ struct MapCommand: AsyncParsableCommand {
     @Option(help: "The device to use. Default: one that is free.") var device: String?
     @Flag(help: "Map all images in the map file that are not mapped yet.") var all = false
     @Option(help: "The map file.") var mapFile = "/etc/nacre/map"
-    @OptionGroup var asking: ClientOptions
+    @OptionGroup var clientOptions: ClientOptions
 
     func run() async throws {
         if all { return try mapAll() }
@@ -111,10 +111,10 @@ struct MapCommand: AsyncParsableCommand {
         let spec = try target.imageOrSnapshotSpec
         var id: String?
         // If the user names a cluster, the image must not come from another one.
-        if asking.cluster.isNamed {
-            try await asking.withCluster { id = try await $0.cluster.map().cluster.description }
+        if clientOptions.cluster.isNamed {
+            try await clientOptions.withCluster { id = try await $0.cluster.map().cluster.description }
         }
-        mapping.show(try HostDevices().map(spec, at: mapping.gateway, options, of: id), asking.output)
+        mapping.show(try HostDevices().map(spec, at: mapping.gateway, options, of: id), clientOptions.output)
     }
 
     /// Continues after a failure, and throws all failures at the end.
@@ -170,7 +170,7 @@ struct UnmapCommand: AsyncParsableCommand, NamesTargets {
     var options: [String] = []
     @Flag(help: "Unmap all devices.") var all = false
     @OptionGroup var type: DeviceTypeOptions
-    @OptionGroup var asking: ClientOptions
+    @OptionGroup var clientOptions: ClientOptions
 
     private var spec: ImageSpec {
         get throws(CommandError) {
@@ -199,10 +199,10 @@ struct UnmapCommand: AsyncParsableCommand, NamesTargets {
 /// Shows all devices with images.
 struct DeviceListOptions: ParsableArguments {
     @OptionGroup var type: DeviceTypeOptions
-    @OptionGroup var asking: ClientOptions
+    @OptionGroup var clientOptions: ClientOptions
 
     func show() {
-        asking.output.show(DeviceTable().devices().map { DeviceRow($0) }) { rows in
+        clientOptions.output.show(DeviceTable().devices().map { DeviceRow($0) }) { rows in
             Layout.table(
                 ["id", "pool", "namespace", "image", "snap", "device", "cookie"].map { ($0, .left) },
                 rows.map {
@@ -235,7 +235,7 @@ extension DeviceCommand {
         @Option(help: "The device.") var device: String
         @Flag(help: "For scripts written for Ceph: the device never gets another image.") var force = false
         @OptionGroup var mapping: MappingOptions
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
             let (spec, options) = (try target.imageOrSnapshotSpec, try mapping.parsed())
@@ -257,7 +257,7 @@ extension DeviceCommand {
             } catch {
                 throw CommandError(error)
             }
-            mapping.show(device, asking.output)
+            mapping.show(device, clientOptions.output)
         }
     }
 
@@ -287,7 +287,7 @@ extension DeviceCommand {
         @Flag(help: "Allow a smaller size, which cuts off the end of the data.") var allowShrink = false
         @OptionGroup var machine: MachineOptions
         @OptionGroup var type: DeviceTypeOptions
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
             let devices = HostDevices()
@@ -296,7 +296,7 @@ extension DeviceCommand {
             let spec = try devices.image(of: target)
             // If the device cannot be resized, the image must not lose data. So the device first gets its current size.
             try devices.resize(target)
-            try await asking.rbd {
+            try await clientOptions.rbd {
                 try await $0.resize(spec, to: bytes, allowShrink: allowShrink, in: machine.qmp, .hidden)
             }
             try devices.resize(target)

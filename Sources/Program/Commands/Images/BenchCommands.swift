@@ -17,14 +17,14 @@ struct BenchOptions: ParsableArguments {
             """)
     var ioPattern = ImageBench.Pattern.seq
     @Option(help: "The percentage of reads, for readwrite.") var rwMixRead = 50
-    @OptionGroup var asking: ClientOptions
+    @OptionGroup var clientOptions: ClientOptions
 
     func run(_ kind: ImageBench.Kind) async throws {
         let spec = try target.imageSpec
         let bench = try ImageBench(
             kind, ioPattern, size: ioSize, concurrency: ioThreads, total: ioTotal, readPercent: rwMixRead)
-        let output = asking.output
-        try await asking.rbd { cluster in
+        let output = clientOptions.output
+        try await clientOptions.rbd { cluster in
             try await Interruption.noticed {
                 let pool = try await cluster.pool(spec.place)
                 // If the image is in use, writing must not take it from its virtual machine.

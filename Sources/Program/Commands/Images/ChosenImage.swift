@@ -82,9 +82,9 @@ struct ChosenSnapshotOptions: ParsableArguments, NamesTargets {
     @Option(help: "The image's id, also of one in the trash.") var imageId: String?
 
     /// Protects the snapshot against removal, or ends the protection.
-    func protect(_ isProtected: Bool, _ asking: ClientOptions) async throws {
+    func protect(_ isProtected: Bool, _ clientOptions: ClientOptions) async throws {
         let (image, snapshot) = try choice()
-        try await asking.rbd { cluster in
+        try await clientOptions.rbd { cluster in
             let (images, info) = try await cluster.find(image)
             try await images.protectSnapshot(try snapshot.find(in: images, info), of: info, isProtected)
         }

@@ -37,7 +37,7 @@ extension RBDCommand {
         @Flag(help: "Copy blocks of 4K instead of whole objects. That is faster, but Ceph's clients cannot use it.")
         var byBlocks = false
         @Flag(help: "For scripts written for Ceph: this is always the case.") var noProgress = false
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
 
         private var images: (source: (image: ImageSpec, snapshot: Name), child: ImageSpec) {
             get throws(CommandError) {
@@ -60,7 +60,7 @@ extension RBDCommand {
             let image = try NewImage(
                 size: "1", objectSize: objectSize, order: order, features: features, stripeUnit: stripeUnit,
                 stripeCount: stripeCount, dataPool: dataPool, isShared: imageShared)
-            try await asking.rbd { cluster in
+            try await clientOptions.rbd { cluster in
                 let target = try await cluster.images(in: child.place)
                 let images = try await cluster.images(in: source.image.place)
                 let parent = try await images.info(source.image.image).header
@@ -81,7 +81,7 @@ extension RBDCommand {
         @Option(help: "The snapshot's number.") var snapId: UInt64?
         @Flag(name: .shortAndLong, help: "Also those without a name.") var all = false
         @Flag(help: "Also the clones of clones.") var descendants = false
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
 
         private struct Row: Report {
             /// The clone's pool.
@@ -107,7 +107,7 @@ extension RBDCommand {
             guard snapId == nil || spec.snapshot == nil else {
                 throw CommandError(errno: EINVAL, "the snapshot is named twice: give [pool/]image@snap or --snap-id")
             }
-            try await asking.images(in: spec.place) { images in
+            try await clientOptions.images(in: spec.place) { images in
                 let info = try await images.info(spec.image)
                 var id = snapId.map { SnapID($0) }
                 if let name = spec.snapshot { id = try images.find(name, info).id }
@@ -116,7 +116,7 @@ extension RBDCommand {
                 }
                 let found = try await images.locations(ofChildrenOf: info, at: id, areAll: descendants)
                 let rows = found.filter { all || $0.name != nil }.map { Row($0, isLong: all) }
-                asking.output.show(rows, as: XMLNames("children", "child")) { rows in
+                clientOptions.output.show(rows, as: XMLNames("children", "child")) { rows in
                     rows.map { row in
                         let place = row.poolNamespace.isEmpty ? "\(row.pool)" : "\(row.pool)/\(row.poolNamespace)"
                         return "\(place)/\(row.image)" + (row.trash == true ? " (trash \(row.id ?? ""))" : "") + "\n"
@@ -131,10 +131,10 @@ extension RBDCommand {
             commandName: "flatten", abstract: "Give a clone all its data, so that it needs no parent.")
         @OptionGroup var target: ImageOptionsGroup
         @OptionGroup var progress: ProgressOptions
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let spec = try target.imageSpec
-            try await asking.rbd { cluster in
+            try await clientOptions.rbd { cluster in
                 try await progress.run("Image flatten") {
                     try await cluster.images(in: spec.place).flatten(spec.image, progress: $0)
                 }

@@ -8,11 +8,11 @@ import Wire
 struct ImageCheck: ParsableArguments {
     @OptionGroup var target: SnapshotOptionsGroup
     @Flag(help: "Show no progress.") var noProgress = false
-    @OptionGroup var asking: ClientOptions
+    @OptionGroup var clientOptions: ClientOptions
 
     func run() async throws {
         let spec = try target.imageOrSnapshotSpec
-        try await asking.images(in: spec.place) { _ = try await $0.info(spec.image, at: spec.snapshot) }
+        try await clientOptions.images(in: spec.place) { _ = try await $0.info(spec.image, at: spec.snapshot) }
     }
 }
 
@@ -98,7 +98,7 @@ extension RBDCommand {
                 commandName: "info", abstract: "Say that a pool is not mirrored.")
             @OptionGroup var place: PlaceGroup
             @Flag(name: .shortAndLong, help: "All there is to say, as without it.") var all = false
-            @OptionGroup var asking: ClientOptions
+            @OptionGroup var clientOptions: ClientOptions
 
             private struct Answer: Report {
                 var mode = "disabled"
@@ -106,8 +106,8 @@ extension RBDCommand {
 
             func run() async throws {
                 let place = try place.spec
-                try await asking.images(in: place) { _ in
-                    asking.output.show(Answer(), as: XMLNames("mirror")) { "Mode: \($0.mode)\n" }
+                try await clientOptions.images(in: place) { _ in
+                    clientOptions.output.show(Answer(), as: XMLNames("mirror")) { "Mode: \($0.mode)\n" }
                 }
             }
         }

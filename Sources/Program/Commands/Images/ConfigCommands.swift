@@ -24,7 +24,7 @@ struct ConfigCommand: AsyncParsableCommand {
             static let configuration = CommandConfiguration(
                 commandName: "list", abstract: "Show the settings of all images.", aliases: ["ls"])
             @Argument(help: "global, client or client.NAME.") var entity: String
-            @OptionGroup var asking: ClientOptions
+            @OptionGroup var clientOptions: ClientOptions
 
             private struct Row: Report {
                 var name: String
@@ -34,11 +34,11 @@ struct ConfigCommand: AsyncParsableCommand {
             }
 
             func run() async throws {
-                try await asking.administrate { monitor in
+                try await clientOptions.administrate { monitor in
                     let rows = try await monitor.imageSettings(of: entity).map {
                         Row(name: $0.name, value: $0.value, section: $0.section)
                     }
-                    asking.output.show(rows, as: XMLNames("config", "option")) { rows in
+                    clientOptions.output.show(rows, as: XMLNames("config", "option")) { rows in
                         Layout.table(
                             [("Name", .left), ("Value", .left), ("Section", .left)],
                             rows.map { [$0.name, $0.value, $0.section] })
@@ -52,12 +52,12 @@ struct ConfigCommand: AsyncParsableCommand {
                 commandName: "get", abstract: "Show a value that is set for all images.")
             @Argument(help: "global, client or client.NAME.") var entity: String
             @Argument(help: "The setting's name.") var key: String
-            @OptionGroup var asking: ClientOptions
+            @OptionGroup var clientOptions: ClientOptions
             func run() async throws {
-                try await asking.administrate { monitor in
+                try await clientOptions.administrate { monitor in
                     guard let found = try await monitor.imageSettings(of: entity).first(where: { $0.name == key })
                     else { throw CommandError(errno: ENOENT, "\(key) is not set for \(entity)") }
-                    asking.output.show(Bare(found.value)) { $0.value + "\n" }
+                    clientOptions.output.show(Bare(found.value)) { $0.value + "\n" }
                 }
             }
         }
@@ -68,10 +68,10 @@ struct ConfigCommand: AsyncParsableCommand {
             @Argument(help: "global, client or client.NAME.") var entity: String
             @Argument(help: "The setting's name.") var key: String
             @Argument(help: "Its value.") var value: String
-            @OptionGroup var asking: ClientOptions
+            @OptionGroup var clientOptions: ClientOptions
             func run() async throws {
                 do throws(RBDError) { try ImageSetting.check(key, value) } catch { throw CommandError(error) }
-                try await asking.administrate { try await $0.setImageSetting(key, to: value, of: entity) }
+                try await clientOptions.administrate { try await $0.setImageSetting(key, to: value, of: entity) }
             }
         }
 
@@ -80,9 +80,9 @@ struct ConfigCommand: AsyncParsableCommand {
                 commandName: "remove", abstract: "Remove a value for all images.", aliases: ["rm"])
             @Argument(help: "global, client or client.NAME.") var entity: String
             @Argument(help: "The setting's name.") var key: String
-            @OptionGroup var asking: ClientOptions
+            @OptionGroup var clientOptions: ClientOptions
             func run() async throws {
-                try await asking.administrate { try await $0.setImageSetting(key, to: nil, of: entity) }
+                try await clientOptions.administrate { try await $0.setImageSetting(key, to: nil, of: entity) }
             }
         }
     }
@@ -96,8 +96,8 @@ struct ConfigCommand: AsyncParsableCommand {
             static let configuration = CommandConfiguration(
                 commandName: "list", abstract: "Show the settings of a pool.", aliases: ["ls"])
             @Argument(help: "The pool's name.") var pool: Name
-            @OptionGroup var asking: ClientOptions
-            func run() async throws { try await SettingsOwner.pool(pool).list(asking) }
+            @OptionGroup var clientOptions: ClientOptions
+            func run() async throws { try await SettingsOwner.pool(pool).list(clientOptions) }
         }
 
         struct Get: AsyncParsableCommand, NamesPool {
@@ -105,8 +105,8 @@ struct ConfigCommand: AsyncParsableCommand {
                 commandName: "get", abstract: "Show a value that is set for a pool.")
             @Argument(help: "The pool's name.") var pool: Name
             @Argument(help: "The setting's name.") var key: String
-            @OptionGroup var asking: ClientOptions
-            func run() async throws { try await SettingsOwner.pool(pool).show(key, asking) }
+            @OptionGroup var clientOptions: ClientOptions
+            func run() async throws { try await SettingsOwner.pool(pool).show(key, clientOptions) }
         }
 
         struct Set: AsyncParsableCommand, NamesPool {
@@ -115,8 +115,8 @@ struct ConfigCommand: AsyncParsableCommand {
             @Argument(help: "The pool's name.") var pool: Name
             @Argument(help: "The setting's name.") var key: String
             @Argument(help: "Its value.") var value: String
-            @OptionGroup var asking: ClientOptions
-            func run() async throws { try await SettingsOwner.pool(pool).set(key, to: value, asking) }
+            @OptionGroup var clientOptions: ClientOptions
+            func run() async throws { try await SettingsOwner.pool(pool).set(key, to: value, clientOptions) }
         }
 
         struct Remove: AsyncParsableCommand, NamesPool {
@@ -124,8 +124,8 @@ struct ConfigCommand: AsyncParsableCommand {
                 commandName: "remove", abstract: "Remove a value of a pool.", aliases: ["rm"])
             @Argument(help: "The pool's name.") var pool: Name
             @Argument(help: "The setting's name.") var key: String
-            @OptionGroup var asking: ClientOptions
-            func run() async throws { try await SettingsOwner.pool(pool).set(key, to: nil, asking) }
+            @OptionGroup var clientOptions: ClientOptions
+            func run() async throws { try await SettingsOwner.pool(pool).set(key, to: nil, clientOptions) }
         }
     }
 
@@ -139,18 +139,18 @@ struct ConfigCommand: AsyncParsableCommand {
                 commandName: "list", abstract: "Show the settings of an image, and where each comes from.",
                 aliases: ["ls"])
             @OptionGroup var target: ImageOptionsGroup
-            @OptionGroup var asking: ClientOptions
-            func run() async throws { try await SettingsOwner.image(try target.imageSpec).list(asking) }
+            @OptionGroup var clientOptions: ClientOptions
+            func run() async throws { try await SettingsOwner.image(try target.imageSpec).list(clientOptions) }
         }
 
         struct Get: AsyncParsableCommand {
             static let configuration = CommandConfiguration(
                 commandName: "get", abstract: "Show a value that is set for an image itself.")
             @OptionGroup var target: ImageArguments
-            @OptionGroup var asking: ClientOptions
+            @OptionGroup var clientOptions: ClientOptions
             func run() async throws {
                 let (spec, words) = try target.split(["key"])
-                try await SettingsOwner.image(spec).show(words[0], asking)
+                try await SettingsOwner.image(spec).show(words[0], clientOptions)
             }
         }
 
@@ -158,10 +158,10 @@ struct ConfigCommand: AsyncParsableCommand {
             static let configuration = CommandConfiguration(
                 commandName: "set", abstract: "Set a value for an image.")
             @OptionGroup var target: ImageArguments
-            @OptionGroup var asking: ClientOptions
+            @OptionGroup var clientOptions: ClientOptions
             func run() async throws {
                 let (spec, words) = try target.split(["key", "value"])
-                try await SettingsOwner.image(spec).set(words[0], to: words[1], asking)
+                try await SettingsOwner.image(spec).set(words[0], to: words[1], clientOptions)
             }
         }
 
@@ -169,10 +169,10 @@ struct ConfigCommand: AsyncParsableCommand {
             static let configuration = CommandConfiguration(
                 commandName: "remove", abstract: "Remove a value of an image.", aliases: ["rm"])
             @OptionGroup var target: ImageArguments
-            @OptionGroup var asking: ClientOptions
+            @OptionGroup var clientOptions: ClientOptions
             func run() async throws {
                 let (spec, words) = try target.split(["key"])
-                try await SettingsOwner.image(spec).set(words[0], to: nil, asking)
+                try await SettingsOwner.image(spec).set(words[0], to: nil, clientOptions)
             }
         }
     }
@@ -198,13 +198,13 @@ private enum SettingsOwner {
     }
 
     /// Shows all settings that have an effect, and those set on the image or the pool, with the source of each.
-    func list(_ asking: ClientOptions) async throws {
-        try await asking.rbd { cluster in
+    func list(_ clientOptions: ClientOptions) async throws {
+        try await clientOptions.rbd { cluster in
             let (own, shared) = try await settings(in: cluster)
             let standard = ImageSetting.all.map { ($0.name, $0.standard) }
             let known = Dictionary(standard) { $1 }.merging(await Self.generalSettings(cluster)) { $1 }
             let names = Set(known.keys).union(own.keys).union(shared.keys).sorted()
-            asking.output.show(
+            clientOptions.output.show(
                 names.map { name in
                     if let value = own[name] { return Row(name: name, value: value, source: "image") }
                     if let value = shared[name] { return Row(name: name, value: value, source: "pool") }
@@ -218,21 +218,21 @@ private enum SettingsOwner {
     }
 
     /// Shows the value that was set for this image or pool itself.
-    func show(_ key: String, _ asking: ClientOptions) async throws {
-        try await asking.rbd { cluster in
+    func show(_ key: String, _ clientOptions: ClientOptions) async throws {
+        try await clientOptions.rbd { cluster in
             try ImageSetting.check(key)
             let (own, shared) = try await settings(in: cluster)
             let found = if case .image = self { own } else { shared }
             guard let value = found[key] else { throw CommandError(errno: ENOENT, "\(key) is not set for \(name)") }
-            asking.output.show(Bare(value)) { $0.value + "\n" }
+            clientOptions.output.show(Bare(value)) { $0.value + "\n" }
         }
     }
 
     /// Changes a setting, or removes it if `value` is nil. Clients that have images open apply it immediately.
-    func set(_ key: String, to value: String?, _ asking: ClientOptions) async throws {
+    func set(_ key: String, to value: String?, _ clientOptions: ClientOptions) async throws {
         // Errors that can be found without a cluster are reported before connecting.
         if let value { do throws(RBDError) { try ImageSetting.check(key, value) } catch { throw CommandError(error) } }
-        try await asking.rbd { cluster in
+        try await clientOptions.rbd { cluster in
             switch self {
             case .image(let spec): try await cluster.images(in: spec.place).set(key, to: value, of: spec.image)
             case .pool(let pool):
@@ -243,12 +243,12 @@ private enum SettingsOwner {
             }
             guard let value else { return }
             guard try ImageSetting.check(key, value) else {
-                return asking.output.say("\(key) is kept for Ceph's clients: it has no effect here")
+                return clientOptions.output.say("\(key) is kept for Ceph's clients: it has no effect here")
             }
             let (own, shared) = try await settings(in: cluster)
             let all = await Self.generalSettings(cluster).merging(shared) { $1 }.merging(own) { $1 }
             if let limit = ImageSetting.limit(of: key), ["0", nil].contains(all[limit]), value != "0" {
-                asking.output.say("\(key) has no effect without \(limit), which is not set for \(name)")
+                clientOptions.output.say("\(key) has no effect without \(limit), which is not set for \(name)")
             }
         }
     }

@@ -10,7 +10,7 @@ struct CopyOptions: ParsableArguments, NamesTargets {
     @OptionGroup var destination: DestinationOptions
     @OptionGroup var layout: LayoutOptions
     @OptionGroup var progress: ProgressOptions
-    @OptionGroup var asking: ClientOptions
+    @OptionGroup var clientOptions: ClientOptions
 
     private var specs: (old: ImageSpec, new: ImageSpec) {
         get throws(CommandError) {
@@ -26,7 +26,7 @@ struct CopyOptions: ParsableArguments, NamesTargets {
         let (spec, target) = try specs
         let request = try layout.layout
         let isNamed = spec.snapshot != nil
-        try await asking.rbd { cluster in
+        try await clientOptions.rbd { cluster in
             try await progress.runInterruptible(withSnapshots ? "Image deep copy" : "Image copy") { report in
                 let pool = try await cluster.existingPool(target.place)
                 try await cluster.atOneMoment(spec) { spec, source in
@@ -79,10 +79,10 @@ extension RBDCommand {
         @OptionGroup var target: ImageOptionsGroup
         @OptionGroup var sparse: SparseOptions
         @OptionGroup var progress: ProgressOptions
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let (spec, grain) = (try target.imageSpec, try sparse.grain)
-            try await asking.rbd { cluster in
+            try await clientOptions.rbd { cluster in
                 try await progress.run("Image sparsify") {
                     try await cluster.images(in: spec.place).sparsify(spec.image, grain: grain, progress: $0)
                 }

@@ -17,14 +17,14 @@ extension RBDCommand {
         @Option(help: "The same.") var path: String?
         @Option(help: "1: the bytes of the image. 2: the image with its snapshots.") var exportFormat = ExportForm.raw
         @OptionGroup var progress: ProgressOptions
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         var targets: [String] { get throws { [try target.specAndWord(file).0.description] } }
 
         func run() async throws {
             let (spec, word) = try target.specAndWord(file)
             let path = try FileArgument.one(word, path) ?? spec.image.text
             let form = exportFormat
-            try await asking.rbd { cluster in
+            try await clientOptions.rbd { cluster in
                 try await progress.runInterruptible("Exporting image") { report in
                     try await cluster.atOneMoment(spec) { spec, pool in
                         switch form {
@@ -97,7 +97,7 @@ extension RBDCommand {
         @Option(help: "The earlier snapshot. Default: none, which shows all data of the image.") var fromSnap: Name?
         @Flag(help: "Write changed objects as a whole.") var wholeObject = false
         @OptionGroup var progress: ProgressOptions
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         var targets: [String] { get throws { [try target.specAndWord(file).0.description] } }
 
         func run() async throws {
@@ -106,7 +106,7 @@ extension RBDCommand {
             let (from, wholeObjects) = (fromSnap, wholeObject)
             // The diff names its end snapshot only if the user has named it.
             let isNamed = spec.snapshot != nil
-            try await asking.rbd { cluster in
+            try await clientOptions.rbd { cluster in
                 try await progress.runInterruptible("Exporting image") { report in
                     try await cluster.atOneMoment(spec) { spec, pool in
                         let (info, snapshot, first) = try await Images(pool: pool).moments(spec, since: from)

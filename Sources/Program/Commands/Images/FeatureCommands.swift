@@ -9,11 +9,13 @@ extension RBDCommand {
 
         struct Choice: ParsableArguments {
             @OptionGroup var target: ImageArguments
-            @OptionGroup var asking: ClientOptions
+            @OptionGroup var clientOptions: ClientOptions
             func run(isOn: Bool) async throws {
                 let (spec, words) = try target.split(["feature"], orMore: true)
                 let features = try NewImage.features(named: words)
-                try await asking.images(in: spec.place) { try await $0.setFeatures(features, isOn, of: spec.image) }
+                try await clientOptions.images(in: spec.place) {
+                    try await $0.setFeatures(features, isOn, of: spec.image)
+                }
             }
         }
 

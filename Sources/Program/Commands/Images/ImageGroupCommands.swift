@@ -18,10 +18,10 @@ struct ImageGroupCommand: AsyncParsableCommand {
     struct Create: AsyncParsableCommand {
         static let configuration = CommandConfiguration(commandName: "create", abstract: "Create a group.")
         @OptionGroup var target: GroupOptions
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let group = try target.spec()
-            try await asking.groups(in: group.place) { try await $0.create(group.image) }
+            try await clientOptions.groups(in: group.place) { try await $0.create(group.image) }
         }
     }
 
@@ -29,11 +29,11 @@ struct ImageGroupCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "ls", abstract: "Show the groups of a pool.", aliases: ["list"])
         @OptionGroup var place: PlaceGroup
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let place = try place.spec
-            try await asking.groups(in: place) { groups in
-                asking.output.show(try await groups.list(), as: XMLNames("groups", "name")) {
+            try await clientOptions.groups(in: place) { groups in
+                clientOptions.output.show(try await groups.list(), as: XMLNames("groups", "name")) {
                     $0.map { "\($0)\n" }.joined()
                 }
             }
@@ -44,10 +44,10 @@ struct ImageGroupCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "rm", abstract: "Remove a group with its snapshots; its images stay.", aliases: ["remove"])
         @OptionGroup var target: GroupOptions
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let group = try target.spec()
-            try await asking.groups(in: group.place) { try await $0.remove(group.image) }
+            try await clientOptions.groups(in: group.place) { try await $0.remove(group.image) }
         }
     }
 
@@ -57,7 +57,7 @@ struct ImageGroupCommand: AsyncParsableCommand {
         @Option(help: "The pool of the new name: that of the old one.") var destPool: Name?
         @Option(help: "The namespace of the new name: that of the old one.") var destNamespace: Name?
         @Option(help: "The group's new name.") var destGroup: String?
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         private var specs: (old: ImageGroupSpec, new: ImageGroupSpec) {
             get throws(CommandError) {
                 let (group, words) = try target.split(destGroup == nil ? ["new name"] : [])
@@ -72,7 +72,7 @@ struct ImageGroupCommand: AsyncParsableCommand {
             guard group.place == other.place else {
                 throw CommandError(errno: EINVAL, "a group stays in its pool: '\(other)' would be in another")
             }
-            try await asking.groups(in: group.place) { try await $0.rename(group.image, to: other.image) }
+            try await clientOptions.groups(in: group.place) { try await $0.rename(group.image, to: other.image) }
         }
     }
 }
@@ -108,10 +108,10 @@ struct ImageGroupMembers: AsyncParsableCommand {
     struct Add: AsyncParsableCommand {
         static let configuration = CommandConfiguration(commandName: "add", abstract: "Put an image into a group.")
         @OptionGroup var target: MemberOptions
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let (group, image) = try target.specsOfOnePlace
-            try await asking.groups(in: group.place) { try await $0.add(image.image, to: group.image) }
+            try await clientOptions.groups(in: group.place) { try await $0.add(image.image, to: group.image) }
         }
     }
 
@@ -119,7 +119,7 @@ struct ImageGroupMembers: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "ls", abstract: "Show the images of a group.", aliases: ["list"])
         @OptionGroup var target: GroupOptions
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
 
         private struct Row: Report {
             var image: Name
@@ -131,11 +131,11 @@ struct ImageGroupMembers: AsyncParsableCommand {
 
         func run() async throws {
             let group = try target.spec()
-            try await asking.groups(in: group.place) { groups in
+            try await clientOptions.groups(in: group.place) { groups in
                 let rows = try await groups.images(of: group.image).map {
                     Row(image: $0, pool: group.pool, namespace: group.place.namespace)
                 }
-                asking.output.show(rows, as: XMLNames("images", "image")) {
+                clientOptions.output.show(rows, as: XMLNames("images", "image")) {
                     $0.map { "\(group.place)/\($0.image)\n" }.joined()
                 }
             }
@@ -146,10 +146,10 @@ struct ImageGroupMembers: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "rm", abstract: "Take an image out of a group.", aliases: ["remove"])
         @OptionGroup var target: MemberOptions
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let (group, image) = try target.specsOfOnePlace
-            try await asking.groups(in: group.place) { try await $0.remove(image.image, from: group.image) }
+            try await clientOptions.groups(in: group.place) { try await $0.remove(image.image, from: group.image) }
         }
     }
 }
@@ -228,10 +228,10 @@ struct ImageGroupSnapshots: AsyncParsableCommand {
             name: [.customLong("skip-quiesce"), .customLong("ignore-quiesce-error")],
             help: "For scripts written for Ceph: there are no hooks.")
         var isSoAnyway = false
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let (group, snapshot) = try target.spec
-            try await asking.groups(in: group.place) { try await $0.createSnapshot(snapshot, of: group.image) }
+            try await clientOptions.groups(in: group.place) { try await $0.createSnapshot(snapshot, of: group.image) }
         }
     }
 
@@ -239,7 +239,7 @@ struct ImageGroupSnapshots: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "ls", abstract: "Show the snapshots of a group.", aliases: ["list"])
         @OptionGroup var target: GroupOptions
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
 
         private struct Row: Report {
             var snapshot: Name
@@ -249,11 +249,11 @@ struct ImageGroupSnapshots: AsyncParsableCommand {
 
         func run() async throws {
             let group = try target.spec()
-            try await asking.groups(in: group.place) { groups in
+            try await clientOptions.groups(in: group.place) { groups in
                 let rows = try await groups.snapshots(of: group.image).map {
                     Row(snapshot: $0.name, state: $0.isComplete ? "complete" : "incomplete")
                 }
-                asking.output.show(rows, as: XMLNames("group_snaps", "group_snap")) { rows in
+                clientOptions.output.show(rows, as: XMLNames("group_snaps", "group_snap")) { rows in
                     Layout.table([("NAME", .left), ("STATUS", .left)], rows.map { [$0.snapshot.text, $0.state] })
                 }
             }
@@ -264,10 +264,10 @@ struct ImageGroupSnapshots: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "rm", abstract: "Remove a snapshot of a group.", aliases: ["remove"])
         @OptionGroup var target: GroupSnapshotOptions
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let (group, snapshot) = try target.spec
-            try await asking.groups(in: group.place) { try await $0.removeSnapshot(snapshot, of: group.image) }
+            try await clientOptions.groups(in: group.place) { try await $0.removeSnapshot(snapshot, of: group.image) }
         }
     }
 
@@ -276,12 +276,12 @@ struct ImageGroupSnapshots: AsyncParsableCommand {
             commandName: "rename", abstract: "Give a snapshot of a group another name.")
         @OptionGroup var target: GroupSnapshotOptions
         @Option(help: "Its new name.") var destSnap: Name?
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let (spec, words) = try target.split(destSnap == nil ? ["new name"] : [])
             let name = destSnap ?? Name(words.first ?? "")
             let (group, snapshot) = try GroupSnapshotOptions.snapshot(spec)
-            try await asking.groups(in: group.place) {
+            try await clientOptions.groups(in: group.place) {
                 try await $0.renameSnapshot(snapshot, of: group.image, to: name)
             }
         }
@@ -292,10 +292,10 @@ struct ImageGroupSnapshots: AsyncParsableCommand {
             commandName: "rollback", abstract: "Restore all images of a group to a snapshot.")
         @OptionGroup var target: GroupSnapshotOptions
         @OptionGroup var progress: ProgressOptions
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let (group, snapshot) = try target.spec
-            try await asking.rbd { cluster in
+            try await clientOptions.rbd { cluster in
                 try await progress.run("Rolling back to group snapshot") {
                     let images = try await cluster.images(in: group.place)
                     try await ImageGroups(images, pool: images.poolID).rollBack(

@@ -10,12 +10,12 @@ extension RBDCommand {
         static let configuration = CommandConfiguration(
             commandName: "watch", abstract: "Show the notifications of an image, until enter is pressed.")
         @OptionGroup var target: ImageOptionsGroup
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
 
         /// Prints each notification for an image, until a line or the end of standard input is read.
         func run() async throws {
             let spec = try target.imageSpec
-            try await asking.rbd { cluster in
+            try await clientOptions.rbd { cluster in
                 let cookie = CookieBox()
                 let header = try await cluster.images(in: spec.place).info(spec.image).headerObject
                 let watch = try await cluster.pool(spec.place).watch(header) { event in

@@ -22,7 +22,7 @@ extension RBDCommand {
         @OptionGroup var sparse: SparseOptions
         @Option(help: "1: the bytes of an image. 2: an image with its snapshots.") var exportFormat: ExportForm?
         @OptionGroup var progress: ProgressOptions
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         private var names: (path: String, image: ImageSpec) {
             get throws(CommandError) {
                 // With --path, the only word is the image.
@@ -44,8 +44,8 @@ extension RBDCommand {
         func run() async throws {
             let (path, spec) = try names
             let (request, grain, form) = (try layout.layout, try sparse.grain, exportFormat)
-            let output = asking.output
-            try await asking.rbd { cluster in
+            let output = clientOptions.output
+            try await clientOptions.rbd { cluster in
                 try await progress.runInterruptible("Importing image") { report in
                     let pool = try await cluster.existingPool(spec.place)
                     let options = try request.options(like: CephSettings.given.layout)
@@ -86,7 +86,7 @@ extension RBDCommand {
         @OptionGroup var place: PlaceOptions
         @OptionGroup var sparse: SparseOptions
         @OptionGroup var progress: ProgressOptions
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         private var image: ImageSpec {
             get throws(CommandError) {
                 let found = try ImageSpec(
@@ -102,7 +102,7 @@ extension RBDCommand {
             let path = try FileArgument.required(path == nil ? file : nil, path)
             let spec = try image
             let grain = try sparse.grain
-            try await asking.rbd { cluster in
+            try await clientOptions.rbd { cluster in
                 try await progress.runInterruptible("Importing image diff") { report in
                     let pool = try await cluster.pool(spec.place)
                     let file = try InputFile(path)
@@ -123,7 +123,7 @@ extension RBDCommand {
         @Option(help: "The same.") var path: String?
         @OptionGroup var progress: ProgressOptions
         /// Scripts pass the same options to every command.
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let (first, second, path) = (first, second, try FileArgument.required(file, path))
             try await progress.runInterruptible("Merging image diff") { _ in

@@ -12,15 +12,15 @@ extension RBDCommand {
             commandName: "ls", abstract: "Show the images of a pool.", aliases: ["list"])
         @OptionGroup var place: PlaceGroup
         @Flag(name: .shortAndLong, help: "Show a table.") var long = false
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
 
         /// If some images cannot be read, the others are shown first, and then the error names these.
         func run() async throws {
             let place = try place.spec
-            try await asking.images(in: place) { images in
+            try await clientOptions.images(in: place) { images in
                 let names = try await images.list()
                 guard long else {
-                    return asking.output.show(names, as: XMLNames("images", "name")) {
+                    return clientOptions.output.show(names, as: XMLNames("images", "name")) {
                         $0.map { "\($0)\n" }.joined()
                     }
                 }
@@ -39,7 +39,7 @@ extension RBDCommand {
                     case .failure(let error): if error.errno != ENOENT { failures.append(error) }
                     }
                 }
-                asking.output.show(rows, as: XMLNames("images", "image or snapshot"), plain: Self.table)
+                clientOptions.output.show(rows, as: XMLNames("images", "image or snapshot"), plain: Self.table)
                 if let first = failures.first {
                     throw RBDError(errno: first.errno, failures.map(\.description).joined(separator: "; "))
                 }
@@ -82,7 +82,7 @@ extension RBDCommand {
             commandName: "info", abstract: "Show the properties of an image, or of a snapshot of it.")
         @OptionGroup var target: SnapshotOptionsGroup
         @Option(help: "The image's id, also of one in the trash.") var imageId: String?
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
 
         private var image: ChosenImage {
             get throws(CommandError) {
@@ -96,7 +96,7 @@ extension RBDCommand {
 
         func run() async throws {
             let image = try image
-            try await asking.rbd { cluster in
+            try await clientOptions.rbd { cluster in
                 let (images, info) = try await cluster.find(image)
                 let snapshot = try image.snapshot.map { try images.find($0, info) }
                 var report = ImageReport(info, snapshot)
@@ -117,7 +117,7 @@ extension RBDCommand {
                     report.parent?.trash = location.isOutOfSight || location.nameInTrash != nil
                     report.parent?.overlap = min(parent.overlap.rawValue, report.size)
                 }
-                asking.output.show(report, as: XMLNames("image"), plain: \.text)
+                clientOptions.output.show(report, as: XMLNames("image"), plain: \.text)
             }
         }
     }
@@ -125,10 +125,10 @@ extension RBDCommand {
     struct Status: AsyncParsableCommand {
         static let configuration = CommandConfiguration(commandName: "status", abstract: "Show who has an image open.")
         @OptionGroup var target: ImageOptionsGroup
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let spec = try target.imageSpec
-            try await asking.images(in: spec.place) { images in
+            try await clientOptions.images(in: spec.place) { images in
                 let info = try await images.info(spec.image)
                 let watchers = try await images.watchers(of: info)
                 let peers = try await images.users(of: info)
@@ -142,7 +142,7 @@ extension RBDCommand {
                     })
                 report.migration = try await MigrationReport(of: info, in: images)
                 report.barred = try await BarredReport(from: info, in: images)
-                asking.output.show(report, as: XMLNames("status")) { report in
+                clientOptions.output.show(report, as: XMLNames("status")) { report in
                     let watchers = zip(watchers, report.watchers).map {
                         "\twatcher=\($1.address) \($1.address) cookie=\($1.cookie) (\($0.label($1.peers ?? [])))"
                             + ($1.formerNames.map { " as \($0.map(\.text).joined(separator: ","))" } ?? "") + "\n"

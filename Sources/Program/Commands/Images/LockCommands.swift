@@ -14,7 +14,7 @@ struct LockCommand: AsyncParsableCommand {
             commandName: "ls", abstract: "Show the locks of an image. The client that writes to it holds `auto`.",
             aliases: ["list"])
         @OptionGroup var target: ImageOptionsGroup
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
 
         private struct Row: Report {
             /// The id of the lock.
@@ -29,13 +29,13 @@ struct LockCommand: AsyncParsableCommand {
 
         func run() async throws {
             let spec = try target.imageSpec
-            try await asking.images(in: spec.place) { images in
+            try await clientOptions.images(in: spec.place) { images in
                 let locks = try await images.locks(of: spec.image)
                 let rows = locks.map { lock in
                     let client = "client.\(String(lock.client, radix: 16))"
                     return Row(id: lock.id, locker: client, address: client, name: lock.address)
                 }
-                asking.output.show(rows, as: XMLNames("locks", "lock")) {
+                clientOptions.output.show(rows, as: XMLNames("locks", "lock")) {
                     Self.text($0, tag: locks.compactMap(\.tag).first)
                 }
             }
@@ -58,12 +58,12 @@ struct LockCommand: AsyncParsableCommand {
         @OptionGroup var target: ImageArguments
         @Option(help: ArgumentHelp("Share the lock with others that give the same tag.", valueName: "tag"))
         var shared: Name?
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
 
         /// Refused while a client writes to the image, because the holder of a lock expects exclusive access.
         func run() async throws {
             let (spec, words) = try target.split(["lock's name"])
-            try await asking.images(in: spec.place) {
+            try await clientOptions.images(in: spec.place) {
                 try await $0.addLock(Name(words[0]), sharing: shared, on: spec.image)
             }
         }
@@ -74,7 +74,7 @@ struct LockCommand: AsyncParsableCommand {
             commandName: "rm", abstract: "Take a lock away from its holder; `auto` ends its writes.",
             aliases: ["remove"])
         @OptionGroup var target: ImageArguments
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
             let (spec, words) = try target.split(["lock's name", "locker"])
@@ -84,7 +84,7 @@ struct LockCommand: AsyncParsableCommand {
                     errno: EINVAL,
                     "'\(ImageSpec.shown(words[1]))' is no locker: give one as 'rbd lock ls' names it")
             }
-            try await asking.images(in: spec.place) {
+            try await clientOptions.images(in: spec.place) {
                 try await $0.removeLock(Name(words[0]), of: client, on: spec.image)
             }
         }

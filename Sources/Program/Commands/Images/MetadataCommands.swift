@@ -13,13 +13,13 @@ struct MetadataCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "list", abstract: "Show the keys and values of an image.", aliases: ["ls"])
         @OptionGroup var target: ImageOptionsGroup
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let spec = try target.imageSpec
-            try await asking.images(in: spec.place) { images in
+            try await clientOptions.images(in: spec.place) { images in
                 let metadata = try await images.metadata(of: spec.image)
                 let values = Bare(Dictionary(metadata.map { ($0.key, $0.value) }) { $1 })
-                asking.output.show(values, as: XMLNames("metadatas")) { _ in
+                clientOptions.output.show(values, as: XMLNames("metadatas")) { _ in
                     guard !metadata.isEmpty else { return "There are 0 metadata on this image." }
                     let title =
                         metadata.count == 1
@@ -34,15 +34,15 @@ struct MetadataCommand: AsyncParsableCommand {
     struct Get: AsyncParsableCommand {
         static let configuration = CommandConfiguration(commandName: "get", abstract: "Show the value of a key.")
         @OptionGroup var target: ImageArguments
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let (spec, words) = try target.split(["key"])
-            try await asking.images(in: spec.place) { images in
+            try await clientOptions.images(in: spec.place) { images in
                 let found = try await images.metadata(of: spec.image, beginningWith: words[0])
                 guard let entry = found.first(where: { $0.key == words[0] }) else {
                     throw CommandError(errno: ENOENT, "image '\(spec)' has no metadata '\(words[0])'")
                 }
-                asking.output.show(Bare(entry.value)) { $0.value + "\n" }
+                clientOptions.output.show(Bare(entry.value)) { $0.value + "\n" }
             }
         }
     }
@@ -50,10 +50,10 @@ struct MetadataCommand: AsyncParsableCommand {
     struct Set: AsyncParsableCommand {
         static let configuration = CommandConfiguration(commandName: "set", abstract: "Set the value of a key.")
         @OptionGroup var target: ImageArguments
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let (spec, words) = try target.split(["key", "value"])
-            try await asking.images(in: spec.place) { images in
+            try await clientOptions.images(in: spec.place) { images in
                 try await images.setMetadata(words[0], to: words[1], of: spec.image)
                 try await images.tellOfSettings(spec.image)
             }
@@ -64,10 +64,10 @@ struct MetadataCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "remove", abstract: "Remove a key with its value.", aliases: ["rm"])
         @OptionGroup var target: ImageArguments
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let (spec, words) = try target.split(["key"])
-            try await asking.images(in: spec.place) { images in
+            try await clientOptions.images(in: spec.place) { images in
                 try await images.removeMetadata(words[0], of: spec.image)
                 try await images.tellOfSettings(spec.image)
             }

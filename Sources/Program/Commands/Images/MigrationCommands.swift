@@ -25,7 +25,7 @@ extension RBDCommand {
             var target: String?
             @OptionGroup var destination: DestinationOptions
             @OptionGroup var layout: LayoutOptions
-            @OptionGroup var asking: ClientOptions
+            @OptionGroup var clientOptions: ClientOptions
             private var specs: (old: ImageSpec, new: ImageSpec?) {
                 get throws(CommandError) {
                     // If options name the image, the first word is the new image.
@@ -47,7 +47,7 @@ extension RBDCommand {
             func run() async throws {
                 let (spec, target) = try specs
                 let request = try layout.layout
-                try await asking.rbd { cluster in
+                try await clientOptions.rbd { cluster in
                     let images = try await cluster.images(in: spec.place)
                     let options = try request.options(like: try await images.info(spec.image).header.layout)
                     let place = target?.place ?? spec.place
@@ -64,10 +64,10 @@ extension RBDCommand {
                 abstract: "Copy the data to the new image. Repeat it to copy what has changed since.")
             @OptionGroup var target: ImageOptionsGroup
             @OptionGroup var progress: ProgressOptions
-            @OptionGroup var asking: ClientOptions
+            @OptionGroup var clientOptions: ClientOptions
             func run() async throws {
                 let spec = try target.imageSpec
-                try await asking.rbd { cluster in
+                try await clientOptions.rbd { cluster in
                     try await progress.runInterruptible("Image migration") {
                         try await cluster.mover(spec.place).execute(spec.image, progress: $0)
                     }
@@ -81,10 +81,10 @@ extension RBDCommand {
             @OptionGroup var target: ImageOptionsGroup
             @Flag(help: "For scripts written for Ceph: images with clones are not moved.") var force = false
             @OptionGroup var progress: ProgressOptions
-            @OptionGroup var asking: ClientOptions
+            @OptionGroup var clientOptions: ClientOptions
             func run() async throws {
                 let spec = try target.imageSpec
-                try await asking.rbd { cluster in
+                try await clientOptions.rbd { cluster in
                     try await progress.runInterruptible("Commit image migration") {
                         try await cluster.mover(spec.place).commit(spec.image, progress: $0)
                     }
@@ -97,10 +97,10 @@ extension RBDCommand {
                 commandName: "abort", abstract: "Remove the new image. The old one stays unchanged.")
             @OptionGroup var target: ImageOptionsGroup
             @OptionGroup var progress: ProgressOptions
-            @OptionGroup var asking: ClientOptions
+            @OptionGroup var clientOptions: ClientOptions
             func run() async throws {
                 let spec = try target.imageSpec
-                try await asking.rbd { cluster in
+                try await clientOptions.rbd { cluster in
                     try await progress.runInterruptible("Abort image migration") {
                         try await cluster.mover(spec.place).abort(spec.image, progress: $0)
                     }

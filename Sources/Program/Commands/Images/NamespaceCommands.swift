@@ -13,10 +13,10 @@ struct NamespaceCommand: AsyncParsableCommand {
     struct Create: AsyncParsableCommand {
         static let configuration = CommandConfiguration(commandName: "create", abstract: "Create a namespace.")
         @OptionGroup var place: PlaceGroup
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let place = try place.spec
-            try await asking.namespaces(of: place) { try await $0.create(place.namespace, inside: $1) }
+            try await clientOptions.namespaces(of: place) { try await $0.create(place.namespace, inside: $1) }
         }
     }
 
@@ -24,7 +24,7 @@ struct NamespaceCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "ls", abstract: "Show the namespaces of a pool.", aliases: ["list"])
         @OptionGroup var target: PoolGroup
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
 
         private struct Row: Report {
             var name: Name
@@ -32,9 +32,9 @@ struct NamespaceCommand: AsyncParsableCommand {
 
         func run() async throws {
             let pool = try target.name
-            try await asking.rbd { cluster in
+            try await clientOptions.rbd { cluster in
                 let names = try await Namespaces(pool: try await cluster.pool(named: pool)).list()
-                asking.output.show(names.map(Row.init), as: XMLNames("namespaces", "namespace")) { rows in
+                clientOptions.output.show(names.map(Row.init), as: XMLNames("namespaces", "namespace")) { rows in
                     Layout.table([("NAME", .left)], rows.map { [$0.name.text] })
                 }
             }
@@ -45,10 +45,10 @@ struct NamespaceCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "rm", abstract: "Remove a namespace that has no images.", aliases: ["remove"])
         @OptionGroup var place: PlaceGroup
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let place = try place.spec
-            try await asking.namespaces(of: place) { try await $0.remove(place.namespace, inside: $1) }
+            try await clientOptions.namespaces(of: place) { try await $0.remove(place.namespace, inside: $1) }
         }
     }
 }

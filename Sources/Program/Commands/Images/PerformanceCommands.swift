@@ -40,9 +40,9 @@ struct PerformanceCommand: AsyncParsableCommand {
         private static let (firstPeriod, period) = (Duration.seconds(2), Duration.seconds(5))
 
         /// Shows the images in use, `iterations` times or forever. `before` is printed before each output.
-        func show(iterations: Int?, before: String = "", _ asking: ClientOptions) async throws {
+        func show(iterations: Int?, before: String = "", _ clientOptions: ClientOptions) async throws {
             let place = try place
-            try await asking.rbd { cluster in
+            try await clientOptions.rbd { cluster in
                 var counted = try await CountedImages(in: place, of: cluster)
                 var done = 0
                 while iterations.map({ done < $0 }) ?? true {
@@ -51,8 +51,8 @@ struct PerformanceCommand: AsyncParsableCommand {
                     let rows = ImageRates.between(counted, now).sorted {
                         (sortBy.value($1), $0.spec) < (sortBy.value($0), $1.spec)
                     }
-                    if !before.isEmpty { asking.output.show(line: before) }
-                    asking.output.show(rows, as: XMLNames("images", "image")) {
+                    if !before.isEmpty { clientOptions.output.show(line: before) }
+                    clientOptions.output.show(rows, as: XMLNames("images", "image")) {
                         ImageRates.text($0, withPools: place == nil) + "\n"
                     }
                     counted = now
@@ -67,12 +67,12 @@ struct PerformanceCommand: AsyncParsableCommand {
             commandName: "iostat", abstract: "Show the I/O of the images in use every five seconds.")
         @OptionGroup var choice: Choice
         @Option(help: "How many times to show it. Default: until Ctrl-C.") var iterations: Int?
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             guard iterations ?? 1 > 0 else {
                 throw CommandError(errno: EINVAL, "--iterations is \(iterations ?? 0): give 1 or more")
             }
-            try await choice.show(iterations: iterations, asking)
+            try await choice.show(iterations: iterations, clientOptions)
         }
     }
 
@@ -81,10 +81,10 @@ struct PerformanceCommand: AsyncParsableCommand {
             commandName: "iotop",
             abstract: "Show the I/O of the images in use on a screen that refreshes, until Ctrl-C.")
         @OptionGroup var choice: Choice
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             // Moves the cursor to the upper left corner, and clears everything below.
-            try await choice.show(iterations: nil, before: "\u{1b}[H\u{1b}[J", asking)
+            try await choice.show(iterations: nil, before: "\u{1b}[H\u{1b}[J", clientOptions)
         }
     }
 }

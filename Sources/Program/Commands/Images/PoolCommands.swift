@@ -13,11 +13,11 @@ extension RBDCommand {
             static let configuration = CommandConfiguration(
                 commandName: "stats", abstract: "Show how many images and snapshots there are, and how large.")
             @OptionGroup var place: PlaceGroup
-            @OptionGroup var asking: ClientOptions
+            @OptionGroup var clientOptions: ClientOptions
 
             func run() async throws {
                 let place = try place.spec
-                try await asking.images(in: place) { images in
+                try await clientOptions.images(in: place) { images in
                     var stats = PoolStats()
                     for case .success(let info) in await images.infos(try await images.list()) {
                         stats.images.add(info.header)
@@ -25,7 +25,7 @@ extension RBDCommand {
                     for entry in try await images.trash() {
                         if let header = try await images.trashedHeader(entry.id) { stats.trash.add(header) }
                     }
-                    asking.output.show(stats, as: XMLNames("stats"), plain: \.text)
+                    clientOptions.output.show(stats, as: XMLNames("stats"), plain: \.text)
                 }
             }
         }
@@ -35,11 +35,11 @@ extension RBDCommand {
                 commandName: "init", abstract: "Prepare a pool for images.")
             @OptionGroup var target: PoolGroup
             @Flag(help: "For scripts written for Ceph: it is always shown.") var force = false
-            @OptionGroup var asking: ClientOptions
+            @OptionGroup var clientOptions: ClientOptions
             func run() async throws {
                 let pool = try target.name
-                try await asking.administrate {
-                    asking.output.say(try await $0.tell("osd pool init", ["pool": pool.text]))
+                try await clientOptions.administrate {
+                    clientOptions.output.say(try await $0.tell("osd pool init", ["pool": pool.text]))
                 }
             }
         }

@@ -37,17 +37,17 @@ struct PurgeScheduleCommand: AsyncParsableCommand {
         @Argument(help: "A time of the day at which one of the purges is, as in 14:00 (UTC) or 14:00:00-05:00.")
         var startTime: String?
         @OptionGroup var place: Place
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
             let (schedule, place) = (try Schedule(typed: interval, startTime), try place.spec)
-            try await asking.rbd { cluster in
+            try await clientOptions.rbd { cluster in
                 let places = try await cluster.pools(place)
                 for place in places {
                     try await cluster.changeSchedules(in: place) { try await $0.addPurgeSchedule(schedule) }
                 }
                 guard place == nil else { return }
-                asking.output.say(
+                clientOptions.output.say(
                     "\(places.map(\.description).joined(separator: ", ")): pools that are made later have no schedule")
             }
         }
@@ -58,7 +58,7 @@ struct PurgeScheduleCommand: AsyncParsableCommand {
             commandName: "ls", abstract: "Show schedules: of all pools unless one is named.", aliases: ["list"])
         @OptionGroup var place: Place
         @Flag(name: [.customShort("R"), .long], help: "Also those of the pool's namespaces.") var recursive = false
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
 
         private struct Row: Report {
             var pool: Name
@@ -80,13 +80,13 @@ struct PurgeScheduleCommand: AsyncParsableCommand {
 
         func run() async throws {
             let place = try place.spec
-            try await asking.rbd { cluster in
+            try await clientOptions.rbd { cluster in
                 if let place, !recursive { return show(try await cluster.images(in: place).purgeSchedules()) }
                 if !recursive, Calling.current.program.isOfCeph { return show(try await cluster.commonSchedules()) }
                 let rows = try await cluster.purgeSchedules(in: place, isAlone: !recursive).map {
                     Row(pool: $0.place.pool, namespace: $0.place.namespace, items: $0.found.map(Item.init))
                 }
-                asking.output.show(rows, as: XMLNames("schedules", "schedule")) { rows in
+                clientOptions.output.show(rows, as: XMLNames("schedules", "schedule")) { rows in
                     Layout.table(
                         ["POOL", "NAMESPACE", "SCHEDULE"].map { ($0, .left) },
                         rows.map { [$0.pool.text, $0.namespace.text, $0.items.map(\.text).joined(separator: ", ")] })
@@ -95,7 +95,7 @@ struct PurgeScheduleCommand: AsyncParsableCommand {
         }
 
         private func show(_ schedules: [Schedule]) {
-            asking.output.show(schedules.map(Item.init), as: XMLNames("schedules", "schedule")) {
+            clientOptions.output.show(schedules.map(Item.init), as: XMLNames("schedules", "schedule")) {
                 $0.map { "\($0.text)\n" }.joined()
             }
         }
@@ -107,13 +107,13 @@ struct PurgeScheduleCommand: AsyncParsableCommand {
         @Argument(help: "The schedule's interval. Default: all schedules.") var interval: String?
         @Argument(help: "Its time of the day, if it has one.") var startTime: String?
         @OptionGroup var place: Place
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
 
         /// If no pool is named, this removes the schedules that all pools have in common.
         func run() async throws {
             let place = try place.spec
             let schedule = try interval.map { try Schedule(typed: $0, startTime) }
-            try await asking.rbd { cluster in
+            try await clientOptions.rbd { cluster in
                 if let place {
                     return try await cluster.changeSchedules(in: place) { try await $0.removePurgeSchedules(schedule) }
                 }
@@ -135,7 +135,7 @@ struct PurgeScheduleCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "status", abstract: "Show when the trash is purged next.")
         @OptionGroup var place: Place
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
 
         private struct Row: Report {
             var poolName: Name
@@ -147,7 +147,7 @@ struct PurgeScheduleCommand: AsyncParsableCommand {
 
         func run() async throws {
             let place = try place.spec
-            try await asking.rbd { cluster in
+            try await clientOptions.rbd { cluster in
                 let now = UInt64(Images.systemTime().seconds)
                 let rows = try await cluster.purgeSchedules(in: place).map { place, schedules in
                     let next = schedules.map { $0.next(after: now) }.min() ?? now
@@ -155,7 +155,7 @@ struct PurgeScheduleCommand: AsyncParsableCommand {
                         poolName: place.pool, namespace: place.namespace,
                         scheduleTime: Layout.localTime(Timestamp(seconds: UInt32(clamping: next), nanoseconds: 0)))
                 }
-                asking.output.show(rows, as: XMLNames("scheduled", "item")) { rows in
+                clientOptions.output.show(rows, as: XMLNames("scheduled", "item")) { rows in
                     Layout.table(
                         ["POOL", "NAMESPACE", "SCHEDULE TIME"].map { ($0, .left) },
                         rows.map { [$0.poolName.text, $0.namespace.text, $0.scheduleTime] })

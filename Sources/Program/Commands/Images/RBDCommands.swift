@@ -78,7 +78,7 @@ extension RBDCommand {
         @OptionGroup var progress: ProgressOptions
         @Flag(help: "Let several clients write at once: leave out the feature exclusive-lock.") var imageShared = false
         @Flag(help: "For scripts written for Ceph: this is always the case.") var newFormat = false
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
             let spec = try target.imageSpec
@@ -86,11 +86,11 @@ extension RBDCommand {
                 size: size, objectSize: objectSize, order: order, format: imageFormat, features: features,
                 stripeUnit: stripeUnit, stripeCount: stripeCount, dataPool: dataPool, isShared: imageShared)
             guard thickProvision else {
-                return try await asking.images(in: spec.place) {
+                return try await clientOptions.images(in: spec.place) {
                     try await $0.create(spec.image, size: image.size, options: image.options)
                 }
             }
-            try await asking.rbd { cluster in
+            try await clientOptions.rbd { cluster in
                 try await progress.runInterruptible("Thick provisioning") { report in
                     let pool = try await cluster.existingPool(spec.place)
                     try await ImageImport.create(spec.image, pool, image.size, image.options) {
@@ -121,13 +121,13 @@ extension RBDCommand {
         @Flag(help: "Allow a smaller size, which cuts off the end of the data.") var allowShrink = false
         @OptionGroup var progress: ProgressOptions
         @OptionGroup var machine: MachineOptions
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
             let spec = try target.imageSpec
             // Errors that can be found without a cluster are reported before connecting.
             let size = try NewImage.size(size)
-            try await asking.rbd {
+            try await clientOptions.rbd {
                 try await $0.resize(spec, to: size, allowShrink: allowShrink, in: machine.qmp, progress)
             }
         }
@@ -138,10 +138,10 @@ extension RBDCommand {
             commandName: "rm", abstract: "Remove an image and its data.", aliases: ["remove"])
         @OptionGroup var target: ImageOptionsGroup
         @OptionGroup var progress: ProgressOptions
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let spec = try target.imageSpec
-            try await asking.rbd { cluster in
+            try await clientOptions.rbd { cluster in
                 try await progress.run("Removing image") { try await cluster.remove(spec, progress: $0) }
             }
         }

@@ -36,7 +36,7 @@ extension RBDCommand {
         static let configuration = CommandConfiguration(
             commandName: "rename", abstract: "Give an image another name; it may be in use.", aliases: ["mv"])
         @OptionGroup var names: RenamingOptions
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
 
         private var specs: (old: ImageSpec, new: ImageSpec) {
             get throws(CommandError) {
@@ -55,7 +55,7 @@ extension RBDCommand {
         func run() async throws {
             let (spec, other) = try specs
             try RenamingOptions.check(spec, to: other)
-            try await asking.images(in: spec.place) { try await $0.rename(spec.image, to: other.image) }
+            try await clientOptions.images(in: spec.place) { try await $0.rename(spec.image, to: other.image) }
         }
     }
 }
@@ -67,7 +67,7 @@ extension SnapshotCommand {
         @OptionGroup var names: RenamingOptions
         @Option(help: "The snapshot's name.") var snap: Name?
         @Option(help: "The snapshot's new name.") var destSnap: Name?
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
 
         private var specs: (old: ImageSpec, new: ImageSpec) {
             get throws(CommandError) {
@@ -92,7 +92,7 @@ extension SnapshotCommand {
                 throw CommandError(
                     errno: EINVAL, "a snapshot stays with its image: '\(other)' must be a snapshot of '\(spec.image)'")
             }
-            try await asking.images(in: spec.place) { try await $0.renameSnapshot(old, of: spec.image, to: new) }
+            try await clientOptions.images(in: spec.place) { try await $0.renameSnapshot(old, of: spec.image, to: new) }
         }
     }
 
@@ -106,20 +106,22 @@ extension SnapshotCommand {
                 commandName: "set", abstract: "Limit how many snapshots an image may have.")
             @OptionGroup var target: ImageOptionsGroup
             @Option(help: "How many.") var limit: UInt64
-            @OptionGroup var asking: ClientOptions
+            @OptionGroup var clientOptions: ClientOptions
             func run() async throws {
                 let spec = try target.imageSpec
-                try await asking.images(in: spec.place) { try await $0.limitSnapshots(of: spec.image, to: limit) }
+                try await clientOptions.images(in: spec.place) {
+                    try await $0.limitSnapshots(of: spec.image, to: limit)
+                }
             }
         }
 
         struct Clear: AsyncParsableCommand {
             static let configuration = CommandConfiguration(commandName: "clear", abstract: "Remove the limit.")
             @OptionGroup var target: ImageOptionsGroup
-            @OptionGroup var asking: ClientOptions
+            @OptionGroup var clientOptions: ClientOptions
             func run() async throws {
                 let spec = try target.imageSpec
-                try await asking.images(in: spec.place) { try await $0.limitSnapshots(of: spec.image, to: nil) }
+                try await clientOptions.images(in: spec.place) { try await $0.limitSnapshots(of: spec.image, to: nil) }
             }
         }
     }

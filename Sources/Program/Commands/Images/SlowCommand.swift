@@ -15,11 +15,11 @@ struct SlowCommand: AsyncParsableCommand {
             still waiting. --format json has the form of Ceph's dump_historic_ops.
             """)
     @OptionGroup var target: ImageOptionsGroup
-    @OptionGroup var asking: ClientOptions
+    @OptionGroup var clientOptions: ClientOptions
 
     func run() async throws {
         let spec = try target.imageSpec
-        try await asking.rbd { cluster in
+        try await clientOptions.rbd { cluster in
             let images = try await cluster.images(in: spec.place)
             let users = try await images.slowRequests(of: spec.image)
             let info = try await images.info(spec.image)
@@ -37,13 +37,13 @@ struct SlowCommand: AsyncParsableCommand {
             let health = (try? await cluster.command(["health"])).flatMap { try? HealthReport(json: $0.output) }
             func details(_ check: String) -> [String] { health?.checks[check]?.detail.map(\.message) ?? [] }
             if !rows.isEmpty { try await Self.locate(&rows, info, cluster, writes: details("SLOW_OPS")) }
-            asking.output.show(SlowOperations(rows), as: XMLNames("historic_ops")) { _ in Self.text(rows) }
-            if rows.isEmpty, asking.output.format == .plain {
+            clientOptions.output.show(SlowOperations(rows), as: XMLNames("historic_ops")) { _ in Self.text(rows) }
+            if rows.isEmpty, clientOptions.output.format == .plain {
                 let replies = users.map { (user: $0.user, hasReported: $0.requests != nil) }
-                asking.output.say(SlowRequestSilence.reason(spec, replies, gap: known.gap))
+                clientOptions.output.say(SlowRequestSilence.reason(spec, replies, gap: known.gap))
             }
             for line in ["OSD_DISK_FAILED", "OSD_TOO_MANY_REPAIRS", "OSD_SLOW"].flatMap(details) {
-                asking.output.say(line)
+                clientOptions.output.say(line)
             }
         }
     }

@@ -54,10 +54,10 @@ extension SnapshotCommand {
             help: "For scripts written for Ceph: there are no hooks.")
         var isSoAnyway = false
         @OptionGroup var progress: ProgressOptions
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let (spec, snapshot) = try target.snapshotSpec
-            try await asking.rbd { cluster in
+            try await clientOptions.rbd { cluster in
                 try await progress.run("Creating snap") {
                     try await cluster.images(in: spec.place).createSnapshot(snapshot, of: spec.image, progress: $0)
                 }
@@ -71,11 +71,11 @@ extension SnapshotCommand {
         @OptionGroup var target: ChosenImageOptions
         @Flag(name: .shortAndLong, help: "Also show snapshots of groups, and removed ones that have clones.")
         var all = false
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
             let image = try target.image
-            try await asking.rbd { cluster in
+            try await clientOptions.rbd { cluster in
                 let (images, info) = try await cluster.find(image)
                 let snapshots = info.header.snapshots.filter {
                     all || !$0.isOfGroup && !$0.isOutOfSight && !$0.isTemporary
@@ -87,7 +87,7 @@ extension SnapshotCommand {
                     if all { row.namespace = .init(snapshot, origins[snapshot.id], in: image.place) }
                     return row
                 }
-                asking.output.show(rows, as: XMLNames("snapshots", "snapshot"), plain: Self.text)
+                clientOptions.output.show(rows, as: XMLNames("snapshots", "snapshot"), plain: Self.text)
             }
         }
 
@@ -114,11 +114,11 @@ extension SnapshotCommand {
         @Option(help: "The snapshot's number, as `snap ls` shows it.") var snapId: UInt64?
         @Flag(help: "Flatten its clones and remove its protection first.") var force = false
         @OptionGroup var progress: ProgressOptions
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
             let (image, snapshot) = try target.choice(number: snapId)
-            try await asking.rbd { cluster in
+            try await clientOptions.rbd { cluster in
                 try await progress.run("Removing snap") { report in
                     let (images, info) = try await cluster.find(image)
                     let found = try snapshot.find(in: images, info)
@@ -156,11 +156,11 @@ extension SnapshotCommand {
             abstract: "Remove all snapshots of an image that are not protected.")
         @OptionGroup var target: ChosenImageOptions
         @OptionGroup var progress: ProgressOptions
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
             let image = try target.image
-            try await asking.rbd { cluster in
+            try await clientOptions.rbd { cluster in
                 try await progress.run("Removing all snapshots") { report in
                     let (images, info) = try await cluster.find(image)
                     do throws(RBDError) { try await images.purgeSnapshots(of: info, progress: report) } catch {
@@ -170,7 +170,7 @@ extension SnapshotCommand {
                         }
                         guard Calling.current.program == .rbd, error.errno == EBUSY, left.allSatisfy(\.isProtected)
                         else { throw error }
-                        asking.output.say("\(error)")
+                        clientOptions.output.say("\(error)")
                     }
                 }
             }
@@ -183,11 +183,11 @@ extension SnapshotCommand {
             abstract: "Restore an image to a snapshot.", aliases: ["revert"])
         @OptionGroup var target: SnapshotOptionsGroup
         @OptionGroup var progress: ProgressOptions
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
             let (spec, snapshot) = try target.snapshotSpec
-            try await asking.rbd { cluster in
+            try await clientOptions.rbd { cluster in
                 var sizes = (before: ByteCount(0), after: ByteCount(0))
                 try await progress.run("Rolling back to snapshot") {
                     sizes = try await cluster.images(in: spec.place).rollBack(spec.image, to: snapshot, progress: $0)
@@ -195,7 +195,7 @@ extension SnapshotCommand {
                 guard sizes.before != sizes.after else { return }
                 var (old, new) = (Layout.bytes(sizes.before.rawValue), Layout.bytes(sizes.after.rawValue))
                 if old == new { (old, new) = ("\(sizes.before) B", "\(sizes.after) B") }
-                asking.output.say(
+                clientOptions.output.say(
                     "image '\(spec.place)/\(spec.image)' has \(new) again, as at the snapshot; it had \(old)")
             }
         }
@@ -205,9 +205,9 @@ extension SnapshotCommand {
         static let configuration = CommandConfiguration(
             commandName: "protect", abstract: "Prevent a snapshot from being removed.")
         @OptionGroup var target: ChosenSnapshotOptions
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
-            try await target.protect(true, asking)
+            try await target.protect(true, clientOptions)
         }
     }
 
@@ -215,9 +215,9 @@ extension SnapshotCommand {
         static let configuration = CommandConfiguration(
             commandName: "unprotect", abstract: "Allow a snapshot to be removed again.")
         @OptionGroup var target: ChosenSnapshotOptions
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
-            try await target.protect(false, asking)
+            try await target.protect(false, clientOptions)
         }
     }
 }

@@ -58,12 +58,12 @@ struct SnapshotScheduleCommand: AsyncParsableCommand {
                 """, valueName: "periods"))
         var keep: String
         @OptionGroup var target: Target
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let (schedule, keep, scope) = (
                 try Schedule(typed: interval, startTime), try Retention(typed: keep), try target.named
             )
-            try await asking.rbd { cluster in
+            try await clientOptions.rbd { cluster in
                 try await cluster.changeSchedules(in: scope.place) { images in
                     let schedules = SnapshotSchedules(images)
                     let count = try await schedules.imageCount(for: scope.subject)
@@ -76,7 +76,7 @@ struct SnapshotScheduleCommand: AsyncParsableCommand {
                     }
                     try await schedules.add(schedule, keeping: keep, for: scope.subject)
                     let next = Layout.time(schedule.next(after: UInt64(Images.systemTime().seconds)))
-                    asking.output.say(
+                    clientOptions.output.say(
                         "\(scope): every \(schedule.intervalText) from \(next) on; \(count) images keep up to \(most) of the "
                             + "\(limit) snapshots that a pool takes")
                 }
@@ -88,12 +88,12 @@ struct SnapshotScheduleCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "ls", abstract: "Show schedules: all unless something is named.", aliases: ["list"])
         @OptionGroup var target: Target
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let scope = try target.scope
-            try await asking.rbd { cluster in
+            try await clientOptions.rbd { cluster in
                 let rows = try await cluster.snapshotSchedules(of: scope).map { Row($0.scope, $0.schedule) }
-                asking.output.show(rows, as: XMLNames("schedules", "schedule")) { rows in
+                clientOptions.output.show(rows, as: XMLNames("schedules", "schedule")) { rows in
                     Layout.table(
                         ["FOR", "EVERY", "KEEP"].map { ($0, .left) }, rows.map { [$0.label, $0.every, $0.keep] })
                 }
@@ -105,14 +105,14 @@ struct SnapshotScheduleCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "rm", abstract: "Remove a schedule; the snapshots that it has made stay.", aliases: ["remove"])
         @OptionGroup var target: Target
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let scope = try target.named
-            try await asking.rbd { cluster in
+            try await clientOptions.rbd { cluster in
                 try await cluster.changeSchedules(in: scope.place) {
                     try await SnapshotSchedules($0).remove(for: scope.subject)
                 }
-                asking.output.say("\(scope): the snapshots that the schedule has made stay")
+                clientOptions.output.say("\(scope): the snapshots that the schedule has made stay")
             }
         }
     }
@@ -122,16 +122,16 @@ struct SnapshotScheduleCommand: AsyncParsableCommand {
             commandName: "status",
             abstract: "Show the last and the next run of schedules, and what is kept longer, and why.")
         @OptionGroup var target: Target
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let scope = try target.scope
-            try await asking.rbd { cluster in
+            try await clientOptions.rbd { cluster in
                 var rows: [StatusRow] = []
                 for (scope, schedule) in try await cluster.snapshotSchedules(of: scope) {
                     let kept = try await SnapshotSchedules(try await cluster.images(in: scope.place)).kept(by: schedule)
                     rows.append(StatusRow(scope, schedule, kept))
                 }
-                asking.output.show(rows, as: XMLNames("schedules", "schedule")) { rows in
+                clientOptions.output.show(rows, as: XMLNames("schedules", "schedule")) { rows in
                     let titles = ["FOR", "EVERY", "KEEP", "LAST", "NEXT", "KEPT LONGER"]
                     let table = Layout.table(
                         titles.map { ($0, .left) },

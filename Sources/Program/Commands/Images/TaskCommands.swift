@@ -19,12 +19,12 @@ struct ImageTaskCommand: AsyncParsableCommand {
         struct Flatten: AsyncParsableCommand {
             static let configuration = CommandConfiguration(commandName: "flatten", abstract: "Flatten a clone.")
             @OptionGroup var target: ImageOptionsGroup
-            @OptionGroup var asking: ClientOptions
+            @OptionGroup var clientOptions: ClientOptions
             func run() async throws {
                 let spec = try target.imageSpec
-                try await asking.images(in: spec.place) {
+                try await clientOptions.images(in: spec.place) {
                     try await $0.flatten(spec.image, progress: nil)
-                    asking.printTask("flatten", "Flattening image", of: spec)
+                    clientOptions.printTask("flatten", "Flattening image", of: spec)
                 }
             }
         }
@@ -32,12 +32,12 @@ struct ImageTaskCommand: AsyncParsableCommand {
         struct Remove: AsyncParsableCommand {
             static let configuration = CommandConfiguration(commandName: "remove", abstract: "Remove an image.")
             @OptionGroup var target: ImageOptionsGroup
-            @OptionGroup var asking: ClientOptions
+            @OptionGroup var clientOptions: ClientOptions
             func run() async throws {
                 let spec = try target.imageSpec
-                try await asking.rbd {
+                try await clientOptions.rbd {
                     try await $0.remove(spec, progress: nil)
-                    asking.printTask("remove", "Removing image", of: spec)
+                    clientOptions.printTask("remove", "Removing image", of: spec)
                 }
             }
         }
@@ -50,12 +50,12 @@ struct ImageTaskCommand: AsyncParsableCommand {
                 static let configuration = CommandConfiguration(
                     commandName: "remove", abstract: "Remove an image in the trash for good.")
                 @OptionGroup var target: TrashedOptions
-                @OptionGroup var asking: ClientOptions
+                @OptionGroup var clientOptions: ClientOptions
                 func run() async throws {
                     let id = try target.id
-                    try await asking.images(in: id.place) {
+                    try await clientOptions.images(in: id.place) {
                         try await $0.removeFromTrash(id.id, isForced: false, progress: nil)
-                        asking.printTask("trash remove", "Removing image", of: id)
+                        clientOptions.printTask("trash remove", "Removing image", of: id)
                     }
                 }
             }
@@ -69,14 +69,14 @@ struct ImageTaskCommand: AsyncParsableCommand {
             struct Execute: AsyncParsableCommand {
                 static let configuration = CommandConfiguration(commandName: "execute", abstract: "Copy the data.")
                 @OptionGroup var target: ImageOptionsGroup
-                @OptionGroup var asking: ClientOptions
+                @OptionGroup var clientOptions: ClientOptions
                 func run() async throws {
                     let spec = try target.imageSpec
-                    try await asking.rbd { cluster in
+                    try await clientOptions.rbd { cluster in
                         try await Interruption.noticed {
                             try await cluster.mover(spec.place).execute(spec.image, progress: nil)
                         }
-                        asking.printTask("migrate execute", "Migrating image", of: spec)
+                        clientOptions.printTask("migrate execute", "Migrating image", of: spec)
                     }
                 }
             }
@@ -85,14 +85,14 @@ struct ImageTaskCommand: AsyncParsableCommand {
                 static let configuration = CommandConfiguration(
                     commandName: "commit", abstract: "Remove the old image.")
                 @OptionGroup var target: ImageOptionsGroup
-                @OptionGroup var asking: ClientOptions
+                @OptionGroup var clientOptions: ClientOptions
                 func run() async throws {
                     let spec = try target.imageSpec
-                    try await asking.rbd { cluster in
+                    try await clientOptions.rbd { cluster in
                         try await Interruption.noticed {
                             try await cluster.mover(spec.place).commit(spec.image, progress: nil)
                         }
-                        asking.printTask("migrate commit", "Committing image migration for", of: spec)
+                        clientOptions.printTask("migrate commit", "Committing image migration for", of: spec)
                     }
                 }
             }
@@ -100,14 +100,14 @@ struct ImageTaskCommand: AsyncParsableCommand {
             struct Abort: AsyncParsableCommand {
                 static let configuration = CommandConfiguration(commandName: "abort", abstract: "Remove the new image.")
                 @OptionGroup var target: ImageOptionsGroup
-                @OptionGroup var asking: ClientOptions
+                @OptionGroup var clientOptions: ClientOptions
                 func run() async throws {
                     let spec = try target.imageSpec
-                    try await asking.rbd { cluster in
+                    try await clientOptions.rbd { cluster in
                         try await Interruption.noticed {
                             try await cluster.mover(spec.place).abort(spec.image, progress: nil)
                         }
-                        asking.printTask("migrate abort", "Aborting image migration for", of: spec)
+                        clientOptions.printTask("migrate abort", "Aborting image migration for", of: spec)
                     }
                 }
             }
@@ -118,15 +118,15 @@ struct ImageTaskCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "list", abstract: "Show that no work is left.", aliases: ["ls"])
         @Argument(help: "A task's id.") var id: String?
-        @OptionGroup var asking: ClientOptions
-        func run() async throws { try await asking.rbd { _ in try asking.listTasks(id) } }
+        @OptionGroup var clientOptions: ClientOptions
+        func run() async throws { try await clientOptions.rbd { _ in try clientOptions.listTasks(id) } }
     }
 
     struct Cancel: AsyncParsableCommand {
         static let configuration = CommandConfiguration(commandName: "cancel", abstract: "Say that no work is left.")
         @Argument(help: "A task's id.") var id: String
-        @OptionGroup var asking: ClientOptions
-        func run() async throws { try await asking.rbd { _ in try asking.listTasks(id) } }
+        @OptionGroup var clientOptions: ClientOptions
+        func run() async throws { try await clientOptions.rbd { _ in try clientOptions.listTasks(id) } }
     }
 }
 

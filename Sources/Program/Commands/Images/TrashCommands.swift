@@ -16,7 +16,7 @@ struct TrashCommand: AsyncParsableCommand {
             commandName: "mv", abstract: "Move an image to the trash.", aliases: ["move"])
         @OptionGroup var target: ImageOptionsGroup
         @Option(help: "When it expires, in a form that `date -d` accepts. Default: now.") var expiresAt = "now"
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let spec = try target.imageSpec
             let now = DateExpression.now
@@ -24,7 +24,7 @@ struct TrashCommand: AsyncParsableCommand {
             guard expiry >= now else {
                 throw CommandError(errno: EINVAL, "--expires-at '\(expiresAt)' is in the past: give a later time")
             }
-            try await asking.images(in: spec.place) { try await $0.moveToTrash(spec.image, keptUntil: expiry) }
+            try await clientOptions.images(in: spec.place) { try await $0.moveToTrash(spec.image, keptUntil: expiry) }
         }
     }
 
@@ -34,7 +34,7 @@ struct TrashCommand: AsyncParsableCommand {
         @OptionGroup var place: PlaceGroup
         @Flag(name: .shortAndLong, help: "All of them, as without it.") var all = false
         @Flag(name: .shortAndLong, help: "Show a table.") var long = false
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
 
         private struct Row: Report {
             var id: String
@@ -59,10 +59,10 @@ struct TrashCommand: AsyncParsableCommand {
 
         func run() async throws {
             let place = try place.spec
-            try await asking.images(in: place) { images in
+            try await clientOptions.images(in: place) { images in
                 let now = Images.systemTime()
                 let rows = try await images.trash().map { Row($0.id, $0.entry, now: long ? now : nil) }
-                asking.output.show(rows, as: XMLNames("trash", "image")) { rows in
+                clientOptions.output.show(rows, as: XMLNames("trash", "image")) { rows in
                     guard long else { return rows.map { "\($0.id) \($0.name)\n" }.joined() }
                     return Layout.table(
                         ["ID", "NAME", "SOURCE", "DELETED_AT", "STATUS", "PARENT"].map { ($0, .left) },
@@ -78,10 +78,10 @@ struct TrashCommand: AsyncParsableCommand {
         @OptionGroup var target: TrashedOptions
         @OptionGroup var progress: ProgressOptions
         @Flag(help: "Also remove an image whose time has not expired.") var force = false
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let id = try target.id
-            try await asking.rbd { cluster in
+            try await clientOptions.rbd { cluster in
                 try await progress.run("Removing image") {
                     try await cluster.images(in: id.place).removeFromTrash(id.id, isForced: force, progress: $0)
                 }
@@ -94,10 +94,10 @@ struct TrashCommand: AsyncParsableCommand {
             commandName: "restore", abstract: "Take an image out of the trash.")
         @OptionGroup var target: TrashedOptions
         @Option(help: "Its new name. Default: the one that it had.") var image: Name?
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let id = try target.id
-            try await asking.images(in: id.place) { try await $0.restore(id.id, as: image) }
+            try await clientOptions.images(in: id.place) { try await $0.restore(id.id, as: image) }
         }
     }
 
@@ -114,7 +114,7 @@ struct TrashCommand: AsyncParsableCommand {
                 with those that expire first.
                 """)
         var threshold: Double?
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
 
         /// Images that cannot be removed are named at the end.
         func run() async throws {
@@ -128,7 +128,7 @@ struct TrashCommand: AsyncParsableCommand {
                 }
             }
             let time = try DateExpression.parse(expiredBefore ?? "now", for: "--expired-before")
-            try await asking.rbd { cluster in
+            try await clientOptions.rbd { cluster in
                 try await progress.run("Removing images") { report in
                     let images = try await cluster.images(in: place)
                     let chosen =

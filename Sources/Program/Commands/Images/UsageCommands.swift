@@ -18,7 +18,7 @@ extension RBDCommand {
         @Option(help: "Count only what has changed since this snapshot.") var fromSnap: Name?
         @Flag(help: "Add the space of snapshots to that of their images.") var mergeSnapshots = false
         @Flag(help: "For scripts written for Ceph: it is exact anyway.") var exact = false
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         /// The whole pool, if no image is named.
         private var pool: PoolSpec? {
             get throws(CommandError) {
@@ -29,9 +29,13 @@ extension RBDCommand {
         var targets: [String] { get throws { [try pool?.description ?? target.imageOrSnapshotSpec.description] } }
 
         func run() async throws {
-            if let place = try pool { return try await asking.images(in: place) { show(try await usage(of: $0)) } }
+            if let place = try pool {
+                return try await clientOptions.images(in: place) { show(try await usage(of: $0)) }
+            }
             let spec = try target.imageOrSnapshotSpec
-            try await asking.rbd { show(try await usage(of: spec, in: Images(pool: try await $0.pool(spec.place)))) }
+            try await clientOptions.rbd {
+                show(try await usage(of: spec, in: Images(pool: try await $0.pool(spec.place))))
+            }
         }
 
         /// The space that an image, or a snapshot of it, takes.
@@ -65,7 +69,7 @@ extension RBDCommand {
         }
 
         private func show(_ report: UsageReport) {
-            asking.output.show(report, as: XMLNames("stats")) { report in
+            clientOptions.output.show(report, as: XMLNames("stats")) { report in
                 var rows = report.images.map { row in
                     [
                         row.name.text + (row.snapshot.map { "@\($0)" } ?? ""), Layout.bytes(row.provisionedSize),
@@ -86,10 +90,10 @@ extension RBDCommand {
         @OptionGroup var target: SnapshotOptionsGroup
         @Option(help: "The earlier snapshot. Default: none, which shows all data of the image.") var fromSnap: Name?
         @Flag(help: "Show changed objects as a whole.") var wholeObject = false
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let (spec, from, wholeObjects) = (try target.imageOrSnapshotSpec, fromSnap, wholeObject)
-            try await asking.rbd { cluster in
+            try await clientOptions.rbd { cluster in
                 let (spec, pool) = try await cluster.opened(spec)
                 let images = Images(pool: pool)
                 let (info, snapshot, first) = try await images.moments(spec, since: from)
@@ -99,7 +103,7 @@ extension RBDCommand {
                     try image.expect(info)
                     return try await DiffRow.all(of: image, since: first, in: ranges, wholeObjects)
                 }
-                asking.output.show(rows, as: XMLNames("extents", "extent")) { rows in
+                clientOptions.output.show(rows, as: XMLNames("extents", "extent")) { rows in
                     Layout.table(
                         [("Offset", .left), ("Length", .left), ("Type", .left)],
                         rows.map { ["\($0.offset)", "\($0.length)", $0.exists == "true" ? "data" : "zero"] })

@@ -20,12 +20,12 @@ struct RadosCommand: AsyncParsableCommand {
 struct PoolOptions: ParsableArguments {
     @Option(name: .shortAndLong, help: "The pool's name.") var pool: Name?
     @Option(name: [.customShort("N"), .long], help: "The namespace's name.") var namespace: Name?
-    @OptionGroup var asking: ClientOptions
+    @OptionGroup var clientOptions: ClientOptions
 
     /// Runs `body` with the objects of the pool.
     func rados(_ body: (RadosAdministration) async throws -> Void) async throws {
         guard let pool else { throw CommandError(errno: 1, "a pool name is needed: give -p POOL") }
-        try await asking.rados(pool, namespace: namespace ?? "", body)
+        try await clientOptions.rados(pool, namespace: namespace ?? "", body)
     }
 }
 

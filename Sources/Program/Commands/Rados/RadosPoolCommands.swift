@@ -29,9 +29,9 @@ extension RadosCommand {
     struct ListPools: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "lspools", abstract: "Show the names of the pools.")
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
-            try await asking.withCluster { connection in
+            try await clientOptions.withCluster { connection in
                 let pools = try await connection.cluster.pools()
                 Terminal.show(pools.map { "\($0.name)\n" }.joined())
             }
@@ -54,10 +54,10 @@ extension RadosCommand {
         static let configuration = CommandConfiguration(
             commandName: "list-inconsistent-pg", abstract: "Show the groups of a pool that have inconsistent objects.")
         @Argument(help: "The pool's name.") var name: Name
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
-            try await asking.rados(name) { rados in
-                try await asking.administrate { try await $0.listInconsistentGroups(of: rados) }
+            try await clientOptions.rados(name) { rados in
+                try await clientOptions.administrate { try await $0.listInconsistentGroups(of: rados) }
             }
         }
     }
@@ -67,7 +67,7 @@ extension RadosCommand {
             commandName: "list-inconsistent-obj",
             abstract: "Show the objects of a group that have inconsistent copies.")
         @Argument(help: "The group, such as 1.2f.") var pgid: String
-        @OptionGroup var asking: ClientOptions
-        func run() async throws { try await asking.actOnGroups { try await $0.listInconsistentObjects(pgid) } }
+        @OptionGroup var clientOptions: ClientOptions
+        func run() async throws { try await clientOptions.actOnGroups { try await $0.listInconsistentObjects(pgid) } }
     }
 }

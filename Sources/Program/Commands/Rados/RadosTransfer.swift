@@ -30,9 +30,9 @@ extension RadosCommand {
             commandName: "purge", abstract: "Remove all objects of a pool.")
         @Argument(help: "The pool's name.") var name: Name
         @Flag(help: "Yes.") var yesIReallyReallyMeanIt = false
-        @OptionGroup var asking: ClientOptions
+        @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
-            try await asking.rados(name) { try await $0.purge(isConfirmed: yesIReallyReallyMeanIt) }
+            try await clientOptions.rados(name) { try await $0.purge(isConfirmed: yesIReallyReallyMeanIt) }
         }
     }
 }

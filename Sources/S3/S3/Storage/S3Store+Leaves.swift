@@ -161,7 +161,7 @@ extension S3Store {
         let call = ObjectOperation.call(
             ClassCall(IndexShardRequest.className, IndexShardRequest.method, input: request.encoded, changes: true))
         // Removals must work in a full cluster.
-        return request.changes.contains(where: \.needsRoom) ? [call] : [.tryWhenFull, call]
+        return request.changes.contains(where: \.needsCapacity) ? [call] : [.tryWhenFull, call]
     }
 
     /// Batches changes with those of other tasks, if a request to the shard is in flight. Returns false if they must be

@@ -33,7 +33,7 @@ extension S3Store {
     }
 
     /// Creates the object that shows other gateways that this one is alive. The gateway must watch it.
-    public func beginRun() async throws(S3Error) -> ObjectName {
+    public func beginInstance() async throws(S3Error) -> ObjectName {
         // A full cluster can be emptied only through a gateway.
         let steps: [ObjectOperation] = [.tryWhenFull, .create(exclusive: false)]
         _ = try await perform(steps, on: RunRecord.object(run), "beginning to serve")
@@ -41,7 +41,7 @@ extension S3Store {
     }
 
     /// Ends this instance. Unsettled content is left to other gateways.
-    public func endRun() async {
+    public func endInstance() async {
         await collector.finish()
         guard names.withLock({ $0.isSettled }) else { return }
         _ = try? await perform([.remove], on: RunRecord.object(run), unless: [Errno.noEntry], "")
@@ -88,7 +88,9 @@ extension S3Store {
                 return (try reader.readU32() > 0, try ObjectStatus(decoding: outputs[1]))
             }
             // A starting gateway watches its object shortly after creating it.
-            guard !isWatched, status.modified / 1_000_000 + S3Limits.instanceTimeout < now().milliseconds else { continue }
+            guard !isWatched, status.modified / 1_000_000 + S3Limits.instanceTimeout < now().milliseconds else {
+                continue
+            }
             do throws(S3Error) { try await recover(other) } catch { failure = failure ?? error }
         }
         return failure

@@ -141,7 +141,7 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
     func setReading(_ isReading: Bool, from session: SessionID) {
         if !CephListener.owns(session) { messenger.core.setReading(isReading, from: session) }
     }
-    func tellMonitor(_ message: MonitorMessage) { monitor.send(message) }
+    func sendToMonitor(_ message: MonitorMessage) { monitor.send(message) }
     func stop(because reason: String) {
         cluster.stops.append("\(identity.entity) stopped: \(reason)")
         isAlive = false
@@ -231,7 +231,7 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
     func convertStore() { core.allowConversion() }
     func bootRefused(_ reason: String) { stop(because: reason) }
 
-    func mapHasParted(_ reason: String) -> Bool {
+    func mapHasDiverged(_ reason: String) -> Bool {
         stop(because: "\(reason): start it again, to go through every epoch anew")
         return true
     }

@@ -200,7 +200,7 @@ public final class CrowdedOSD: OSDEnvironment {
     public func close(_ session: SessionID) { peers.removeAll { Self.session(to: $0) == session } }
     public func setReading(_ isReading: Bool, from session: SessionID) {}
     public func requestTurn() {}
-    public func tellMonitor(_ message: MonitorMessage) {}
+    public func sendToMonitor(_ message: MonitorMessage) {}
     public func stop(because reason: String) { preconditionFailure("osd.0 stopped: \(reason)") }
     public func note(_ text: String) {}
     public func warn(_ text: String) {}

@@ -87,7 +87,7 @@ package final class CephClientHandler<Environment: OSDEnvironment> {
         }
         for (request, session) in due.requests { core.received(.operation(request), from: session) }
         for (lookup, request, ticket) in due.lookups {
-            if let errno = objection(to: lookup, for: request, on: ticket.session) {
+            if let errno = denial(to: lookup, for: request, on: ticket.session) {
                 lookedUp(ticket, .failed(errno))
             } else {
                 connections.lookUp(lookup, ticket)
@@ -98,7 +98,7 @@ package final class CephClientHandler<Environment: OSDEnvironment> {
 
     /// The errno with which a lookup is refused, if any. The OSD looks up with its own key, so the client's rights are
     /// checked here.
-    private func objection(to lookup: CephLookup, for request: OperationRequest, on session: SessionID) -> Int32? {
+    private func denial(to lookup: CephLookup, for request: OperationRequest, on session: SessionID) -> Int32? {
         guard core.allows(request, on: session) else { return Errno.notPermitted }
         core.fence.note(request.id.client, on: session)
         guard !core.isBlocklisted(request.id.client) else { return Errno.blocklisted }
