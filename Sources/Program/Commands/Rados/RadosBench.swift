@@ -55,7 +55,7 @@ extension RadosCommand {
                 var wanted = prefix ?? all
                 if prefix == nil, runName != nil {
                     let bytes = try await pool.perform([.read(offset: 0, length: 4096)], on: record).first ?? .empty
-                    wanted = try ObjectBench.Record(decoding: bytes).prefix
+                    wanted = try ObjectBench.Record(decoding: bytes).prefix + "_object"
                 }
                 var next: ListingPosition? = ListingPosition(0)
                 while let position = next {
