@@ -61,6 +61,12 @@ extension PlacementGroup {
                 return false
             }
         }
+        // A full PG accepts only writes over existing data.
+        for case .write(let offset, let data) in request.steps where !hasSpace {
+            guard isLoaded(.extents(version, offset: offset, length: UInt64(data.count)), for: request, client) else {
+                return false
+            }
+        }
         return true
     }
 
