@@ -106,14 +106,21 @@ final class SimulatedClient: ObjecterEnvironment, MonitorClientEnvironment, Netw
         guard cluster.isWorking, let slot, pending.count < mostRequests else { return }
         let object = Int.random(in: 0..<cluster.workload.objects.count, using: &cluster.random)
         guard pending.values.count(where: { $0.object == object }) < Self.atOnce else { return }
-        if cluster.events.now >= staysUntil {
-            objecter.localOSDs = cluster.anyOSDs(Int.random(in: 0...2, using: &cluster.random))
-        }
+        if cluster.events.now >= staysUntil { objecter.localOSDs = someReplica(of: object) }
         let request =
             isReader
             ? Workload.read(isPlain: cluster.options.omittedRule != nil, using: &cluster.random)
             : cluster.workload.request(on: object, knowing: book, using: &cluster.random)
         start(request, on: object, in: slot)
+    }
+
+    /// One replica of the object, or none. Reads that wait at a primary would keep a reader from noticing an omitted rule.
+    private func someReplica(of object: Int) -> [OSDID] {
+        guard let map = objecter.map, let pool = map.pools[SimulatedCluster.pool],
+            cluster.options.omittedRule != nil || Bool.random(using: &cluster.random)
+        else { return [] }
+        let placement = map.placement(of: pool.group(ofHash: pool.hash(of: cluster.workload.objects[object].name)))
+        return placement.acting.dropFirst().randomElement(using: &cluster.random).map { [$0] } ?? []
     }
 
     /// Takes a snapshot, or deletes a random one.

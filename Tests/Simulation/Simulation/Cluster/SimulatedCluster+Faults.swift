@@ -14,8 +14,6 @@ extension SimulatedCluster {
         existing.randomElement(using: &random) ?? 0
     }
 
-    func anyOSDs(_ count: Int) -> [OSDID] { existing.shuffled(using: &random).prefix(count).map { OSDID(Int32($0)) } }
-
     /// True when an OSD may be taken away. If one disk has lost data, and another OSD lacks the last writes, the third
     /// has the only copy of some, and a write that never ends may overwrite that. Three copies cannot survive so many
     /// faults.
