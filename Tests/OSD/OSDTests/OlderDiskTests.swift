@@ -32,6 +32,18 @@ import Wire
         #expect(osd.acknowledged == 1)
     }
 
+    @Test func diskWithoutRecordsReportsAPositionAtBoot() throws {
+        var history = try History(pools: [History.pool(1)])
+        history.next { $0.flags.level = .second }
+        let osd = try LoneOSD(Disk())
+        #expect(osd.store.journalEnd == 0)
+        osd.take(history)
+        osd.tick()
+        let boots = osd.toMonitor.compactMap { if case .boot(let boot) = $0 { boot } else { nil } }
+        #expect(boots.map(\.journalEnd) == [1])
+        #expect(boots.allSatisfy { $0.known != nil })
+    }
+
     /// The machine may have been rolled back with its memory. The monitors then have newer reports than the OSD
     /// remembers.
     @Test func osdRepeatsLastReportAfterReconnectingToMonitor() throws {

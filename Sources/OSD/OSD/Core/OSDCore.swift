@@ -386,8 +386,10 @@ public final class OSDCore<Environment: OSDEnvironment> {
             id: id, uuid: uuid, incarnation: incarnation, endpoint: endpoint, clusterEndpoint: clusterEndpoint)
         // Monitors compare the epoch with their own. Monitors of release 0.1 cannot decode it.
         if let map, map.level >= .second {
-            boot.known = isServing ? KnownEpoch(map) : storedContent
-            boot.journalEnd = reportedJournalEnd
+            // A disk can be rolled back to before its first start. It must still report an epoch and a position,
+            // because the monitors take a missing epoch or a position of zero as unknown.
+            boot.known = (isServing ? nil : storedContent) ?? KnownEpoch(map)
+            boot.journalEnd = max(reportedJournalEnd, 1)
         }
         return .boot(boot)
     }
