@@ -32,4 +32,31 @@ import Wire
         osd.receive(question, on: newer)
         #expect(osd.sentOn == [used, used, newer])
     }
+
+    @Test func strayReportsToRestartedPrimaryOnItsOwnSession() throws {
+        let pool = History.pool(1)
+        var history = try History(osds: 2, pools: [pool])
+        history.next { $0.osds[primary]?.reweight = 0 }
+        history.start()
+        let osd = try LoneOSD(Disk())
+        osd.follow(history)
+        #expect(osd.write(1, to: pool))
+        history.next { map in
+            map.osds[primary]?.reweight = 0x10000
+            map.osds[OSDID(0)]?.reweight = 0
+        }
+        history.start(primary)
+        osd.follow(history)
+        let old = SessionID(2000)
+        osd.open(old, from: primary)
+        osd.receive(PGMessage(group: PGID(pool: pool.id, seed: 0), interval: history.newest, body: .queryInfo), on: old)
+        osd.settle()
+        #expect(osd.sentOn.last == old)
+        history.end(primary)
+        history.start(primary, incarnation: 2)
+        osd.follow(history)
+        let before = osd.sentOn.count
+        #expect(osd.passes { osd.sentOn.count > before })
+        #expect(!osd.sentOn[before...].contains(old))
+    }
 }

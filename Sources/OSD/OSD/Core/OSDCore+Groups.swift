@@ -56,9 +56,13 @@ extension OSDCore: PGHost {
     /// A primary sends on the session that it opened. Other members answer on the session that their primary opened, so
     /// that acknowledgements in one direction travel with messages of the other.
     private func session(of group: PGID, to osd: OSDID) -> SessionID? {
-        guard let answers = hosted[group].map({ !$0.isPrimary }) else { return nil }
-        if answers, let session = sessions.sessionForAnswers(to: osd) { return session }
-        return session(to: osd)
+        guard let group = hosted[group] else { return nil }
+        guard !group.isPrimary, let incoming = sessions.sessionForAnswers(to: osd) else { return session(to: osd) }
+        // A stray reports without being asked, so the session may be left from the primary's previous incarnation.
+        guard group.phase == .stray, case .osd(_, let incarnation)? = sessions.name(on: incoming) else {
+            return incoming
+        }
+        return map?.osds[osd]?.incarnation == incarnation ? incoming : session(to: osd)
     }
 
     public func reply(_ reply: OperationReply, to client: SessionID) {
