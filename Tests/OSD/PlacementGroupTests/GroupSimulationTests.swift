@@ -18,12 +18,14 @@ import Wire
         return Array(first...last)
     }
 
-    /// Branches that need a clock, a failing disk, a cache, snapshots or another pg_num, which these runs do not have.
+    /// Branches that need a clock, a failing disk, a cache, snapshots, another pg_num or the fifth level, which these
+    /// runs do not have. The simulation of the whole cluster must take them.
     static let elsewhere: Set<RareBranch> = [
         .waitedForLease, .readRepaired, .scrubbedClean, .scrubFoundDamage, .scrubPreempted, .scrubResumed,
         .waitedForScrub, .copyReplaced, .nothingToRepairFrom,
         .recoveryTooFull, .cloned, .whiteout, .cloneTrimmed, .cloneRecovered, .rolledBack, .split,
-        .splitWhileRecovering, .merged, .mergedOutOfStep, .waitedForLoad,
+        .splitWhileRecovering, .merged, .mergedOutOfStep, .waitedForLoad, .flatWrite, .readFromReplica,
+        .refusedByReplica,
     ]
 
     @Test func acknowledgedWritesSurviveCrashesMapsAndLostSessions() {

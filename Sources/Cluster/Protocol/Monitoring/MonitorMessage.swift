@@ -94,8 +94,8 @@ public struct OSDBoot: Hashable, Sendable {
     public var endpoint: Endpoint
     /// Where peers reach it, if that is another address. Monitors that do not know this field refuse the boot.
     public var clusterEndpoint: Endpoint?
-    /// The newest epoch that an earlier incarnation of this OSD received. Only sent if all monitors read the second
-    /// level.
+    /// The newest epoch that an earlier incarnation of this OSD received, or the current one if the disk remembers
+    /// none. Only sent if all monitors read the second level.
     public var known: KnownEpoch?
     /// The newest record in its store's journal, which shows how old the store is. Only sent with `known`; 0 if not
     /// sent.
