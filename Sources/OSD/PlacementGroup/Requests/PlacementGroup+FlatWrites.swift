@@ -36,7 +36,7 @@ extension PlacementGroup {
         return true
     }
 
-    /// Writes that trim the log take the general path.
+    /// Only the general path handles recovery, a full PG and the trimming of the log.
     private var takesFlatWrites: Bool {
         host.flags.level >= .fifth && !recovery.isWorking && copy.log.entries.count < host.tuning.logCut && hasSpace
     }
@@ -79,7 +79,7 @@ extension PlacementGroup {
             data: data)
     }
 
-    /// A replica's part.
+    /// Applies a flat write on a replica.
     func replicate(_ write: FlatWrite, from osd: OSDID) {
         let version = write.entry.version
         guard isNext(CollectionOfOne(write.entry), from: osd), PGKeys.isLog(write.change.logEntry.key, of: version)
