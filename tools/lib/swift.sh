@@ -2,7 +2,7 @@
 # How the project is built. A debug build has no flags of its own, so that it is the one of a plain `swift test`.
 # shellcheck disable=SC2034  # used by the scripts that source this
 
-build_packages=(liburing-dev librocksdb-dev libgoogle-perftools-dev libssl-dev pkg-config)
+build_packages=(libisal-dev liburing-dev librocksdb-dev libgoogle-perftools-dev libssl-dev pkg-config)
 build_flags=(-c release)
 
 # After need_packages. The compiler takes an eighth less time with the allocator that the program needs anyway.

@@ -24,8 +24,10 @@ public struct FormatLevel: RawRepresentable, Hashable, Comparable, Sendable, Cus
     public static let fifth = FormatLevel(rawValue: 5)
     /// Encrypted disks and their keys; the health of disks; the balancer and automatic `pg_num`; the history of usage.
     public static let sixth = FormatLevel(rawValue: 6)
+    /// Adds erasure-coded pools.
+    public static let seventh = FormatLevel(rawValue: 7)
     /// The newest level that this program reads.
-    public static let newest = sixth
+    public static let newest = seventh
 
     /// The first release that reads the level, for messages.
     public var release: String { "nacre 0.\(rawValue)" }

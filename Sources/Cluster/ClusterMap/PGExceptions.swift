@@ -92,7 +92,7 @@ public struct PGExceptions: Hashable, Sendable {
             }
             return table
         }
-        let copies = Int(MapLimits.poolSize)
+        let copies = ErasureScheme.maxPositions
         upmaps = try table(&reader) { r throws(WireError) in try r.readArray(atMost: copies, osd) }
         upmapItems = try table(&reader) { r throws(WireError) in
             try r.readArray(atMost: copies) { r throws(WireError) in

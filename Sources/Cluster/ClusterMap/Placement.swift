@@ -14,6 +14,16 @@ extension OSDMap {
         /// The OSD that orders the PG's operations: the first of the acting set, except with a temporary primary,
         /// and in pools that cannot shift.
         public var primary: OSDID?
+        /// In an erasure-coded pool, the OSDs that replicate metadata and recent writes. The shards are on `up`.
+        package var copies: Copies?
+
+        /// The OSDs that should have copies, and those that serve. Both begin with their primary, and have no holes.
+        package struct Copies: Hashable, Sendable {
+            package var up: [OSDID]
+            package var acting: [OSDID]
+
+            package init(up: [OSDID], acting: [OSDID]) { (self.up, self.acting) = (up, acting) }
+        }
 
         /// A placement in which the first OSD of each set is its primary.
         public init(up: [OSDID], acting: [OSDID]) {
@@ -43,6 +53,8 @@ extension OSDMap {
         /// As `Placement.primary`; `OSDID.none` if there is none.
         public internal(set) var primary = OSDID.none
         var chosen: [ItemID] = []
+        /// As `Placement.copies`.
+        var copies: Placement.Copies?
         /// The OSDs whose reweight CRUSH has used.
         var consultedOSDs: [ItemID] = []
 
@@ -51,9 +63,11 @@ extension OSDMap {
 
         /// A copy of the placement, independent of the buffer.
         public var placement: Placement {
-            Placement(
+            var placement = Placement(
                 up: up, upPrimary: upPrimary == .none ? nil : upPrimary, acting: acting,
                 primary: primary == .none ? nil : primary)
+            placement.copies = copies
+            return placement
         }
 
         mutating func clear() {
@@ -61,7 +75,7 @@ extension OSDMap {
             raw.removeAll(keepingCapacity: true)
             up.removeAll(keepingCapacity: true)
             acting.removeAll(keepingCapacity: true)
-            (upPrimary, primary) = (.none, .none)
+            (upPrimary, primary, copies) = (.none, .none, nil)
         }
     }
 }
@@ -122,10 +136,24 @@ extension OSDMap {
         // The up set is built in place, from a copy of the raw one.
         buffer.up.append(contentsOf: buffer.raw)
         if !exceptions.upmaps.isEmpty || !exceptions.upmapItems.isEmpty { applyUpmaps(group, to: &buffer.up) }
+        let filled = pool.erasure.map { Array(buffer.up.lazy.filter { $0 != .none }.prefix($0.copies)) }
         removeOSDs(pool, &buffer.up) { $0.isUp || allUp && $0.exists }
         buffer.upPrimary = buffer.up.first { $0 != .none } ?? .none
         if osds.reducedAffinityCount > 0 { applyAffinity(input, pool, &buffer) }
         applyTemporary(group, pool, allUp, &buffer)
+        if let filled { buffer.copies = copies(of: group, among: filled, in: buffer) }
+    }
+
+    /// The copies of an erasure-coded PG are the first positions that are filled, so a restart moves nothing. A primary
+    /// from a later position replaces the last of them.
+    private func copies(of group: PGID, among filled: [OSDID], in buffer: PlacementBuffer) -> Placement.Copies {
+        func led(by primary: OSDID, _ osds: [OSDID]) -> [OSDID] {
+            ([primary] + osds.filter { $0 != primary }).filter { $0 != .none }
+        }
+        let chosen = filled.contains(buffer.upPrimary) ? filled : filled.dropLast()
+        let up = led(by: buffer.upPrimary, chosen.filter(buffer.up.contains))
+        let isTemporary = exceptions.temporary[group] != nil
+        return Placement.Copies(up: up, acting: isTemporary ? led(by: buffer.primary, buffer.acting) : up)
     }
 
     /// The raw set. A rule for another kind or size of pool chooses nothing, as in Ceph 16.

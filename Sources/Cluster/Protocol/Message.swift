@@ -78,6 +78,7 @@ public enum Message: Sendable {
                 operations.dataSize(inRunsBelow: Payload.shortestRun) + 2048
             case .flatWrite(let write): copied(write.change.data) + 512
             case .push(let part): copied(part.data) + 512
+            case .shards(.reply(_, .data(let data))): copied(data) + 64
             default: 256
             }
         case .monitor: 256

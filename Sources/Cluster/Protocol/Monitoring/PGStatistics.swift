@@ -120,6 +120,9 @@ public struct PGStatistics: Hashable, Sendable {
         /// Bytes that versions of objects have in common. `bytes` counts them once, but a backfill sends each version whole.
         /// `OSDStatistics` encodes this, because monitors of earlier releases can skip it there.
         public var sharedBytes: UInt64 = 0
+        /// In an erasure-coded pool, the part of `bytes` that is replicated: overlays and small objects. `OSDStatistics`
+        /// encodes this, too.
+        package var replicatedBytes: UInt64 = 0
         /// Copies that should exist.
         public var copies: UInt64 = 0
         /// Copies that are missing.

@@ -32,6 +32,8 @@ public struct ScrubErrors: OptionSet, Hashable, Sendable {
     public static let omapMismatch = ScrubErrors(rawValue: 1 << 10)
     /// Copies differ in attributes.
     public static let attributesMismatch = ScrubErrors(rawValue: 1 << 11)
+    /// The OSD's shard of an erasure-coded object does not match its checksums.
+    package static let badShard = ScrubErrors(rawValue: 1 << 12)
 
     /// The errors that only a deep scrub finds.
     public static let deep: ScrubErrors = [.readError, .dataMismatch]
@@ -42,6 +44,7 @@ public struct ScrubErrors: OptionSet, Hashable, Sendable {
         (.attributesMismatchInfo, "attr_digest_mismatch_info"), (.omapMismatchInfo, "omap_digest_mismatch_info"),
         (.sizeMismatch, "size_mismatch"), (.dataMismatch, "data_digest_mismatch"),
         (.omapMismatch, "omap_digest_mismatch"), (.attributesMismatch, "attr_value_mismatch"),
+        (.badShard, "ec_hash_error"),
     ]
 
     /// The errors by the names that administrators know.

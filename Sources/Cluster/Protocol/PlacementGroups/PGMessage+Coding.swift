@@ -8,6 +8,7 @@ extension PGMessage {
         case cannotPush, scan, scanned, backfillProgress, backfilled, backfillStored, reserve, reserved, started, clean
         case remove, scrub
         case replicateTogether = 64, partStored, noRoom, pullOnlyCopy, queryCommitted, committed, readFailed, flatWrite
+        case shards
     }
 
     public func encode(into writer: inout ByteWriter) {
@@ -102,6 +103,9 @@ extension PGMessage {
             tag(.clean, &writer)
             writer.writeU32(epoch.rawValue)
         case .remove: tag(.remove, &writer)
+        case .shards(let message):
+            tag(.shards, &writer)
+            message.encode(into: &writer)
         case .scrub(let message):
             tag(.scrub, &writer)
             message.encode(into: &writer)
@@ -184,6 +188,7 @@ extension PGMessage {
         case .reserved: return .reserved(try reader.readBool())
         case .clean: return .clean(Epoch(try reader.readU32()))
         case .remove: return .remove
+        case .shards: return .shards(try ShardMessage(from: &reader))
         case .scrub: return .scrub(try ScrubMessage(from: &reader))
         case .started: return .started(Epoch(try reader.readU32()))
         }

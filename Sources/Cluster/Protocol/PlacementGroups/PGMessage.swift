@@ -82,6 +82,8 @@ public struct PGMessage: Sendable {
         case remove
         /// Messages for comparing the copies.
         indirect case scrub(ScrubMessage)
+        /// Messages between the primary and the keepers of an erasure-coded PG.
+        indirect case shards(ShardMessage)
     }
 }
 
@@ -183,6 +185,8 @@ public struct PGTuning: Hashable, Sendable {
     public var deepScrubInterval: UInt64 = 7 * 24 * 3600
     /// Set only by simulations that must then find a wrong read.
     package var omittedRule: ReplicaReadRule?
+    /// When erasure-coded PGs encode data.
+    public var erasure = ErasureTuning()
 
     /// The production values.
     public init() {}

@@ -14,8 +14,8 @@ extension Objecter {
     func localReplica(for slot: Int32, insteadOf primary: OSDID) -> OSDID? {
         let index = Int(slot)
         guard !localOSDs.contains(primary), requests[index].scope.snap == .head, requests[index].steps.isSingleRead,
-            let replica = pools[requests[index].pool].groups[Int(requests[index].seed)].target?.acting
-                .first(where: { localOSDs.contains($0.osd) })
+            let target = pools[requests[index].pool].groups[Int(requests[index].seed)].target, target.copies == nil,
+            let replica = target.acting.first(where: { localOSDs.contains($0.osd) })
         else { return nil }
         var earlier = requests[index].previous
         for _ in 0..<Self.maxSearchedRequests {

@@ -43,6 +43,8 @@ public struct PGTarget: Hashable, Sendable {
     public var minSize: UInt8
     /// True while the PG is paused for a merge and writes nothing.
     public var isPausedForMerge: Bool
+    /// The copies of an erasure-coded PG. They can change while the other sets stay as they are.
+    package var copies: OSDMap.Placement.Copies?
 
     /// A target, as recorded in the map.
     public init(up: [OSDID], acting: [Member], size: UInt8, minSize: UInt8, isQuiet: Bool = false) {

@@ -10,7 +10,7 @@ extension OSDMap: TargetMap {
         let pool = pools[group.pool]
         // A temporary primary need not be the first of the set.
         let followers = placement.acting.filter { $0 != placement.primary && $0 != .none }
-        return PGTarget(
+        var target = PGTarget(
             up: placement.up,
             acting: ((placement.primary.map { [$0] } ?? []) + followers).map { osd in
                 let record = osds[osd]
@@ -18,6 +18,8 @@ extension OSDMap: TargetMap {
             },
             size: pool?.size ?? 0, minSize: pool?.minSize ?? 0,
             isQuiet: pool?.isPausedForMerge(group.seed) ?? false)
+        target.copies = placement.copies
+        return target
     }
 
     public func isBlocklisted(_ client: UInt64) -> Bool { blocklist[client] != nil }

@@ -17,6 +17,8 @@ extension ObjectStore {
 
     /// Schedules coalescing for a clone that is being removed.
     func coalesceAfter(_ removed: CachedObject, _ writer: inout KeyBatchWriter) {
+        // Shards replace whole units, so they have no layers to merge.
+        guard removed.id.pool.poolOfShards == nil else { return }
         writer.put(StoreKeys.coalescing(removed.key), .empty)
         coalescing.noteKey()
     }

@@ -1,0 +1,116 @@
+import ClusterMap
+import Storage
+import Wire
+
+/// The messages between the primary of an erasure-coded PG and the OSDs that keep its shards.
+public enum ShardMessage: Sendable {
+    /// Primary → keeper. A request may be repeated after a lost session.
+    case request(UInt32, ShardRequest)
+    /// Keeper → primary: the reply to the request with this number.
+    case reply(UInt32, ShardReply)
+    /// An OSD that is no keeper of the PG → primary: it has shards of the PG.
+    case stray
+}
+
+/// What a primary asks of a keeper.
+public enum ShardRequest: Sendable {
+    /// Creates a shard. The reply is `done` once that is durable.
+    case put(ShardPut)
+    /// Reads a range. The reply is `data`, without the zeros at the end of the shard.
+    case get(ShardID, offset: Int, length: Int)
+    /// Asks for a shard's `checksums`. With `readsData`, the keeper first verifies all chunks against them.
+    case check(ShardID, readsData: Bool)
+    /// Lists the durable shards of the objects after this one. The last object comes with all its shards.
+    case list(after: ObjectID?, limit: Int)
+    /// Removes shards.
+    case drop([ShardID])
+    /// Asks a copy which `bases` the versions of these objects name.
+    case namedBases([ObjectID])
+}
+
+/// A keeper's answer.
+public enum ShardReply: Sendable {
+    case done
+    /// The keeper does not have the shard. This never means zeros.
+    case absent
+    case unreadable
+    case noSpace
+    case data(Bytes)
+    case checksums(Bytes)
+    case listed([ShardID], hasMore: Bool)
+    case bases([BaseID])
+}
+
+/// A new shard, as changes to an existing one.
+public struct ShardPut: Sendable {
+    /// One chunk of this shard.
+    public struct Chunk: Sendable {
+        public var stripe: Int
+        /// Empty for zeros.
+        public var data: Bytes
+
+        public init(stripe: Int, data: Bytes) { (self.stripe, self.data) = (stripe, data) }
+    }
+
+    /// Why the shard is stored, which decides the space that it may take.
+    public enum Purpose: UInt8, Sendable {
+        case write = 1
+        /// A fold that frees more space than it takes. It may use the reserve.
+        case reclaim
+        /// A shard that was lost or damaged. It may use the reserve, and replaces a shard of the same name.
+        case rebuild
+        /// A shard that another OSD still has. Like `rebuild`, but it takes only space that a backfill would.
+        case move
+    }
+
+    public var shard: ShardID
+    /// The shard that has the chunks that are not sent; nil if those are zeros. A partial shard is used up.
+    public var source: ShardID?
+    public var purpose: Purpose
+    public var chunkSize: Int
+    public var chunks: [Chunk] = []
+    /// For each changed stripe, the checksums of the chunks at all positions.
+    public var checksums: [(stripe: Int, sums: [UInt32])] = []
+
+    public init(_ shard: ShardID, source: ShardID?, purpose: Purpose, chunkSize: Int) {
+        (self.shard, self.source, self.purpose, self.chunkSize) = (shard, source, purpose, chunkSize)
+    }
+}
+
+/// The limits of erasure-coded PGs, in one place.
+public enum ShardLimits {
+    /// The most stripes of a base: those of the largest object with k = 2.
+    public static let stripes = Int(StorageLimits.objectSize) / 2 / ErasureScheme.chunkSize
+    /// The most shards, objects or bases in one message.
+    public static let names = 1 << 17
+    /// The most bytes of one `get`.
+    public static let read = 4 << 20
+    /// The number of folds that an OSD runs at a time, apart from those that writes wait for.
+    public static let folds = 8
+    /// The most objects that a PG remembers for a later fold. The next audit finds the others.
+    public static let foldCandidates = 4096
+    /// Milliseconds after which a request to an OSD that is no keeper any more counts as unanswered.
+    public static let strayTimeout: UInt64 = 10_000
+    /// The most seconds between two audits while shards cannot be rebuilt.
+    public static let longestAuditDelay = 60
+}
+
+/// The sizes and times at which erasure-coded PGs encode data. Simulation uses small ones.
+public struct ErasureTuning: Hashable, Sendable {
+    /// The chunk size of objects that fill a stripe.
+    public var chunkSize = ErasureScheme.chunkSize
+    /// Objects up to this size have no layout.
+    public var plainSize = 32 << 10
+    /// An overlay of this size is folded. At twice the size, writes wait for the fold.
+    public var overlaySize = 1 << 20
+    /// The most bytes of stripes in one fold.
+    public var foldSize = 4 << 20
+    /// An object that was not written for this long is folded if that is cheap, and frees `idleGain` bytes.
+    public var idleMilliseconds: UInt64 = 10_000
+    public var idleGain = 16 << 10
+    /// An object that was not written for this long is folded if that frees `idleGain` bytes.
+    public var longIdleMilliseconds: UInt64 = 3_600_000
+
+    /// The production values.
+    public init() {}
+}
