@@ -7,7 +7,7 @@ import Wire
 /// | bytes | what |
 /// |---|---|
 /// | 8 | `NACREEXP` |
-/// | 4 | version of the format, 1; a reader refuses a newer one |
+/// | 4 | version of the format: 2 with shards, otherwise 1; a reader refuses a newer one |
 /// | 16, 4, 16 | cluster, OSD and store that it comes from |
 /// | 4 | CRC32C of the bytes before |
 /// | … | frames |
@@ -17,10 +17,13 @@ import Wire
 /// `group` frame, then for each object an `object` frame with `omap` and `data` frames, then one `keys` frame. The last
 /// frame of all is `end`; without it, the stream was cut off. Parts of an object that no `data` frame covers are zeros.
 ///
+/// Shards of erasure-coded pools come before the first PG, each as an `object` frame with `data` frames. They are outside
+/// the PGs, because an OSD may have shards of a PG without a copy of it.
+///
 /// Little-endian. The checksums detect accidents; nothing authenticates a stream.
 package enum ExportStream {
     package static let magic: UInt64 = 0x5058_4545_5243_414e
-    package static let version: UInt32 = 1
+    package static let version: UInt32 = 2
     package static let headerBytes = 52
 
     /// Bytes of the largest payload: all keys of a PG, which go into a store in one transaction.
@@ -37,7 +40,7 @@ package enum ExportStream {
     package enum Frame {
         /// The PG that follows.
         case group(PGID)
-        /// An object of the PG: its size and attributes.
+        /// An object of the PG, or a shard: its size and attributes.
         case object(ObjectID, size: UInt64, attributes: [(name: Name, value: Bytes)])
         /// Data of the preceding object.
         case data(offset: UInt64, Bytes)
@@ -45,7 +48,7 @@ package enum ExportStream {
         case omap([KeyValue])
         /// The PG's own keys. This is the PG's last frame.
         case keys([KeyValue])
-        /// The last frame: how many PGs and objects there were.
+        /// The last frame: how many PGs there were, and how many objects and shards.
         case end(groups: UInt64, objects: UInt64)
 
         package var kind: UInt8 {
@@ -136,15 +139,16 @@ package enum ExportStream {
         private let write: (Bytes) throws(StoreError) -> Void
         private var checksum: UInt32 = 0
 
-        /// Writes the header.
-        package init(from identity: StoreIdentity, _ write: @escaping (Bytes) throws(StoreError) -> Void)
-            throws(StoreError)
-        {
+        /// Writes the header. Earlier releases can read a stream without shards.
+        package init(
+            from identity: StoreIdentity, hasShards: Bool = false,
+            _ write: @escaping (Bytes) throws(StoreError) -> Void
+        ) throws(StoreError) {
             self.write = write
             try emit(
                 .encoding(capacity: ExportStream.headerBytes) { writer in
                     writer.writeU64(ExportStream.magic)
-                    writer.writeU32(ExportStream.version)
+                    writer.writeU32(hasShards ? ExportStream.version : 1)
                     identity.cluster.encode(into: &writer)
                     writer.writeI32(identity.osd.rawValue)
                     identity.store.encode(into: &writer)

@@ -47,6 +47,8 @@ package struct StoreContents: Hashable, Sendable, Codable {
     /// Objects, and PGs with keys of their own.
     package var objects = 0
     package var groups = 0
+    /// Shards of erasure-coded pools. They need no PG in the store.
+    package var shards = 0
     /// Objects that belong to no PG of the store, for example after an import that was cut off.
     package var unclaimedObjects = 0
     /// Units of 64 KiB in use, and all units.
@@ -88,6 +90,8 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
     /// The value in `holders` for a unit that small objects share.
     private static var sharedUnitMark: UInt64 { .max }
     private var ownership = PGOwnership([])
+    /// The objects that each PG covers, if it says so. `ownership` is wrong for shards, whose PG may have no copy here.
+    private var ranges: [PGID: ObjectRange] = [:]
     /// Reference counts of shared units, as the store has counted them and as seen here.
     private var counted: [UnitExtent: UInt32] = [:]
     private var seen: [UnitExtent: UInt32] = [:]
@@ -143,9 +147,14 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
             case .space: .recreate
             case .data: .fetchObject
             }
+        let shard = object.flatMap(ShardID.init(stored:))
+        let group =
+            if let shard { ranges.first { $0.value.contains(shard.object) }?.key } else {
+                object.flatMap(ownership.group)
+            }
         report(
             StoreFinding(
-                kind: kind, object: object?.description, group: object.flatMap { ownership.group(of: $0)?.description },
+                kind: kind, object: shard?.description ?? object?.description, group: group?.description,
                 remedy: remedy ?? usual, detail: detail))
     }
 
@@ -216,8 +225,12 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
         try forEach(StoreKeys.objectTag) { check, key, value throws(WireError) in
             let id = try StoreKeys.objectID(key)
             let record = try ObjectRecord(value)
-            check.contents.objects += 1
-            if check.ownership.group(of: id) == nil { check.contents.unclaimedObjects += 1 }
+            if ShardID(stored: id) != nil {
+                check.contents.shards += 1
+            } else {
+                check.contents.objects += 1
+                if check.ownership.group(of: id) == nil { check.contents.unclaimedObjects += 1 }
+            }
             if record.number >= check.superblock.nextObject {
                 check.found(.metadata, id, "its number \(record.number) is one that a new object would get")
             }
@@ -249,8 +262,11 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
 
     private mutating func checkGroups() throws(StoreError) {
         var groups: [PGID] = []
-        try forEach(StoreKeys.groupTag) { _, key, _ throws(WireError) in
+        try forEach(StoreKeys.groupTag) { check, key, value throws(WireError) in
             let group = try StoreKeys.groupID(key)
+            if key == StoreKeys.group(group, ObjectRange.groupKey) {
+                check.ranges[group] = try? ObjectRange(of: group, decoding: value)
+            }
             if group != groups.last { groups.append(group) }
         }
         contents.groups = groups.count

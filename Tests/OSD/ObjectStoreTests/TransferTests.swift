@@ -113,6 +113,53 @@ import Wire
         }
     }
 
+    private func shard(_ hash: UInt32, position: Int, isPartial: Bool = false) -> ObjectID {
+        ShardID(object(3, hash, "coded"), BaseID(rawValue: 7 << 32), position: position, isPartial: isPartial).stored
+    }
+
+    /// A store with a copy of PG 3.0 of 4, and shards of PGs 3.0 and 3.2. One shard is empty, and one is partial.
+    private func fillShards(_ path: String) throws {
+        let data = Bytes(repeating: 9, count: 70_000), range = ObjectRange(pool: PoolID(3), seed: 0, bits: 2)
+        let keys = [KeyValue(ObjectRange.groupKey, range.encoded)]
+        try submit(
+            path,
+            [
+                Transaction([
+                    .write(shard(4, position: 0), offset: 65_536, data: data), .touch(shard(4, position: 1)),
+                    .write(shard(6, position: 2), offset: 0, data: data),
+                    .setAttribute(shard(6, position: 2), name: "sums", value: Bytes([1])),
+                    .write(shard(6, position: 3, isPartial: true), offset: 0, data: data),
+                    .touch(object(3, 4, "coded")), .setGroupKeys(PGID(pool: PoolID(3), seed: 0), entries: keys),
+                ])
+            ])
+    }
+
+    @Test func shardsMoveWithTheirStore() throws {
+        try withStores(2) { paths in
+            try fillShards(paths[0])
+            let before = try StoreDirectory(paths[0]).check(readingData: true) { Issue.record("\($0)") }
+            #expect(before.shards == 4 && before.objects == 1 && before.unclaimedObjects == 0)
+            let (stream, summary) = try export(paths[0])
+            #expect(summary.shards == 3 && summary.objects == 1 && summary.groups == 1)
+            #expect(try importing(stream, into: paths[1]) == summary)
+            #expect(try StoreDirectory(paths[1]).check(readingData: true) { Issue.record("\($0)") }.shards == 3)
+            // The header names the store, and the checksums continue from it.
+            let again = try export(paths[1])
+            #expect(again.summary == summary && again.bytes.count == stream.count)
+        }
+    }
+
+    @Test(arguments: [(UInt32(0), UInt64(2), UInt64(1)), (2, 1, 0)])
+    func exportOfAPGHasItsShardsEvenWithoutACopy(seed: UInt32, shards: UInt64, copies: UInt64) throws {
+        try withStores(2) { paths in
+            try fillShards(paths[0])
+            let (stream, summary) = try export(paths[0], only: PGID(pool: PoolID(3), seed: seed))
+            #expect(summary.shards == shards && summary.groups == copies)
+            #expect(try importing(stream, into: paths[1]) == summary)
+            #expect(throws: StoreError.self) { try export(paths[0], only: PGID(pool: PoolID(3), seed: 1)) }
+        }
+    }
+
     /// Describes everything that a store has of these objects and PGs.
     private func contents(_ path: String, _ wanted: (PGID) -> Bool = { _ in true }) throws -> [String] {
         let directory = try StoreDirectory(path)
@@ -269,7 +316,7 @@ import Wire
             try refused(.foreign, paths[1]) { _ = try importing(stream + [0], into: paths[1]) }
             try refused(.foreign, paths[1]) { _ = try importing(Array("a letter to somebody".utf8), into: paths[1]) }
             var newer = stream
-            newer[8] = 2
+            newer[8] = 3
             try refused(.newerFormat, paths[1]) { _ = try importing(newer, into: paths[1]) }
         }
     }

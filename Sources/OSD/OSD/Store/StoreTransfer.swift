@@ -15,26 +15,41 @@ public struct TransferSummary: Hashable, Sendable, Codable {
     public var dataBytes: UInt64 = 0
     /// Omap keys and PG keys.
     public var keys: UInt64 = 0
+    /// Shards of erasure-coded pools.
+    public var shards: UInt64 = 0
 }
 
 extension StoreDirectory {
     /// Writes placement groups of the store, all or `only` one, as an `ExportStream`; `write` gets the bytes in order.
     /// Reads and verifies every block, and throws at the first checksum error, because a corrupt copy is useless.
     ///
-    /// Replays the journal and changes nothing else. Throws `notFound` when the store does not have the PG.
+    /// Replays the journal and changes nothing else. Throws `notFound` when the store has neither a copy nor shards
+    /// of the PG.
     public func export(
         only: PGID?, progress: (UInt64) -> Void = { _ in }, to write: @escaping (Bytes) throws(StoreError) -> Void
     ) throws(StoreError) -> TransferSummary {
         let store = try openStore()
         let groups = try store.groups()
-        if let only, !groups.contains(only) {
+        let shards = try Self.shardRanges(of: only, in: store)
+        if let only, !groups.contains(only), shards.isEmpty {
             throw StoreError(.notFound, "the store in \(path) has no group \(only)")
         }
         var export = PGExport(
             owner: TransferOwner(store: store), ownership: PGOwnership(groups),
-            writer: try ExportStream.Writer(from: store.identity, write))
-        for group in only.map({ [$0] }) ?? groups { try export.write(group, progress) }
+            writer: try ExportStream.Writer(from: store.identity, hasShards: !shards.isEmpty, write))
+        for range in shards { try export.write(shards: range) }
+        for group in groups where only == nil || group == only { try export.write(group, progress) }
         return try export.finish()
+    }
+
+    /// The ranges that have shards of a PG, or of any PG. Only a copy records which objects its PG covers. Without one,
+    /// the range is the widest that the PG's seed allows.
+    private static func shardRanges(of group: PGID?, in store: DiskStore) throws(StoreError) -> [ObjectRange] {
+        guard let group else {
+            return try store.poolsWithShards().map { ObjectRange(pool: $0, seed: 0, bits: 0).shards }
+        }
+        let range = try store.recordedRange(of: group) ?? PGOwnership.range(of: group)
+        return try store.list(range.shards, limit: 1).isEmpty ? [] : [range.shards]
     }
 
     /// Puts the PGs of an `ExportStream` into the store. `open` begins to read the stream, and is called twice:
@@ -43,7 +58,7 @@ extension StoreDirectory {
     /// Throws when the stream is truncated, damaged, of a newer version or of another cluster. Also throws when the
     /// store already has one of its PGs, or another PG that covers some of its objects (`exists`), or not enough
     /// space. A PG appears in one step, with its last transaction. An import that was cut off leaves objects that
-    /// belong to no PG; the next import of that PG replaces them.
+    /// belong to no PG; the next import of that PG replaces them. Each shard appears in one step, too.
     public func importGroups(
         progress: (UInt64) -> Void = { _ in },
         from open: () throws(StoreError) -> (Int) throws(StoreError) -> Bytes
@@ -57,6 +72,14 @@ extension StoreDirectory {
         try check.compare(with: store, path)
         var groupImport = PGImport(owner: TransferOwner(store: store))
         return try groupImport.run(try ExportStream.Reader(try open()), progress)
+    }
+}
+
+extension DiskStore {
+    /// The objects that a PG of the store covers; nil if it does not say.
+    fileprivate func recordedRange(of group: PGID) throws(StoreError) -> ObjectRange? {
+        guard let value = try groupValue(group, ObjectRange.groupKey) else { return nil }
+        return try ImportCheck.range(of: group, value)
     }
 }
 
@@ -167,8 +190,21 @@ struct PGExport {
         try writer.append(.keys(keys))
     }
 
+    /// Writes the shards of a range, except those that are still being rebuilt.
+    mutating func write(shards range: ObjectRange) throws(StoreError) {
+        var after: ObjectID?
+        repeat {
+            let found = try owner.store.list(range, after: after, limit: Self.listed)
+            for object in found where ShardID(stored: object)?.isPartial == false {
+                try write(object)
+                summary.shards += 1
+            }
+            after = found.count == Self.listed ? found.last : nil
+        } while after != nil
+    }
+
     mutating func finish() throws(StoreError) -> TransferSummary {
-        try writer.append(.end(groups: summary.groups, objects: summary.objects))
+        try writer.append(.end(groups: summary.groups, objects: summary.objects + summary.shards))
         return summary
     }
 
@@ -259,15 +295,18 @@ struct ImportCheck {
             switch try stream.next() {
             case .group(let found):
                 guard group == nil, !groups.contains(found) else { throw Self.outOfOrder("group \(found)") }
-                group = found
+                (group, object) = (found, nil)
                 groups.append(found)
                 sharedBits = UInt32.bitWidth
             case .object(let found, let size, _):
                 small = size <= UInt64(StoreLimits.maxSmallObjectBytes) ? size : nil
-                guard let group, PGOwnership.mayHold(group, found) else { throw Self.outOfOrder("object \(found)") }
                 object = found
                 lastUnit = nil
                 objects += 1
+                if groups.isEmpty, let shard = ShardID(stored: found), !shard.isPartial, shard.stored == found {
+                    continue
+                }
+                guard let group, PGOwnership.mayHold(group, found) else { throw Self.outOfOrder("object \(found)") }
                 sharedBits = min(sharedBits, (found.hash ^ group.seed).trailingZeroBitCount)
             case .data(let offset, let bytes):
                 guard object != nil, !bytes.isEmpty else { throw Self.outOfOrder("data") }
@@ -283,7 +322,7 @@ struct ImportCheck {
                 }
                 lastUnit = last
             case .omap(let entries):
-                guard object != nil else { throw Self.outOfOrder("omap keys") }
+                guard object != nil, group != nil else { throw Self.outOfOrder("omap keys") }
                 measure(entries)
             case .keys(let entries):
                 guard let found = group else { throw Self.outOfOrder("keys") }
@@ -314,7 +353,7 @@ struct ImportCheck {
         StoreError(.foreign, "the export is invalid: \(what) is out of order")
     }
 
-    private static func range(of group: PGID, _ value: Bytes) throws(StoreError) -> ObjectRange {
+    fileprivate static func range(of group: PGID, _ value: Bytes) throws(StoreError) -> ObjectRange {
         do throws(WireError) {
             return try ObjectRange(of: group, decoding: value)
         } catch {
@@ -328,10 +367,8 @@ struct ImportCheck {
     /// what it covers, and may cover everything that its seed allows.
     private func compareRanges(with store: DiskStore, _ present: [PGID], _ path: String) throws(StoreError) {
         for other in present {
-            let said = try store.groupValue(other, ObjectRange.groupKey)
-            let covered =
-                try said.map { value throws(StoreError) in try Self.range(of: other, value) }
-                ?? PGOwnership.range(of: other)
+            let said = try store.recordedRange(of: other)
+            let covered = said ?? PGOwnership.range(of: other)
             guard let index = ranges.firstIndex(where: { $0.overlaps(covered) }) else { continue }
             let reason =
                 said == nil
@@ -380,10 +417,15 @@ struct PGImport {
         var stream = stream
         var group: PGID?
         var object: ObjectID?
+        var shard: ShardID?
         while true {
-            switch try stream.next() {
+            let frame = try stream.next()
+            if case .data = frame {} else if let complete = shard.take() { try publish(complete) }
+            switch frame {
             case .group(let found): group = found
-            case .object(let id, let size, let attributes):
+            case .object(let named, let size, let attributes):
+                shard = ShardID(stored: named)
+                let id = shard.map(Self.partialName) ?? named
                 object = id
                 // Removes what an interrupted import has left.
                 try owner.submit(Transaction([.remove(id), .truncate(id, size: size)]))
@@ -394,6 +436,7 @@ struct PGImport {
                             rest.prefix(Self.attributes).map { .setAttribute(id, name: $0.name, value: $0.value) }))
                     rest = rest.dropFirst(Self.attributes)
                 }
+                guard shard == nil else { continue }
                 summary.objects += 1
                 progress(summary.objects)
             case .data(let offset, let bytes):
@@ -415,6 +458,18 @@ struct PGImport {
                 return summary
             }
         }
+    }
+
+    /// A shard is written under a temporary name: the missing part of a shard that was cut off would read as zeros.
+    private static func partialName(of shard: ShardID) -> ObjectID {
+        ShardID(shard.object, shard.base, position: shard.position, isPartial: true).stored
+    }
+
+    /// Gives a complete shard its name. One that the store has already is replaced, because it may be damaged.
+    private mutating func publish(_ shard: ShardID) throws(StoreError) {
+        let partial = Self.partialName(of: shard)
+        try owner.submit(Transaction([.clone(partial, to: shard.stored), .remove(partial)]))
+        summary.shards += 1
     }
 
     private static var changed: StoreError { StoreError(.foreign, "the export has changed while it was read") }

@@ -53,6 +53,27 @@ extension ObjectStore {
         return result
     }
 
+    /// The pools of which the store has shards, in order.
+    package func poolsWithShards() throws(StoreError) -> [PoolID] {
+        var pools: [PoolID] = []
+        var lower = StoreKeys.bounds(ObjectRange(pool: PoolID(0).shardPool, seed: 0, bits: 0)).0
+        let end = StoreKeys.end(ofPrefix: Bytes([StoreKeys.objectTag]))
+        while true {
+            var first: Bytes?
+            try scan(from: lower, to: end) { key, _ in
+                first = key
+                return false
+            }
+            guard let first else { return pools }
+            let stored: PoolID
+            do throws(WireError) { stored = try StoreKeys.objectID(first).pool } catch {
+                throw StoreError(.failed, "metadata store: \(error)")
+            }
+            if let pool = stored.poolOfShards { pools.append(pool) }
+            lower = StoreKeys.bounds(ObjectRange(pool: stored, seed: 0, bits: 0)).1
+        }
+    }
+
     private func bounds(_ range: ObjectRange, after: ObjectID?) -> (lower: Bytes, end: Bytes) {
         let (first, end) = StoreKeys.bounds(range)
         guard let after else { return (first, end) }

@@ -221,7 +221,7 @@ package enum StoreKeys {
     /// The length of the store's prefix on an omap key.
     static let omapPrefixLength = 9
 
-    static func group(_ group: PGID, _ key: Bytes) -> Bytes {
+    package static func group(_ group: PGID, _ key: Bytes) -> Bytes {
         .encoding(capacity: 13 + key.count) { writeGroup(group, key, into: &$0) }
     }
 

@@ -118,7 +118,8 @@ struct StoreTools {
     }
 
     private static func text(of summary: TransferSummary, _ verb: String) -> String {
-        "\(verb) \(summary.groups) PGs, \(summary.objects) objects, \(Layout.bytes(summary.dataBytes)) of data\n"
+        "\(verb) \(summary.groups) PGs, \(summary.objects) objects, "
+            + (summary.shards > 0 ? "\(summary.shards) shards, " : "") + "\(Layout.bytes(summary.dataBytes)) of data\n"
     }
 
     /// Shows the owner and the contents of a store.
@@ -164,7 +165,8 @@ struct StoreTools {
     private static func text(of contents: StoreContents) -> String {
         let unit: UInt64 = UInt64(StoreLimits.unitSize)
         let used = Layout.bytes(UInt64(contents.units) * unit), all = Layout.bytes(UInt64(contents.allUnits) * unit)
-        var text = "\(contents.objects) objects, \(contents.groups) PGs, \(contents.omapKeys) omap keys\n"
+        let shards = contents.shards > 0 ? "\(contents.shards) shards, " : ""
+        var text = "\(contents.objects) objects, \(shards)\(contents.groups) PGs, \(contents.omapKeys) omap keys\n"
         text +=
             "\(used) of \(all) allocated, \(Layout.bytes(UInt64(contents.blocks * StoreLimits.blockSize))) of data\n"
         if contents.replayedRecords > 0 { text += "\(contents.replayedRecords) records of the journal replayed\n" }
