@@ -16,6 +16,7 @@ NEEDED_LIBRARIES = {
     "ld-linux-x86-64.so.2",
     "libc.so.6",
     "libgcc_s.so.1",
+    "libisal.so.2",
     "libm.so.6",
     "libstdc++.so.6",
     "libtcmalloc_minimal.so.4",

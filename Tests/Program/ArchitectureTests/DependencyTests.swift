@@ -93,9 +93,9 @@ import Testing
         #expect(areas == ["Base", "Cluster"])
     }
 
-    /// Other programs must get neither Nacre's `epoll_wait` nor its allocator, and must not need liburing.
+    /// Other programs must get neither Nacre's `epoll_wait` nor its allocator, and must not need liburing or ISA-L.
     @Test func librariesDoNotOverrideSystemFunctions() {
-        let parts: Set = ["CEventLoop", "CAllocator", "CUring"]
+        let parts: Set = ["CEventLoop", "CAllocator", "CUring", "CISAL"]
         #expect(parts.isSubset(of: tree.allDependencies(of: "nacre")))
         for library in ["RADOS", "RBD"] { #expect(parts.isDisjoint(with: tree.allDependencies(of: library))) }
     }
