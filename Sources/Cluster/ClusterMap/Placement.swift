@@ -103,13 +103,15 @@ extension OSDMap {
         var whole = self
         for osd in osds { whole.osds[osd]?.isUp = true }
         return pools.values.allSatisfy { pool in
-            let needed = Int(pool.minSize)
+            func keeps(_ needed: Int, of set: [OSDID]) -> Bool {
+                let members = set.filter { $0 != .none }
+                return members.count < needed || members.count(where: { !osds.contains($0) }) >= needed
+            }
+            let copies = pool.erasure?.minCopies(minSize: pool.minSize) ?? Int(pool.minSize)
             return whole.placements(of: pool).allSatisfy { placement in
                 // Some OSDs of the up set may not have a complete copy yet.
-                [placement.up, placement.acting].allSatisfy { set in
-                    let members = set.filter { $0 != .none }
-                    return members.count < needed || members.count(where: { !osds.contains($0) }) >= needed
-                }
+                keeps(Int(pool.minSize), of: placement.up) && keeps(copies, of: placement.copies?.up ?? [])
+                    && keeps(copies, of: placement.copies?.acting ?? placement.acting)
             }
         }
     }

@@ -32,6 +32,8 @@ package struct SpaceReport: Report {
             package var stored: UInt64
             /// `stored` for all copies together. Earlier releases do not send this field or the optional ones below.
             package var storedRaw: UInt64?
+            /// The part of `stored` that an erasure-coded pool has not encoded; absent for a replicated pool.
+            package var storedReplicated: UInt64?
             package var objects: UInt64
             package var kbUsed: UInt64
             /// Bytes of all copies.

@@ -22,6 +22,15 @@ package struct PGState {
     /// Why the PG is inactive; nil if it is active.
     package var reason: String?
     package var lastUpdate: Version?
+
+    /// True for an erasure-coded PG unless every keeper that is up is known to have its shards. Until then, any OSD may
+    /// be a former keeper whose shards are needed.
+    package var mayLackShards: Bool {
+        guard group.placement.copies != nil else { return false }
+        guard let reported, reported.contains(.active) else { return true }
+        return !reported.isDisjoint(with: [.recovering, .recoveryUnfound, .recoveryTooFull])
+            || reported.contains(.degraded) && !reported.contains(.undersized)
+    }
 }
 
 /// Works out the states of PGs from the map and the reports of their primaries.
@@ -45,7 +54,8 @@ package struct PGStates {
         guard let group = groups[id] else { preconditionFailure("group \(id) is not in the table") }
         var state = PGState(
             id: id, group: group, name: "unknown", isServing: false, isDegraded: false, waitingFor: [], reason: nil)
-        let missing = group.wanted.filter { !group.placement.acting.contains($0) }
+        let members = group.placement.members
+        let missing = group.wanted.filter { !members.contains($0) }
         if let primary = group.placement.primary, let report = watch.reports[primary],
             report.statistics.epoch >= group.since, let reported = report.groups[id]
         {
@@ -59,9 +69,9 @@ package struct PGStates {
         } else {
             state.waitingFor = missing
             state.isAwaited =
-                group.placement.acting.count >= Int(pool.minSize)
+                group.placement.actingCopies.count >= pool.minCopies
                 && group.placement.primary.map(watch.awaited.contains) ?? false
-            if group.placement.primary != nil, group.placement.acting.count < Int(pool.size) {
+            if group.placement.primary != nil, members.count < Int(pool.size) {
                 state.name = PGStatistics.State.undersized.text
                 state.isDegraded = true
             }
@@ -72,12 +82,12 @@ package struct PGStates {
 
     private func reason(_ state: PGState, _ pool: Pool) -> String {
         if !state.waitingFor.isEmpty { return "waits for " + state.waitingFor.map(describe).joined(separator: ", ") }
-        if state.group.wanted.count < Int(pool.size) {
+        if state.group.wanted.count < pool.copyCount {
             let rule = map.crush.rule(RuleID(pool.rule))?.name ?? "\(pool.rule)"
             // If there are unused OSDs, the rule cannot reach them, so new OSDs must be added where it can.
             let place = map.osds.count < Int(pool.size) ? "" : " where rule '\(rule)' can choose them"
-            return "has \(state.group.wanted.count) of \(pool.size) OSDs: add OSDs\(place), or lower the size of pool "
-                + "'\(pool.name)'"
+            let other = pool.erasure == nil ? ", or lower the size of pool '\(pool.name)'" : ""
+            return "has \(state.group.wanted.count) of \(pool.size) OSDs: add OSDs\(place)\(other)"
         }
         guard let primary = state.group.placement.primary else { return "has no OSD" }
         return state.name == "unknown" ? "waits for the report of \(primary)" : "is \(state.name) on \(primary)"

@@ -7,14 +7,14 @@ import Wire
 package struct PGTable {
     package struct Group {
         package var placement: OSDMap.Placement
-        /// The OSDs that the PG would have if all OSDs were up.
+        /// The OSDs that the PG would have if all OSDs were up: in an erasure-coded pool its keepers, without holes.
         package var wanted: [OSDID]
         /// The number of low hash bits that the PG's objects share.
         package var bits: Int
         /// True while the PG's writes are paused for a merge.
         package var isPausedForMerge: Bool
         /// The epoch since which the acting set, the extent of the PG, and `isPausedForMerge` have not changed, as far
-        /// as this monitor has seen.
+        /// as this monitor has seen. In an erasure-coded pool, the keepers and the copies count as the acting set.
         package var since: Epoch
     }
 
@@ -55,21 +55,25 @@ package struct PGTable {
     ) -> Group {
         placements.place(id, in: pool, of: map, into: &buffer)
         let placement = buffer.placement
-        var wanted = placement.acting
+        var wanted = pool.erasure == nil ? placement.acting : placement.up
         if wanted.count < Int(pool.size) || wanted.contains(.none) {
             map.place(id.seed, in: pool, allUp: true, into: &buffer)
-            wanted = buffer.acting
+            wanted = pool.erasure == nil ? buffer.acting : buffer.up.filter { $0 != .none }
         }
         var group = Group(
             placement: placement, wanted: wanted, bits: pool.bits(ofGroup: id.seed),
             isPausedForMerge: pool.isPausedForMerge(id.seed),
             since: map.epoch)
-        if let before = self[id], before.placement.acting == placement.acting,
+        if let before = self[id], Self.hasSameMembers(before.placement, placement),
             before.placement.primary == placement.primary, before.bits == group.bits,
             before.isPausedForMerge == group.isPausedForMerge
         {
             group.since = before.since
         }
         return group
+    }
+
+    private static func hasSameMembers(_ one: OSDMap.Placement, _ other: OSDMap.Placement) -> Bool {
+        one.copies == nil ? one.acting == other.acting : one.copies == other.copies && one.up == other.up
     }
 }

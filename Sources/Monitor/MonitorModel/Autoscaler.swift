@@ -1,5 +1,6 @@
 import CRUSH
 import ClusterMap
+import ClusterState
 import Protocol
 import Wire
 
@@ -69,7 +70,8 @@ package struct Autoscaler {
         let osds = Set((view.groups.groups[pool.id] ?? []).flatMap(\.wanted)).subtracting([.none])
         let capacity = osds.reduce(UInt64(0)) { $0 &+ (view.watch.reports[$1]?.statistics.capacity ?? 0) }
         let stored = view.contents(of: pool).bytes
-        let bytes = max(Double(stored), option("target_size_bytes") ?? 0) * Double(pool.size)
+        // Overlays come and go, so they do not count.
+        let bytes = max(Double(stored), option("target_size_bytes") ?? 0) * pool.rawRate
         let share = min(1, max(capacity == 0 ? 0 : bytes / Double(capacity), expectedShare(of: pool)))
         let copies = share * Double(osds.count) * Double(view.setting(.targetGroupsPerOSD))
         let wanted = copies / Double(pool.size) * (option("pg_autoscale_bias") ?? 1)

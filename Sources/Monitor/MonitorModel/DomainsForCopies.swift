@@ -58,7 +58,7 @@ extension ClusterView {
         _ kind: DomainsForCopies.Kind, _ all: (CRUSHMap) -> [(String, [Bucket.Item])]
     ) -> DomainsForCopies? {
         let rule = Self.spreadRule
-        let pools = map.pools.values.filter { $0.rule == rule.rawValue }
+        let pools = map.pools.values.filter { $0.rule == rule.rawValue && $0.erasure == nil }
         guard !map.flags.contains(.domainIsChosen), map.crush.isOverOSDs(rule),
             let copies = pools.map(\.size).max().map(Int.init)
         else { return nil }

@@ -170,10 +170,23 @@ package struct MapDraft {
             || increment.osds.contains { $0.value.reweight != base.osds[$0.key]?.reweight }
     }
 
-    /// Removes stale upmaps, gives the increment the checksum of the resulting map, and returns the entry for the log.
+    /// Removes each `pg_temp` of an erasure-coded PG whose OSDs are all down. Such a PG would have no primary, whereas a
+    /// replicated one falls back to its up set.
+    private mutating func removeDeadTemporarySets() {
+        guard !settled.isEmpty else { return }
+        var changes = PGExceptions()
+        for (group, osds) in map.exceptions.temporary
+        where map.pools[group.pool]?.canShift == false && !osds.contains(where: map.isUp) {
+            changes.temporary[group] = []
+        }
+        if !changes.isEmpty { set(changes) }
+    }
+
+    /// Removes stale exceptions, gives the increment the checksum of the resulting map, and returns the entry for the log.
     /// Throws when the increment exceeds a limit of its readers: if it were stored, no daemon could ever get past it.
     package mutating func finish() throws(WireError) -> MapLogEntry {
         if movesUpmaps { set(map.staleUpmaps) }
+        removeDeadTemporarySets()
         // OSDs mistake an epoch without changes for one that the monitor has lost. So this one contains a value that
         // has not changed.
         if increment.isEmpty, !recordChanges.isEmpty { increment.nextPool = map.nextPool }

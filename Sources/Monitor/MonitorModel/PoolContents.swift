@@ -1,4 +1,5 @@
 import ClusterMap
+import ClusterState
 import Protocol
 
 /// The contents of a pool, as reported by the primaries of its PGs.
@@ -6,6 +7,10 @@ package struct PoolContents {
     package var objects: UInt64 = 0
     /// The stored bytes, not counting replication.
     package var bytes: UInt64 = 0
+    /// In an erasure-coded pool, the bytes that are not encoded.
+    package var replicatedBytes: UInt64 = 0
+    /// The space that all copies and shards take.
+    package var rawBytes: UInt64 = 0
     /// False while some PGs have not reported.
     package var isWhole = true
 }
@@ -23,6 +28,8 @@ extension ClusterView {
             guard let counts = state.statistics?.counts else { return sum.isWhole = false }
             sum.objects &+= counts.objects
             sum.bytes &+= counts.bytes
+            sum.replicatedBytes &+= counts.replicatedBytes
+            sum.rawBytes &+= pool.rawBytes(of: counts)
         }
     }
 }

@@ -32,9 +32,17 @@ extension ClusterView {
         for pool in map.poolsInOrder {
             for (state, after) in zip(states(of: pool), other.placements(of: pool)) {
                 let bytes = state.statistics.map { $0.counts.bytes &+ $0.counts.sharedBytes } ?? 0
+                let before = state.group.placement
+                let replicated = pool.erasure == nil ? bytes : min(bytes, state.statistics?.counts.replicatedBytes ?? 0)
                 // An OSD that has a copy now needs no more space for it.
-                for osd in after.up where osd != .none && !state.group.placement.up.contains(osd) {
-                    coming[osd, default: 0] &+= bytes
+                for osd in after.copies?.up ?? after.up where !(before.copies?.up ?? before.up).contains(osd) {
+                    coming[osd, default: 0] &+= replicated
+                }
+                guard let erasure = pool.erasure else { continue }
+                // A keeper that changes its position has both shards until the PG is clean.
+                for (position, osd) in after.up.enumerated()
+                where osd != .none && before.up.firstIndex(of: osd) != position {
+                    coming[osd, default: 0] &+= (bytes - replicated) / UInt64(erasure.dataShards)
                 }
             }
         }

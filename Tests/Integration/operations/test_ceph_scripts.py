@@ -206,7 +206,7 @@ def test_exported_objects_are_imported_into_another_pool(ceph, rados, workspace)
         ("rbd create --size 1G --image-format 1 x", errno.EINVAL, "image format 1"),
         ("rbd create --size 1G --stripe-unit 8M --stripe-count 16 x", errno.EINVAL, "stripe unit"),
         ("rbd ls rbd --namespace other", errno.ENOENT, "namespace"),
-        ("ceph osd pool create ec 16 16 erasure", errno.EINVAL, "erasure"),
+        ("ceph osd pool create ec 16 16 erasure nothing", errno.ENOENT, "erasure"),
         ("ceph osd pool create p 32 16", errno.EINVAL, "pgp_num"),
     ],
 )

@@ -184,14 +184,4 @@ import Wire
         let keyring = try answer(to: #"{"prefix":"auth get","entity":"client.vms"}"#, world)
         #expect(String(keyring.output).contains(#"caps osd = "profile rbd pool=vms""#), "\(String(keyring.output))")
     }
-
-    /// A pool of another type than the requested one would be noticed too late.
-    @Test func erasurePoolIsRejected() throws {
-        let world = try cluster()
-        let erasure = #"{"prefix":"osd pool create","pool":"ec","pg_num":8,"pool_type":"erasure"}"#
-        #expect(throws: WireError.self) {
-            guard try answer(to: erasure, world).errno == 0 else { throw WireError("refused") }
-        }
-        #expect(world.map.pool(named: "ec") == nil)
-    }
 }

@@ -58,7 +58,7 @@ import Testing
     }
 
     @Test(arguments: [
-        ("32 16", "pgp_num"), ("32 32 erasure", "erasure"), ("99999999999", "99999999999"),
+        ("32 16", "pgp_num"), ("32 32 erasure p fast x", "PROFILE"), ("99999999999", "99999999999"),
         ("32 32 replicated fast x", "'x'"), ("32 --pg-num 32", "twice"), ("fast --rule fast", "twice"),
     ]) func invalidPoolArgumentsAreRejected(words: String, reason: String) throws {
         let command = try typed("osd pool create p \(words)")

@@ -150,6 +150,8 @@ public struct CephOSDMap {
 extension CephOSDMap {
     /// The pool flag for self-managed snapshots. Without it, clients would assume pool snapshots.
     private static let selfManagedSnapsFlag: UInt64 = 1 << 13
+    /// The pool flag `ec_overwrites`. Without it, clients would align their writes to stripes.
+    private static let overwritesFlag: UInt64 = 1 << 2
 
     fileprivate func encode(_ pool: Pool, into writer: inout ByteWriter) {
         // Three fields hold this epoch: librados reads the last one, and Linux the others.
@@ -167,12 +169,14 @@ extension CephOSDMap {
             w.writeU32(map.epoch.rawValue)
             // The pool snapshots, the removed snapshots, and the pool's owner.
             w.writeZeros(4 + 4 + 8)
-            w.writeU64((pool.hashesPoolNumber ? 1 : 0) | Self.selfManagedSnapsFlag)
+            w.writeU64(
+                (pool.hashesPoolNumber ? 1 : 0) | Self.selfManagedSnapsFlag
+                    | (pool.erasure == nil ? 0 : Self.overwritesFlag))
             w.writeU32(0)
             w.writeU8(pool.minSize)
             w.writeU64(pool.quota?.bytes ?? 0)
             w.writeU64(pool.quota?.objects ?? 0)
-            encodeEmptyTierFields(into: &w)
+            encodeTierFields(pool.erasure, into: &w)
             w.writeU32(resend)
             encodeEmptyOptions(into: &w)
             w.writeU32(resend)
@@ -190,8 +194,8 @@ extension CephOSDMap {
         }
     }
 
-    /// The fields for cache tiers and erasure coding, all empty.
-    private func encodeEmptyTierFields(into w: inout ByteWriter) {
+    /// The fields for cache tiers, all empty, and among them the stripe width and the erasure code profile.
+    private func encodeTierFields(_ erasure: ErasureScheme?, into w: inout ByteWriter) {
         w.writeU32(0)
         w.writeI64(-1)
         w.writeU8(0)
@@ -199,7 +203,10 @@ extension CephOSDMap {
         w.writeI64(-1)
         w.writeU32(0)
         w.versioned(1) { $0.writeU8(0) }
-        w.writeZeros(12 + 16 + 16 + 4)
+        w.writeZeros(8)
+        w.writeU32(UInt32((erasure?.dataShards ?? 0) * ErasureScheme.chunkSize))
+        w.writeZeros(16 + 16)
+        w.writeString(erasure?.profile.text ?? "")
     }
 
     /// More unused fields, and options that only Ceph's OSDs read.

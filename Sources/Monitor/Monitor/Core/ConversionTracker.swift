@@ -44,7 +44,7 @@ extension MonitorCore {
         let machine = map.osds[first]?.machine
         let host = chosen.union(map.osdsInOrder.filter { machine != nil && $0.record.machine == machine }.map(\.id))
         let areClean = view.allStates.allSatisfy { state in
-            host.isDisjoint(with: state.group.wanted + state.group.placement.acting)
+            host.isDisjoint(with: state.group.wanted + state.group.placement.members)
                 || state.reported?.isSuperset(of: .activeClean) == true
         }
         guard areClean else { return }

@@ -74,7 +74,9 @@ extension MonitorCore {
     /// True if the PG is on the same OSDs as its merge target. The primaries may differ.
     private func isColocatedWithTarget(_ seed: UInt32, _ count: UInt32, _ table: [PGTable.Group]) -> Bool {
         let (one, other) = (table[Int(seed)].placement, table[Int(Pool.stableModulo(seed, count))].placement)
-        return Set(one.acting) == Set(other.acting) && Set(one.up) == Set(other.up)
+        // Shards do not move in a merge, so each position must have the same keeper.
+        guard one.copies == nil || one.up == other.up else { return false }
+        return Set(one.actingCopies) == Set(other.actingCopies) && Set(one.up) == Set(other.up)
     }
 
     /// The versions of the pool's paused PGs, once all of them have stopped on all their members.

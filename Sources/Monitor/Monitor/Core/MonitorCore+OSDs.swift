@@ -116,7 +116,7 @@ extension MonitorCore {
         let map = draft.map
         guard map.incarnation(of: incarnation.id) == incarnation, let pool = map.pools[request.group.pool],
             request.group.seed < pool.groupCount,
-            request.osds.count <= Int(pool.size), Set(request.osds).count == request.osds.count,
+            request.osds.count <= pool.copyCount, Set(request.osds).count == request.osds.count,
             request.osds.allSatisfy({ map.isUp($0) }), map.exceptions.temporary[request.group] ?? [] != request.osds,
             map.placement(of: request.group).primary == incarnation.id
         else { return }

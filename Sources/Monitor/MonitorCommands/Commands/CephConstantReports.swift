@@ -121,22 +121,6 @@ enum CephConstantReports {
             answer(["enabled": false] as JSONFields, nil))
     }
 
-    struct Profiles: ClusterCommand {
-        typealias Answer = CephReport
-        static let entry = CommandEntry(
-            "osd erasure-code-profile", "Pools are replicated.", isShown: false,
-            .read { _, arguments throws(CommandFailure) in
-                guard let name = arguments.optional("name") else {
-                    return CommandResult(CephReport([String](), text: ""))
-                }
-                throw CommandFailure(
-                    ENOENT, "there is no erasure code profile '\(Text.short(name))': pools are replicated")
-            })
-        @Argument(help: "ls, or get and a name.") var what: String
-        @Argument(help: "The profile.") var name: String?
-        var arguments: [String: String] { name.map { ["name": $0] } ?? [:] }
-    }
-
     // MARK: Features that Nacre lacks
 
     struct Orchestrator: ClusterCommand {

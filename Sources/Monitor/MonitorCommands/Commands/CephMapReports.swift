@@ -33,7 +33,7 @@ enum CephMapReports {
             ("last_up_change", CephFields.time(view.records.time(of: .up))),
             ("last_in_change", CephFields.time(view.records.time(of: .in))),
         ]
-        more += keptIn(view)
+        more += keptIn(view) + [("erasure_code_profiles", ErasureProfileCommands.fields(view))]
         if isForCeph {
             more += [
                 ("flags", (map.flags.words + permanentFlags.map(\.name)).joined(separator: ",")),
@@ -182,7 +182,8 @@ enum CephMapReports {
             ("require_feature_tunables", flag(report.profile != "argonaut")),
             ("require_feature_tunables2", flag(report.chooseleafDescendOnce > 0)),
             ("require_feature_tunables3", flag(report.chooseleafVaryR > 0)),
-            ("require_feature_tunables5", flag(report.chooseleafStable > 0)), ("has_v2_rules", 0), ("has_v3_rules", 0),
+            ("require_feature_tunables5", flag(report.chooseleafStable > 0)),
+            ("has_v2_rules", flag(crush.rules.contains { $0.kind == .erasure })), ("has_v3_rules", 0),
             ("has_v4_buckets", flag(crush.buckets.contains { $0.kind == .straw2 })), ("has_v5_rules", 0),
         ]
         for (name, value) in needs { fields[name] = value }
@@ -245,7 +246,8 @@ extension ClusterView {
             "snap_mode": "selfmanaged", "snap_seq": pool.snapshots?.sequence.rawValue ?? 0,
             "quota_max_bytes": report.quotaMaxBytes, "quota_max_objects": report.quotaMaxObjects,
             "tiers": [Int](), "tier_of": -1, "read_tier": -1, "write_tier": -1, "cache_mode": "none",
-            "erasure_code_profile": "", "stripe_width": 0, "fast_read": false, "application": report.application,
+            "erasure_code_profile": report.erasureCodeProfile ?? "", "stripe_width": report.stripeWidth ?? 0,
+            "fast_read": false, "application": report.application,
             "options": options(of: pool), "application_metadata": PoolApplicationCommands.purposes(of: pool, records),
         ]
         return fields.with(CephFields.pool)
@@ -255,6 +257,7 @@ extension ClusterView {
     private func flags(of pool: Pool) -> [(name: String, bit: Int)] {
         let all: [(name: String, bit: Int, isSet: Bool)] = [
             ("hashpspool", 1 << 0, pool.hashesPoolNumber), ("full", 1 << 1, pool.quota?.isReached == true),
+            ("ec_overwrites", 1 << 2, pool.erasure != nil),
             ("nodelete", 1 << 4, records.option("nodelete", of: pool.id) == "true"),
             ("nopgchange", 1 << 5, records.option("nopgchange", of: pool.id) == "true"),
             ("nosizechange", 1 << 6, records.option("nosizechange", of: pool.id) == "true"),

@@ -77,7 +77,6 @@ enum CephPGReports {
     }
 
     private static func table(brief groups: [PGDump.Group]) -> String {
-        func set(_ osds: [Int32]) -> String { "[\(osds.map(String.init).joined(separator: ","))]" }
         let titles: [(String, Alignment)] = [
             ("PG_STAT", .left), ("STATE", .left), ("UP", .left), ("UP_PRIMARY", .right), ("ACTING", .left),
             ("ACTING_PRIMARY", .right),
@@ -86,7 +85,8 @@ enum CephPGReports {
             titles,
             groups.map { group in
                 [
-                    group.pgid, group.state, set(group.up), "\(group.upPrimary ?? -1)", set(group.acting),
+                    group.pgid, group.state, Layout.osds(group.up), "\(group.upPrimary ?? -1)",
+                    Layout.osds(group.acting),
                     "\(group.actingPrimary)",
                 ]
             })
@@ -133,7 +133,7 @@ enum CephPGReports {
             _ = try view.map.existing(osd)
             let leads = arguments.flag("primary")
             states.removeAll {
-                leads ? $0.group.placement.primary != osd : !$0.group.placement.acting.contains(osd)
+                leads ? $0.group.placement.primary != osd : !$0.group.placement.members.contains(osd)
             }
         }
         states.removeAll { !filter.admits($0.name, inPool: $0.id.pool.rawValue) }
@@ -190,7 +190,6 @@ enum CephPGReports {
         let group = try arguments.group(in: view.map)
         let placement = view.map.placement(of: group)
         let (up, acting) = (placement.up.map(\.rawValue), placement.acting.map(\.rawValue))
-        func set(_ osds: [Int32]) -> String { "[\(osds.map(String.init).joined(separator: ","))]" }
         return CommandResult(
             CephReport(
                 [
@@ -198,7 +197,9 @@ enum CephPGReports {
                     "up": up,
                     "acting": acting,
                 ] as JSONFields,
-                text: "osdmap e\(view.map.epoch) pg \(group) (\(group)) -> up \(set(up)) acting \(set(acting))"))
+                text:
+                    "osdmap e\(view.map.epoch) pg \(group) (\(group)) -> up \(Layout.osds(up)) acting \(Layout.osds(acting))"
+            ))
     }
 
     struct Stuck: ClusterCommand {
@@ -295,10 +296,10 @@ extension CommandArguments {
 }
 
 extension ClusterView {
-    /// The number of copies of PGs on each OSD.
+    /// The number of PGs of which each OSD has a copy or a shard.
     var heldGroups: [OSDID: Int] {
         allStates.reduce(into: [:]) { held, state in
-            for osd in state.group.placement.acting where osd != .none { held[osd, default: 0] += 1 }
+            for osd in state.group.placement.members { held[osd, default: 0] += 1 }
         }
     }
 }

@@ -45,7 +45,10 @@ package enum ClusterCommands {
             CephMapReports.CRUSHDump.self,
             HierarchyCommands.CRUSHTree.self, CRUSHCommands.AdoptTunables.self, CRUSHCommands.ShowTunables.self,
             RuleCommands.CreateReplicated.self, RuleCommands.List.self, RuleCommands.Dump.self,
-            RuleCommands.Remove.self,
+            RuleCommands.Remove.self, ErasurePools.CreateRule.self,
+
+            ErasureProfileCommands.Family.self, ErasureProfileCommands.Change.self, ErasureProfileCommands.Get.self,
+            ErasureProfileCommands.List.self, ErasureProfileCommands.Remove.self,
 
             PoolCommands.Create.self, PoolCommands.Initialize.self, PoolApplicationCommands.Enable.self,
             PoolApplicationCommands.Disable.self, PoolApplicationCommands.Get.self, PoolApplicationCommands.Note.self,
@@ -98,7 +101,7 @@ package enum ClusterCommands {
         CephConstantReports.Services.self, CephConstantReports.ServiceStatus.self,
         CephConstantReports.ManagerServices.self, CephDaemonReports.ManagerMetadata.self,
         CephConstantReports.Progress.self,
-        CephConstantReports.ProgressData.self, CephConstantReports.Telemetry.self, CephConstantReports.Profiles.self,
+        CephConstantReports.ProgressData.self, CephConstantReports.Telemetry.self,
         CephConstantReports.Orchestrator.self,
     ]
 

@@ -33,7 +33,7 @@ struct DrainCapacity {
     private func tooFewDomains(_ places: Int, in pool: Pool) -> CommandFailure {
         CommandFailure(
             EBUSY,
-            "without \(name) there are places for \(places) of the \(pool.size) copies of pool '\(pool.name)': "
+            "without \(name) there are places for \(places) of the \(pool.size) \(pool.partsName) of pool '\(pool.name)': "
                 + remedy)
     }
 

@@ -1,11 +1,15 @@
 import ArgumentParser
 
-/// The arguments of `ceph osd pool create` after the name of the pool: `[PG [PGP]] [replicated] [RULE]`.
+/// The arguments of `ceph osd pool create` after the name of the pool: `[PG [PGP]] [replicated] [RULE]`, or
+/// `[PG [PGP]] erasure [PROFILE [RULE]]`.
 struct NewPoolArguments {
     /// The number of placement groups; nil when it is not given.
     private(set) var groupCount: UInt32?
     /// The CRUSH rule's name.
     private(set) var rule: String?
+    private(set) var isErasureCoded = false
+    /// The erasure code profile's name.
+    private(set) var profile: String?
 
     init(_ words: [String]) throws(ValidationError) {
         var rest = words[...]
@@ -17,11 +21,13 @@ struct NewPoolArguments {
                 throw ValidationError("pgp_num is \(placed) and pg_num \(count): they must be equal for a new pool")
             }
         }
-        if rest.first == "erasure" { throw ValidationError("pools are replicated: there is no erasure coding yet") }
-        if rest.first == "replicated" { rest.removeFirst() }
+        isErasureCoded = rest.first == "erasure"
+        if isErasureCoded || rest.first == "replicated" { rest.removeFirst() }
+        if isErasureCoded, let name = rest.popFirst(), !name.isEmpty { profile = name }
         rule = rest.popFirst()
         guard let extra = rest.first else { return }
-        throw ValidationError("'\(extra)' is an unexpected argument: give NAME [PG [PGP]] [replicated] [RULE]")
+        let form = isErasureCoded ? "erasure [PROFILE [RULE]]" : "[replicated] [RULE]"
+        throw ValidationError("'\(extra)' is an unexpected argument: give NAME [PG [PGP]] \(form)")
     }
 
     /// Adds the values of options. Refuses a value that was already given as a positional argument.

@@ -350,6 +350,7 @@ extension PoolReport {
             pgNumPending: pool.lowering?.pending ?? pool.groupCount, pgPlacementNum: pool.placementGroupCount,
             crushRule: pool.rule,
             created: pool.created.rawValue, application: pool.application, quotaMaxBytes: pool.quota?.bytes ?? 0,
-            quotaMaxObjects: pool.quota?.objects ?? 0)
+            quotaMaxObjects: pool.quota?.objects ?? 0, erasureCodeProfile: pool.erasure?.profile.text,
+            stripeWidth: pool.erasure?.stripeWidth)
     }
 }

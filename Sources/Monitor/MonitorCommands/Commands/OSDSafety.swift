@@ -1,5 +1,6 @@
 import ArgumentParser
 import ClusterMap
+import ClusterState
 import Glibc
 import Protocol
 import Wire
@@ -21,21 +22,45 @@ enum OSDSafety {
     static func okToStop(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
         let osds = try known(arguments, view)
         for pool in view.map.poolsInOrder {
-            for state in view.states(of: pool) where state.group.placement.acting.contains(where: osds.contains) {
-                guard let reported = state.reported else {
-                    throw CommandFailure(EAGAIN, "pg \(state.id) has not reported: try again")
-                }
-                let left = state.group.placement.acting.filter { !osds.contains($0) }.count
-                guard reported.contains(.active), left >= Int(pool.minSize) else {
-                    throw CommandFailure(
-                        EBUSY, "pg \(state.id) is \(state.name) and would have \(left) OSDs, it needs \(pool.minSize)")
-                }
-                guard reported.isDisjoint(with: [.recovering, .recoveryUnfound]) else {
-                    throw CommandFailure(EBUSY, "pg \(state.id) is \(state.name): wait until nothing is missing")
-                }
+            for state in affected(by: osds, in: pool, view) {
+                if let refusal = refusal(toStop: osds, state, in: pool) { throw refusal }
             }
         }
         return CommandResult("\(list(osds)) can be stopped")
+    }
+
+    /// The PGs of a pool that may need these OSDs.
+    static func affected(by osds: Set<OSDID>, in pool: Pool, _ view: ClusterView) -> [PGState] {
+        let isAnyUp = osds.contains(where: view.map.isUp)
+        return view.states(of: pool).filter {
+            $0.group.placement.members.contains(where: osds.contains) || isAnyUp && $0.mayLackShards
+        }
+    }
+
+    /// Why a PG cannot do without these OSDs now; nil if it can.
+    static func refusal(toStop osds: Set<OSDID>, _ state: PGState, in pool: Pool) -> CommandFailure? {
+        guard let reported = state.reported else {
+            return CommandFailure(EAGAIN, "pg \(state.id) has not reported: try again")
+        }
+        func busy(_ reason: String) -> CommandFailure {
+            CommandFailure(EBUSY, "pg \(state.id) is \(state.name)\(reason)")
+        }
+        let placement = state.group.placement
+        let shards = placement.keepers.count { !osds.contains($0) }
+        guard pool.erasure == nil || shards >= Int(pool.minSize) else {
+            return busy(" and would have \(shards) shards, it needs \(pool.minSize)")
+        }
+        let left = placement.actingCopies.count { !osds.contains($0) }
+        guard reported.contains(.active), left >= pool.minCopies else {
+            let parts = pool.erasure == nil ? "OSDs" : "copies of its recent writes"
+            return busy(" and would have \(left) \(parts), it needs \(pool.minCopies)")
+        }
+        guard reported.isDisjoint(with: [.recovering, .recoveryUnfound]), !state.mayLackShards else {
+            return busy(": wait until nothing is missing")
+        }
+        // A wrong shard is as good as a lost one.
+        return pool.erasure != nil && reported.contains(.inconsistent)
+            ? busy(": run `pg repair \(state.id)` first") : nil
     }
 
     struct SafeToDestroy: ClusterCommand {
@@ -83,7 +108,8 @@ enum OSDSafety {
     private static func advice(_ group: PGID, without osds: Set<OSDID>, _ map: OSDMap) -> String {
         var rest = map
         for osd in osds { rest.osds[osd]?.reweight = 0 }
-        let (places, size) = (rest.placement(of: group).up.count, Int(map.pools[group.pool]?.size ?? 0))
+        let pool = map.pools[group.pool]
+        let (places, size) = (rest.placement(of: group).up.count { $0 != .none }, Int(pool?.size ?? 0))
         guard places < size else {
             let inside = osds.sorted().filter { map.osds[$0]?.isIn == true }
             guard !inside.isEmpty else { return "wait until it is active+clean" }
@@ -91,8 +117,8 @@ enum OSDSafety {
             return "mark \(list(Set(inside))) out with `osd out \(numbers)`, and wait until it is active+clean"
         }
         return
-            "without \(list(osds)) there are \(places) OSDs for its \(size) copies, so add a new OSD first, and wait until "
-            + "it is active+clean"
+            "without \(list(osds)) there are \(places) OSDs for its \(size) \(pool?.partsName ?? "copies"), so add a new "
+            + "OSD first, and wait until it is active+clean"
     }
 
     /// Refuses to remove OSDs that PGs may still need. Once they are out of the map, PGs continue without their

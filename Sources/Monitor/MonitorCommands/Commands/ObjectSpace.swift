@@ -28,7 +28,7 @@ enum ObjectSpace {
             for reported in view.states(of: pool).compactMap(\.statistics) { sum.add(reported.counts) }
             total &+= sum.objects
             guard only == nil || only == pool.id else { continue }
-            let (used, traffic) = (sum.bytes &* UInt64(pool.size), view.traffic(of: pool.id))
+            let (used, traffic) = (view.contents(of: pool).rawBytes, view.traffic(of: pool.id))
             fields.append([
                 "name": pool.name, "id": pool.id.rawValue, "size_bytes": used, "size_kb": (used &+ 1023) >> 10,
                 "num_objects": sum.objects, "num_object_clones": 0, "num_object_copies": sum.copies,
@@ -64,12 +64,11 @@ enum ObjectSpace {
 
     /// Sums of the numbers that primaries report.
     private struct PoolSum {
-        var (objects, bytes, copies) = (UInt64(0), UInt64(0), UInt64(0))
+        var (objects, copies) = (UInt64(0), UInt64(0))
         var (degraded, unfound) = (UInt64(0), UInt64(0))
 
         mutating func add(_ counts: PGStatistics.Counts) {
             objects &+= counts.objects
-            bytes &+= counts.bytes
             copies &+= counts.copies
             degraded &+= counts.degraded
             unfound &+= counts.unfound

@@ -27,7 +27,8 @@ extension ClusterView {
             let (stored, quota) = (space.stats.stored, space.stats.quotaBytes)
             return Overview.Pool(
                 name: pool.name, application: pool.application, size: pool.size, pgNum: pool.groupCount, stored: stored,
-                available: min(space.stats.maxAvail, quota == 0 ? .max : quota - min(quota, stored)))
+                available: min(space.stats.maxAvail, quota == 0 ? .max : quota - min(quota, stored)),
+                dataShards: pool.erasure?.dataShards)
         }
         return Overview.Details(
             name: records.value(.clusterName), pools: pools, history: usage.recent, growthPerDay: usage.growthPerDay,

@@ -12,7 +12,8 @@ enum PoolCommands {
         @Argument(
             help: ArgumentHelp(
                 "Its placement groups (64 without them), and the name of its CRUSH rule, as `ceph` takes them: PG [PGP] "
-                    + "[replicated] [RULE].", valueName: "pg_num"))
+                    + "[replicated] [RULE]. For an erasure-coded pool: PG [PGP] erasure [PROFILE [RULE]].",
+                valueName: "pg_num"))
         var words: [String] = []
         @Option(name: [.customLong("pg-num"), .customLong("pg_num")], help: "Placement groups. Default: 64.")
         var pgNum: UInt32?
@@ -21,7 +22,8 @@ enum PoolCommands {
             name: [.customLong("min-size"), .customLong("min_size")],
             help: "How many copies a PG needs to serve. Default: half of the size, rounded up.")
         var minSize: UInt8?
-        @Option(help: "The CRUSH rule. Default: replicated_rule.") var rule: String?
+        @Option(help: "The CRUSH rule. Default: replicated_rule, or a new one for an erasure-coded pool.") var rule:
+            String?
         @Option(help: "What it is for, such as rbd.") var application: String?
         @Flag(help: "Confirm that a single copy is enough.") var yesIReallyMeanIt = false
         @Option(
@@ -41,6 +43,8 @@ enum PoolCommands {
                 var arguments = ["pool": name].adding("yes-i-really-mean-it", if: yesIReallyMeanIt)
                 arguments["pg_num"] = new.groupCount.map(String.init)
                 arguments["rule"] = new.rule
+                arguments["pool_type"] = new.isErasureCoded ? "erasure" : nil
+                arguments["erasure_code_profile"] = new.profile
                 arguments["size"] = size.map(String.init)
                 arguments["min_size"] = minSize.map(String.init)
                 arguments["application"] = application
@@ -57,26 +61,42 @@ enum PoolCommands {
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
         let name = try newName(arguments.name("pool"))
-        guard arguments.optional("pool_type") != "erasure" else {
-            throw CommandFailure(EINVAL, "pools are replicated: there is no erasure coding yet")
+        let erasure = arguments.optional("pool_type") == "erasure" ? try ErasurePools.scheme(draft, arguments) : nil
+        if let existing = draft.map.pool(named: name) {
+            // As in Ceph, a command that names no type accepts any pool.
+            guard erasure == nil || erasure == existing.erasure else {
+                let kind = existing.erasure.map { "has profile '\($0.profile)'" } ?? "is replicated"
+                throw CommandFailure(EINVAL, "pool '\(name)' already exists and \(kind): choose another name")
+            }
+            return CommandResult("pool '\(name)' already exists")
         }
-        if draft.map.pool(named: name) != nil { return CommandResult("pool '\(name)' already exists") }
         let size =
-            try arguments.number("size", in: 1...MapLimits.poolSize) ?? UInt8(clamping: view.setting(.poolSize))
+            if let erasure { UInt8(erasure.positions) } else {
+                try arguments.number("size", in: 1...MapLimits.poolSize) ?? UInt8(clamping: view.setting(.poolSize))
+            }
         try guardSingleCopy(size, arguments, view)
-        let minSize = try arguments.number("min_size", in: 1...size) ?? PoolDefaults.minSize(forSize: size)
+        let minSize =
+            try arguments.number("min_size", in: UInt8(erasure?.dataShards ?? 1)...size) ?? erasure?.defaultMinSize
+            ?? PoolDefaults.minSize(forSize: size)
         let groups =
             try arguments.number("pg_num", in: 1...MapLimits.groupsPerPool)
             ?? UInt32(clamping: view.setting(.poolGroups))
-        let rule = try draft.map.crush.existingRule(arguments.optional("rule") ?? CRUSHMap.defaultRule).id
+        let rule =
+            if let erasure, arguments.optional("rule") == nil {
+                try ErasurePools.rule(named: name.text, for: erasure.profile.text, &draft)
+            } else {
+                try draft.map.crush.existingRule(arguments.optional("rule") ?? CRUSHMap.defaultRule).id
+            }
         guard draft.map.pools.count < MapLimits.pools else {
             throw CommandFailure(ENOSPC, "the cluster has \(MapLimits.pools) pools: delete one")
         }
         try guardGroups(copies: UInt64(size) * UInt64(groups), draft.map, view)
-        let pool = Pool(
+        var pool = Pool(
             id: draft.map.nextPool, name: name, size: size, minSize: minSize, groupCount: groups, rule: rule.rawValue,
             created: draft.epoch, application: try application(arguments.optional("application") ?? ""))
+        if let erasure { (pool.kind, pool.erasure) = (.erasure, erasure) }
         try guardFits(pool, draft.map)
+        try ErasurePools.guardPlacement(pool, draft.map)
         if let denial = draft.map.denial(toRuleOf: pool) { throw CommandFailure(EINVAL, denial) }
         draft.add(pool)
         let caveat = try PoolScaling.begin(pool, &draft, view, arguments)
@@ -130,6 +150,10 @@ enum PoolCommands {
         var also = ""
         switch variable {
         case "size":
+            guard pool.erasure == nil else {
+                throw CommandFailure(
+                    ENOTSUP, "the size of erasure-coded pool '\(pool.name)' is k+m: create a pool, and move the data")
+            }
             try PoolOptions.guardAllowed("nosizechange", "its size can be changed", pool, draft.records)
             pool.size = try CommandArguments.number(value, "size", in: 1...MapLimits.poolSize)
             try guardSingleCopy(pool.size, arguments, view)
@@ -138,10 +162,14 @@ enum PoolCommands {
             if pool.size != before.size { pool.minSize = PoolDefaults.minSize(forSize: pool.size) }
             try guardFits(pool, draft.map)
         case "min_size":
-            pool.minSize = try CommandArguments.number(value, "min_size", in: 1...pool.size)
+            pool.minSize = try CommandArguments.number(
+                value, "min_size", in: UInt8(pool.erasure?.dataShards ?? 1)...pool.size)
+        case _ where ErasurePools.variables.contains(variable):
+            return try ErasurePools.set(variable, to: value, of: pool)
         case "crush_rule":
             pool.rule = try draft.map.crush.existingRule(value).id.rawValue
             try guardFits(pool, draft.map)
+            if pool != before { try ErasurePools.guardPlacement(pool, draft.map) }
             if let losses = draft.map.losses(of: before, when: pool, in: draft.map) {
                 throw CommandFailure(EINVAL, "the rule is refused: \(losses)")
             }
@@ -280,7 +308,10 @@ enum PoolCommands {
             "osd pool get", "Show a variable of a pool.", script: CephForm(.all, PoolOptions.get), .read(get))
         @Argument(help: "Its name.") var name: String
         @Argument(
-            help: "size, min_size, pg_num, pgp_num, crush_rule, application, nodelete, nosizechange, nopgchange or all."
+            help: """
+                size, min_size, pg_num, pgp_num, crush_rule, application, nodelete, nosizechange, nopgchange, \
+                erasure_code_profile, allow_ec_overwrites or all.
+                """
         )
         var variable: String
         var arguments: [String: String] { ["pool": name, "var": variable] }

@@ -121,6 +121,11 @@ enum PoolOptions {
             arguments.isOfCeph ? ("crush_rule", rule, rule) : ("crush_rule", pool.rule, "\(pool.rule)"),
         ]
         if !arguments.isOfCeph { values.append(("application", pool.application, pool.application)) }
+        if let profile = pool.erasure?.profile.text {
+            values += [("allow_ec_overwrites", true, "true"), ("erasure_code_profile", profile, profile)]
+        } else if ErasurePools.variables.contains(variable) {
+            throw ErasurePools.notApplicable(variable, to: pool, EACCES)
+        }
         for (index, option) in all.enumerated() where index < shownCount || option.name == variable {
             let value = value(option.name, of: pool, view)
             guard let value else {
@@ -137,7 +142,10 @@ enum PoolOptions {
         // In Ceph's format, programs get only the variables. In the native format, they get the whole pool.
         var fields: JSONFields =
             arguments.isOfCeph ? ["pool": pool.name, "pool_id": pool.id.rawValue] : JSONFields(PoolReport(pool))
-        for value in values where arguments.isOfCeph || kind(value.name) != nil { fields[value.name] = value.json }
+        for value in values
+        where arguments.isOfCeph || kind(value.name) != nil || ErasurePools.variables.contains(value.name) {
+            fields[value.name] = value.json
+        }
         return CommandResult(CephReport(fields, text: text))
     }
 }

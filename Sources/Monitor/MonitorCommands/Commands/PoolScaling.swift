@@ -96,7 +96,7 @@ enum PoolScaling {
     static func status(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
         let autoscaler = Autoscaler(view), estimates = view.map.poolsInOrder.map(autoscaler.estimate)
         let found = estimates.map { estimate -> JSONFields in
-            let pool = estimate.pool, raw = Double(estimate.stored) * Double(pool.size)
+            let pool = estimate.pool, raw = Double(estimate.stored) * pool.rawRate
             func option(_ name: String) -> Double? { autoscaler.number(name, of: pool) }
             return [
                 "actual_capacity_ratio": estimate.capacity == 0 ? 0 : raw / Double(estimate.capacity),
@@ -107,7 +107,7 @@ enum PoolScaling {
                 "logical_used": estimate.stored, "pg_autoscale_mode": estimate.mode.rawValue,
                 "pg_num_final": estimate.target ?? pool.groupCount, "pg_num_ideal": estimate.ideal,
                 "pg_num_target": pool.groupCount, "pool_id": pool.id.rawValue, "pool_name": pool.name, "raw_used": raw,
-                "raw_used_rate": Double(pool.size), "subtree_capacity": estimate.capacity,
+                "raw_used_rate": pool.rawRate, "subtree_capacity": estimate.capacity,
                 "target_bytes": UInt64(option("target_size_bytes") ?? 0),
                 "target_ratio": option("target_size_ratio") ?? 0.0, "would_adjust": estimate.target != nil,
             ]
@@ -118,7 +118,8 @@ enum PoolScaling {
         ]
         let rows = estimates.map { estimate -> [String] in
             [
-                estimate.pool.name.text, Layout.bytes(estimate.stored), "\(estimate.pool.size).0",
+                estimate.pool.name.text, Layout.bytes(estimate.stored),
+                "\((estimate.pool.rawRate * 100).rounded() / 100)",
                 Layout.bytes(estimate.capacity), Layout.decimal(estimate.share, 4), "\(estimate.pool.groupCount)",
                 estimate.target.map { "\($0)" } ?? "", estimate.mode.rawValue,
             ]

@@ -225,21 +225,23 @@ extension OSDMap {
             + "`osd tree` where they are"
     }
 
-    /// Why changing `pool` to `changed`, and this map to `next`, is refused: some mapped PGs would lose all their OSDs.
-    /// Nil if there are no such PGs.
+    /// Why changing `pool` to `changed`, and this map to `next`, is refused: some mapped PGs would lose all their OSDs,
+    /// or in an erasure-coded pool have fewer than `min_size`. Nil if there are no such PGs.
     func losses(of pool: Pool, when changed: Pool, in next: OSDMap) -> String? {
         var (before, after) = (PlacementBuffer(), PlacementBuffer())
         var lost = 0
+        let needed = pool.erasure == nil ? 1 : Int(pool.minSize)
         // PGs for which CRUSH finds no OSD take the most tries, so the count stops early.
         for seed in 0..<pool.groupCount where lost < Self.countedLosses {
             next.place(seed, in: changed, into: &after)
-            guard !after.raw.contains(where: { $0 != .none }) else { continue }
+            guard after.raw.count(where: { $0 != .none }) < needed else { continue }
             place(seed, in: pool, into: &before)
-            if before.raw.contains(where: { $0 != .none }) { lost += 1 }
+            if before.raw.count(where: { $0 != .none }) >= needed { lost += 1 }
         }
         guard lost > 0 else { return nil }
         let rule = next.crush.rule(RuleID(changed.rule))?.name ?? "\(changed.rule)"
         return (lost == Self.countedLosses ? "at least " : "")
-            + "\(lost) of the \(pool.groupCount) PGs of pool '\(pool.name)' would have no OSD by rule '\(rule)'"
+            + "\(lost) of the \(pool.groupCount) PGs of pool '\(pool.name)' would have "
+            + "\(needed == 1 ? "no OSD" : "fewer than \(needed) OSDs") by rule '\(rule)'"
     }
 }

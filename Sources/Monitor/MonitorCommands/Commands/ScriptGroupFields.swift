@@ -90,7 +90,7 @@ extension CephPGReports {
 
     /// The space that all copies take.
     private static func stored(_ counts: PGStatistics.Counts, in pool: Pool) -> JSONFields {
-        let bytes = counts.bytes &* UInt64(pool.size)
+        let bytes = pool.rawBytes(of: counts)
         return ["allocated": bytes, "data_stored": bytes]
     }
 

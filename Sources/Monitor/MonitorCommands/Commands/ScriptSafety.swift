@@ -12,16 +12,14 @@ extension OSDSafety {
         let osds = Set(try arguments.osds())
         var (good, bad, silent) = ([String](), [String](), [String]())
         for pool in view.map.poolsInOrder {
-            for state in view.states(of: pool) where state.group.placement.acting.contains(where: osds.contains) {
+            for state in affected(by: osds, in: pool, view) {
                 let name = state.id.description
-                let left = state.group.placement.acting.count { !osds.contains($0) }
-                if let reported = state.reported {
-                    let isOk =
-                        reported.contains(.active) && left >= Int(pool.minSize)
-                        && reported.isDisjoint(with: [.recovering, .recoveryUnfound])
-                    if isOk { good.append(name) } else { bad.append(name) }
-                } else {
+                if state.reported == nil {
                     silent.append(name)
+                } else if refusal(toStop: osds, state, in: pool) == nil {
+                    good.append(name)
+                } else {
+                    bad.append(name)
                 }
             }
         }

@@ -9,7 +9,7 @@ enum SpaceCommands {
         static let entry = CommandEntry(
             "df", "Show how full the cluster and its pools are.", root: "stats",
             script: CephForm(.programsOfCeph, freeForScripts), .read(free))
-        @Argument(help: "`detail` for the quotas, too.") var detail: Detail?
+        @Argument(help: "`detail` for the quotas, and the data that is not encoded yet.") var detail: Detail?
         func text(_ report: SpaceReport) -> String { report.text(withQuotas: detail != nil) }
     }
 
@@ -49,19 +49,21 @@ enum SpaceCommands {
         }
         let pools = view.map.poolsInOrder.map { pool in
             let contents = view.contents(of: pool)
-            let used = contents.bytes &* UInt64(pool.size)
+            let used = contents.rawBytes
             let available = view.available(in: pool)
             let traffic = view.traffic(of: pool.id)
-            let whole = Double(used) + Double(available) * Double(pool.size)
-            return SpaceReport.Pool(
+            let whole = Double(used) + Double(available) * pool.rawRate
+            var report = SpaceReport.Pool(
                 name: pool.name, id: pool.id.rawValue, pgNum: pool.groupCount,
                 stats: .init(
                     stored: contents.bytes, storedRaw: used, objects: contents.objects, kbUsed: (used &+ 1023) >> 10,
                     bytesUsed: used,
                     percentUsed: whole > 0 ? Double(used) / whole : 0, maxAvail: available,
                     quotaObjects: pool.quota?.objects ?? 0, quotaBytes: pool.quota?.bytes ?? 0,
-                    availRaw: available &* UInt64(pool.size), rd: traffic.reads,
+                    availRaw: pool.rawBytes(of: available, replicated: 0), rd: traffic.reads,
                     rdBytes: traffic.readBytes, wr: traffic.writes, wrBytes: traffic.writtenBytes))
+            if pool.erasure != nil { report.stats.storedReplicated = contents.replicatedBytes }
+            return report
         }
         total.numOsds = view.watch.reports.count
         return SpaceReport(stats: total, statsByClass: classes, pools: pools)
@@ -78,8 +80,8 @@ extension ClusterView {
             // An OSD that is down does not keep the others from storing data.
             guard let reported = watch.reports[osd]?.statistics else { return nil }
             let free = Double(reported.capacity) * FullRatio.full - Double(reported.used)
-            // Every PG contains an equal part of the pool.
-            return max(0, free) * Double(all.count) / Double(copies)
+            // Every PG contains an equal part of the pool, and a shard contains a kth of its PG.
+            return max(0, free) * Double(all.count * (pool.erasure?.dataShards ?? 1)) / Double(copies)
         }
         // Clamped, so that wrong numbers from an OSD cannot crash the monitor.
         return UInt64(min(limits.min() ?? 0, 0x1p62))

@@ -21,7 +21,7 @@ enum UpmapCommands {
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
         let (group, pool) = try group(arguments, draft.map)
-        let osds = try arguments.osdPairs()
+        let osds = try arguments.osdPairs(atMost: Int(max(pool.size, MapLimits.poolSize)))
         for (from, to) in osds {
             for osd in [from, to] { _ = try draft.map.existing(osd) }
         }
@@ -97,11 +97,11 @@ enum UpmapCommands {
 
 extension CommandArguments {
     /// The OSDs of the argument `ids`, in pairs.
-    func osdPairs() throws(CommandFailure) -> [(OSDID, OSDID)] {
+    func osdPairs(atMost limit: Int) throws(CommandFailure) -> [(OSDID, OSDID)] {
         let words = try required("ids").split(separator: " ").map(String.init)
-        guard words.count.isMultiple(of: 2), words.count / 2 <= Int(MapLimits.poolSize) else {
+        guard words.count.isMultiple(of: 2), words.count / 2 <= limit else {
             throw CommandFailure(
-                EINVAL, "give pairs of OSDs, FROM TO, at most \(MapLimits.poolSize): these are \(words.count) OSDs")
+                EINVAL, "give pairs of OSDs, FROM TO, at most \(limit): these are \(words.count) OSDs")
         }
         var pairs: [(OSDID, OSDID)] = []
         for index in stride(from: 0, to: words.count, by: 2) {

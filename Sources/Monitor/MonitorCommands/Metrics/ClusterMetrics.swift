@@ -84,7 +84,7 @@ extension ClusterMetric {
         ("TOO_FEW_HOSTS", .warning),
         ("TOO_FEW_OSDS", .warning), ("OSD_DISK_FAILED", .warning), ("OSD_TOO_MANY_REPAIRS", .warning),
         ("POOL_NEAR_FULL", .warning), ("SNAP_SCHEDULE_FAILED", .warning), ("SNAP_SCHEDULE_LATE", .warning),
-        ("OSD_CLASSES_DIFFER", .warning),
+        ("OSD_CLASSES_DIFFER", .warning), ("PG_FOLDS_STOPPED", .warning), ("POOL_SHARDS_SHARE_HOST", .warning),
     ]
 
     private static func number(_ severity: HealthReport.Severity) -> Double {

@@ -148,7 +148,7 @@ extension ClusterMetric {
         ClusterMetric("ceph_osd_numpg", .gauge, "Copies of PGs that an OSD serves") { figures, text in
             var counts: [OSDID: UInt64] = [:]
             for (_, states) in figures.groups {
-                for state in states { for osd in state.group.placement.acting { counts[osd, default: 0] += 1 } }
+                for state in states { for osd in state.group.placement.members { counts[osd, default: 0] += 1 } }
             }
             for osd in figures.osds { text.add([("ceph_daemon", "\(osd.id)")], counts[osd.id] ?? 0) }
         },

@@ -16,17 +16,21 @@ extension ClusterMetric {
     static let ofPools: [ClusterMetric] = [
         ClusterMetric("ceph_pool_metadata", .untyped, "Pool metadata") { figures, text in
             for (pool, _) in figures.groups {
+                let code = pool.erasure.map { "ec:\($0.dataShards)+\($0.parityShards)" }
                 text.add(
                     [
-                        ("pool_id", "\(pool.id)"), ("name", pool.name.text), ("type", "replicated"),
-                        ("description", "replica:\(pool.size)"), ("compression_mode", "none"),
+                        ("pool_id", "\(pool.id)"), ("name", pool.name.text), ("type", "\(pool.kind)"),
+                        ("description", code ?? "replica:\(pool.size)"), ("compression_mode", "none"),
                         ("application", pool.application == "rbd" ? "Block" : pool.application),
                     ], UInt64(1))
             }
         },
         ofEach("ceph_pool_stored", .gauge, "Bytes of its objects, each counted once") { $0.stored },
-        ofEach("ceph_pool_stored_raw", .gauge, "Bytes of all copies") { $0.storedRaw },
+        ofEach("ceph_pool_stored_raw", .gauge, "Bytes of all copies and shards") { $0.storedRaw },
         ofEach("ceph_pool_bytes_used", .gauge, "The same") { $0.bytesUsed },
+        ofEach("nacre_pool_stored_replicated", .gauge, "Bytes of its objects that are not encoded") {
+            $0.storedReplicated ?? $0.stored
+        },
         ofEach("ceph_pool_compress_bytes_used", .gauge, "0: nothing is compressed") { _ in 0 },
         ofEach("ceph_pool_compress_under_bytes", .gauge, "0: nothing is compressed") { _ in 0 },
         ofEach("ceph_pool_max_avail", .gauge, "Bytes that it can take before an OSD is full") { $0.maxAvail },

@@ -45,7 +45,6 @@ enum CephFields {
     /// The fields of the OSD map.
     static let map: JSONFields = [
         "created": never, "modified": never, "cluster_snapshot": "",
-        "erasure_code_profiles": [:] as JSONFields,
         "removed_snaps_queue": [Int](), "new_removed_snaps": [Int](), "new_purged_snaps": [Int](),
         "stretch_mode": [
             "stretch_mode_enabled": false, "stretch_bucket_count": 0, "degraded_stretch_mode": 0,

@@ -12,10 +12,9 @@ extension PGCounts: ReadableReport {
 
 extension PGDump: ReadableReport {
     package var text: String {
-        func set(_ osds: [Int32]) -> String { "[\(osds.map(String.init).joined(separator: ","))]" }
         let rows = pgStats.map { group in
             [
-                group.pgid, group.state, group.version, set(group.up), set(group.acting),
+                group.pgid, group.state, group.version, Layout.osds(group.up), Layout.osds(group.acting),
                 "\(group.actingPrimary)", group.reason ?? "",
             ]
         }
@@ -30,7 +29,6 @@ extension PGDump: ReadableReport {
 extension PGDump {
     /// The PGs with their contents, as `pg ls` shows them.
     package var listing: String {
-        func set(_ osds: [Int32]) -> String { "[\(osds.map(String.init).joined(separator: ","))]" }
         let rows = pgStats.map { group -> [String] in
             var row = [group.pgid]
             if let data = group.statSum {
@@ -43,7 +41,10 @@ extension PGDump {
             } else {
                 row += Array(repeating: "-", count: 6)
             }
-            row += [group.state, group.version, set(group.up), "\(set(group.acting))p\(group.actingPrimary)"]
+            row += [
+                group.state, group.version, Layout.osds(group.up),
+                "\(Layout.osds(group.acting))p\(group.actingPrimary)",
+            ]
             row.append(Layout.time(group.statSum?.lastScrubStamp ?? 0))
             row.append(Layout.time(group.statSum?.lastDeepScrubStamp ?? 0))
             return row

@@ -251,7 +251,7 @@ package struct PoolReport: Report, Hashable, Sendable {
     /// The pool's ID.
     package var pool: Int64
     package var poolName: Name
-    /// Copies of every object.
+    /// Copies of every object, or k+m.
     package var size: Int
     /// The number of copies that must be available before a PG serves.
     package var minSize: Int
@@ -273,4 +273,8 @@ package struct PoolReport: Report, Hashable, Sendable {
     package var quotaMaxBytes: UInt64?
     /// The quota in objects, 0 for no limit.
     package var quotaMaxObjects: UInt64?
+    /// The profile of an erasure-coded pool; absent for a replicated one.
+    package var erasureCodeProfile: String?
+    /// The bytes of data in a stripe of an erasure-coded pool.
+    package var stripeWidth: Int?
 }

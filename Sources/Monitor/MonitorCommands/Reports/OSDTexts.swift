@@ -22,6 +22,11 @@ extension OSDTree: ReadableReport {
 }
 
 extension Layout {
+    /// An up set or an acting set, with `NONE` for each hole.
+    package static func osds(_ osds: [Int32]) -> String {
+        "[\(osds.map { $0 == Int32.max ? "NONE" : "\($0)" }.joined(separator: ","))]"
+    }
+
     /// The name of an item, indented by its level below the root.
     fileprivate static func indented(_ name: String, _ type: String, _ depth: Int) -> String {
         String(repeating: "    ", count: depth) + (type == "osd" ? name : "\(type) \(name)")
@@ -82,7 +87,7 @@ extension OSDUsage: ReadableReport {
 extension ObjectMapping: ReadableReport {
     package var text: String {
         func set(_ osds: [Int32], _ primary: Int32) -> String {
-            "([\(osds.map { $0 == Int32.max ? "NONE" : "\($0)" }.joined(separator: ","))], p\(primary))"
+            "(\(Layout.osds(osds)), p\(primary))"
         }
         return "osdmap e\(epoch) pool '\(pool)' (\(poolId)) object '\(objname)' -> pg \(rawPgid) (\(pgid)) -> up "
             + "\(set(up, upPrimary)) acting \(set(acting, actingPrimary))"

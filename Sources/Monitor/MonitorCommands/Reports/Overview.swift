@@ -75,6 +75,8 @@ package struct Overview: Report, Hashable, Sendable {
         package var stored: UInt64
         /// The bytes that it can still take, within its quota.
         package var available: UInt64
+        /// The k of an erasure-coded pool.
+        package var dataShards: Int?
     }
 }
 

@@ -1,11 +1,14 @@
 extension PoolReport: ReadableReport {
     package var text: String {
-        "pool \(pool) '\(poolName)' replicated size \(size) min_size \(minSize) crush_rule \(crushRule) pg_num \(pgNum) "
+        let kind = erasureCodeProfile.map { "erasure profile \($0)" } ?? "replicated"
+        let stripes = stripeWidth.map { " flags ec_overwrites stripe_width \($0)" } ?? ""
+        return
+            "pool \(pool) '\(poolName)' \(kind) size \(size) min_size \(minSize) crush_rule \(crushRule) pg_num \(pgNum) "
             + "pgp_num \(pgPlacementNum)" + (pgNumTarget == pgNum ? "" : " pg_num_target \(pgNumTarget)")
             + (pgNumPending == pgNum ? "" : " pg_num_pending \(pgNumPending)") + " created \(created)"
             + ((quotaMaxBytes ?? 0) == 0 ? "" : " max_bytes \(quotaMaxBytes ?? 0)")
             + ((quotaMaxObjects ?? 0) == 0 ? "" : " max_objects \(quotaMaxObjects ?? 0)")
-            + (application.isEmpty ? "" : " application \(application)")
+            + stripes + (application.isEmpty ? "" : " application \(application)")
     }
 
     /// The text for one variable of the pool, or for `all`.

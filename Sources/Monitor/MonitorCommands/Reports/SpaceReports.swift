@@ -17,9 +17,12 @@ extension SpaceReport {
             ("POOL", .left), ("ID", .right), ("PGS", .right), ("STORED", .right), ("OBJECTS", .right), ("USED", .right),
             ("%USED", .right), ("MAX AVAIL", .right),
         ]
+        let hasShards = pools.contains { $0.stats.storedReplicated != nil }
+        if hasShards, withQuotas { titles.append(("NOT ENCODED", .right)) }
         if withQuotas { titles += [("QUOTA OBJECTS", .right), ("QUOTA BYTES", .right)] }
         let rows = pools.map { pool in
             let stats = pool.stats
+            let replicated = hasShards ? [stats.storedReplicated.map(Layout.bytes) ?? "-"] : []
             let quotas = [
                 stats.quotaObjects == 0 ? "N/A" : "\(stats.quotaObjects)",
                 stats.quotaBytes == 0 ? "N/A" : Layout.bytes(stats.quotaBytes),
@@ -27,7 +30,7 @@ extension SpaceReport {
             return [
                 pool.name.text, "\(pool.id)", "\(pool.pgNum)", Layout.bytes(stats.stored), "\(stats.objects)",
                 Layout.bytes(stats.bytesUsed), Layout.decimal(stats.percentUsed * 100, 2), Layout.bytes(stats.maxAvail),
-            ] + (withQuotas ? quotas : [])
+            ] + (withQuotas ? replicated + quotas : [])
         }
         let classes = statsByClass.sorted { $0.key < $1.key }.map { row($0.key, $0.value) }
         return "--- RAW STORAGE ---\n" + Layout.table(rawTitles, classes + [row("TOTAL", stats)]) + "\n--- POOLS ---\n"

@@ -141,8 +141,10 @@ extension ClusterView {
             "PG_DEGRADED", .warning,
             "Degraded data redundancy: \(copies.isEmpty ? "" : copies + ", ")\(degraded.count) pgs degraded",
             degraded.count,
-            degraded.map { "pg \($0.id) is \($0.name), acting \($0.group.placement.acting.map(\.rawValue))" })
+            degraded.map { "pg \($0.id) is \($0.name), acting \($0.group.placement.actingText)" })
         checkData(states, add)
+        checkFolds(add)
+        checkShardDomains(add)
     }
 }
 

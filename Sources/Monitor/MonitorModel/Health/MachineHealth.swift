@@ -26,7 +26,7 @@ extension ClusterView {
         for (address, osds) in shared { for osd in osds { machines[osd] = address } }
         var groups = 0
         var affected: Set<String> = []
-        for pool in map.poolsInOrder where !map.crush.isOverOSDs(RuleID(pool.rule)) {
+        for pool in map.poolsInOrder where !map.crush.isOverOSDs(RuleID(pool.rule)) && !map.sharesHosts(pool) {
             for state in states(of: pool) {
                 let places = state.group.placement.up.compactMap { machines[$0] }
                 let several = places.filter { place in places.count { $0 == place } > 1 }

@@ -25,6 +25,7 @@ package struct DataCounts {
         for reported in states.compactMap(\.statistics) {
             counts.objects &+= reported.counts.objects
             counts.bytes &+= reported.counts.bytes
+            counts.replicatedBytes &+= reported.counts.replicatedBytes
             counts.copies &+= reported.counts.copies
             counts.degraded &+= reported.counts.degraded
             counts.misplaced &+= reported.counts.misplaced
@@ -61,7 +62,7 @@ extension ClusterView {
             "Possible data damage: \(damaged.count) \(Self.plural(damaged.count, "pg")) inconsistent", damaged.count,
             damaged.map { state in
                 let count = Int(state.statistics?.inconsistent ?? 0)
-                return "pg \(state.id) is \(state.name), acting \(state.group.placement.acting.map(\.rawValue)), "
+                return "pg \(state.id) is \(state.name), acting \(state.group.placement.actingText), "
                     + "\(count) \(Self.plural(count, "object")): `nacre pg list-inconsistent \(state.id)` names "
                     + "them, `nacre pg repair \(state.id)` repairs those that have a good copy"
             })

@@ -60,7 +60,9 @@ extension PGState {
     /// they would never appear.
     fileprivate var isIncomplete: Bool {
         guard isServing, let reported else { return true }
-        return !reported.isDisjoint(with: [.recovering, .backfilling, .backfillWait])
-            || group.placement.acting.count < group.wanted.count
+        guard reported.isDisjoint(with: [.recovering, .backfilling, .backfillWait]) else { return true }
+        guard let copies = group.placement.copies else { return group.placement.acting.count < group.wanted.count }
+        return mayLackShards || reported.contains(.inconsistent) || group.placement.keepers.count < group.wanted.count
+            || copies.acting.count < copies.up.count
     }
 }

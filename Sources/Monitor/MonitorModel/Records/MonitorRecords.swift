@@ -18,6 +18,7 @@ import Wire
 /// | `mute/` + check | `HealthMute` |
 /// | `snapshots/` + pool + `/` + place | `SnapshotNamespaces` |
 /// | `pool/` + number + `/` + name | an administrator's setting for a pool, such as `nodelete` |
+/// | `erasure-profile/` + name | the given values of an `ErasureProfile`, as `key=value` lines; from level 7 on |
 /// | `osd-place/` + OSD | the device and the directory of its store |
 /// | `osd-class/` + OSD | its device class, while that is the detected one; from level 6 on |
 /// | `osd-drive/` + OSD | `DriveReport` as JSON; from level 6 on |

@@ -267,7 +267,7 @@ struct PGQuery: Report {
     }
 
     var text: String {
-        func set(_ osds: [Int32]) -> String { "[\(osds.map(String.init).joined(separator: ","))]" }
+        let set = Layout.osds
         var lines = ["pg \(pgid) is \(state) (\(recoveryState)), up \(set(up)), acting \(set(acting))"]
         lines.append(
             "log \(info.logTail)..\(info.lastUpdate), \(info.logEntries) entries; interval since epoch "

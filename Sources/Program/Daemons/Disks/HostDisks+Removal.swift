@@ -108,7 +108,7 @@ extension HostDisks {
                 }
                 guard let reason = try await administration.reasonToKeep(osds.map(\.rawValue)) else { return }
                 let left = map.poolsInOrder.flatMap(map.placements(of:)).count {
-                    $0.acting.contains(where: osds.contains)
+                    ($0.acting + ($0.copies == nil ? [] : $0.up)).contains(where: osds.contains)
                 }
                 if left != last {
                     printMessage(left == 0 ? "waits: \(reason)" : "\(left) placement groups still need \(disk.title)")

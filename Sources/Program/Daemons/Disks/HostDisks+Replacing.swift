@@ -82,6 +82,15 @@ extension HostDisks {
             )
         }
         guard options.confirmWipe != nil else { throw Self.needsWipe(path, which: "holds \(old.title)") }
+        // An erasure-coded PG can be active although too few of its shards are available.
+        for pool in map.poolsInOrder {
+            guard let needed = pool.erasure?.dataShards,
+                map.placements(of: pool).contains(where: { $0.up.count { $0 != .none } < needed })
+            else { continue }
+            throw CommandError(
+                errno: EBUSY,
+                "\(path) may have shards that pool '\(pool.name)' needs: start the other OSDs that are down first")
+        }
         let status: Status = try await administration.report("status")
         for state in status.pgmap.pgsByState.map(\.stateName) {
             let words = state.split(separator: "+")

@@ -18,6 +18,11 @@ extension StatusPage {
           for (; bytes >= 1024 && index < 5; index++) bytes /= 1024;
           return (bytes >= 99.5 || !index ? Math.round(bytes) : +bytes.toFixed(1)) + ' ' + units[index];
         }
+        // The raw bytes for each stored byte.
+        function rate(pool) { return pool.size / (pool.data_shards || 1); }
+        function redundancy(pool) {
+          return pool.data_shards ? `${pool.data_shards}+${pool.size - pool.data_shards} shards` : pool.size;
+        }
         function duration(seconds) {
           const units = [['year', 365 * DAY], ['month', 30 * DAY], ['day', DAY], ['hour', 3600], ['minute', 60]];
           const [name, length] = units.find(([, length]) => seconds >= 2 * length) || ['second', 1];
@@ -59,10 +64,10 @@ extension StatusPage {
           document.title = `${name} · ${words[o.health.status]} · Nacre`;
           // Pools share their OSDs, so their free space must not be added up.
           const pool = [...details.pools].sort((a, b) => b.stored - a.stored)[0], growth = details.growth_per_day;
-          const days = pool && growth > 0 ? pool.available * pool.size / growth : Infinity;
+          const days = pool && growth > 0 ? pool.available * rate(pool) / growth : Infinity;
           const forecast = growth == null ? fact('–', 'no forecast yet')
             : days > 3650 ? fact('No growth', 'that would fill it')
-            : fact(duration(days * DAY), `until full, at ${size(growth / pool.size)} a day`);
+            : fact(duration(days * DAY), `until full, at ${size(growth / rate(pool))} a day`);
           const monitors = o.monitors.filter(monitor => monitor.is_here !== false).length;
           return [make('div', 'quiet', [name, ...details.versions].join(' · ')),
             make('header', tone(o.health.status), make('h1', '', make('i', 'dot'), words[o.health.status]),
@@ -136,7 +141,7 @@ extension StatusPage {
 
         function pools(o, details) {
           const share = pool => pool.stored / (pool.stored + pool.available || 1);
-          return [table('pools', [['Pool', p => p.name, p => p.name], ['Copies', p => p.size, p => p.size],
+          return [table('pools', [['Pool', p => p.name, p => p.name], ['Copies', rate, redundancy],
             ['PGs', p => p.pg_num, p => p.pg_num], ['Stored', p => p.stored, p => size(p.stored)],
             ['Can still store', p => p.available, p => size(p.available)], ['Full', share, p => bar(share(p))]],
           details.pools, 3)];

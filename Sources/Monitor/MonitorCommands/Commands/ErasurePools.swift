@@ -1,0 +1,118 @@
+import ArgumentParser
+import CRUSH
+import ClusterMap
+import Glibc
+import Wire
+
+/// The parts of `osd pool …` and `osd crush rule …` that only erasure-coded pools have.
+enum ErasurePools {
+    /// The most PGs whose placement is tried before a pool gets a rule.
+    private static let triedGroups: UInt32 = 1024
+
+    /// The code of a new pool, from the profile that the command names.
+    static func scheme(_ draft: MapDraft, _ arguments: CommandArguments) throws(CommandFailure) -> ErasureScheme {
+        try draft.require(.seventh, for: "an erasure-coded pool")
+        let name = arguments.optional("erasure_code_profile") ?? ErasureProfile.defaultName
+        let profile = try draft.records.existingProfile(name)
+        let scheme = ErasureScheme(
+            dataShards: profile.dataShards, parityShards: profile.parityShards, profile: Name(name))
+        if let size = arguments.optional("size"), Int(size) != scheme.positions {
+            throw CommandFailure(
+                EINVAL, "the size of this pool is k+m = \(scheme.positions): leave out --size, or use another profile")
+        }
+        return scheme
+    }
+
+    // MARK: Rules
+
+    struct CreateRule: ClusterCommand {
+        static let entry = CommandEntry(
+            "osd crush rule create-erasure", "Create a rule for erasure-coded pools from a profile.",
+            .change(createRule))
+        @Argument(help: "Its name.") var name: String
+        @Argument(help: "The profile that has the root, the failure domain and the class.") var profile: String?
+        var arguments: [String: String] { ["name": name, "profile": profile ?? ErasureProfile.defaultName] }
+    }
+
+    static func createRule(
+        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
+    ) throws(CommandFailure) -> CommandResult {
+        let name = try arguments.required("name"), isNew = draft.map.crush.rule(named: name) == nil
+        _ = try rule(named: name, for: arguments.required("profile"), &draft)
+        return CommandResult("rule '\(name)' \(isNew ? "created" : "already exists")")
+    }
+
+    /// Adds the rule that a profile describes. An existing rule of this name is used only if it is the same.
+    static func rule(
+        named name: String, for profileName: String, _ draft: inout MapDraft
+    ) throws(CommandFailure) -> RuleID {
+        let profile = try draft.records.existingProfile(profileName)
+        var crush = draft.map.crush
+        let type = try crush.existingType(profile.failureDomain(in: crush)), existing = crush.rule(named: name)
+        try CRUSHCommands.edit(&crush) { crush throws(CRUSHError) in
+            if let existing { try crush.removeRule(existing.id) }
+            try crush.addErasureRule(
+                named: name, root: profile.root, failureDomain: type, deviceClass: profile.deviceClass)
+        }
+        let wanted = try crush.existingRule(name)
+        guard let existing else {
+            draft.setCRUSH(crush)
+            return wanted.id
+        }
+        guard existing.kind == wanted.kind, existing.steps == wanted.steps else {
+            throw CommandFailure(
+                EEXIST,
+                "rule '\(name)' exists, and differs from profile '\(profileName)': choose another name, or remove it "
+                    + "with `osd crush rule rm \(name)`")
+        }
+        return existing.id
+    }
+
+    /// Refuses a pool whose rule does not find an OSD for every shard.
+    static func guardPlacement(_ pool: Pool, _ map: OSDMap) throws(CommandFailure) {
+        guard let erasure = pool.erasure, let rule = map.crush.rule(RuleID(pool.rule)) else { return }
+        var buffer = OSDMap.PlacementBuffer()
+        for seed in 0..<min(pool.groupCount, triedGroups) {
+            map.place(seed, in: pool, into: &buffer)
+            let found = buffer.raw.count { $0 != .none }
+            guard found < erasure.positions else { continue }
+            let domain = map.crush.shardDomain(of: rule).flatMap { map.crush.types[$0] } ?? "failure domain"
+            throw CommandFailure(
+                EINVAL,
+                "k=\(erasure.dataShards) m=\(erasure.parityShards) needs \(erasure.positions) \(domain)s, and rule "
+                    + "'\(rule.name)' finds \(found) with OSDs that are in: add \(domain)s, or use a profile with a "
+                    + "smaller k+m or another crush-failure-domain")
+        }
+    }
+
+    // MARK: Variables
+
+    /// The variables that only these pools have.
+    static let variables = ["allow_ec_overwrites", "erasure_code_profile"]
+
+    /// Answers `osd pool set` for one of `variables`. Neither can change.
+    static func set(_ variable: String, to value: String, of pool: Pool) throws(CommandFailure) -> CommandResult {
+        guard let erasure = pool.erasure else { throw notApplicable(variable, to: pool, EINVAL) }
+        if variable == "erasure_code_profile" {
+            guard Name(value) == erasure.profile else {
+                throw CommandFailure(
+                    EINVAL, "pool '\(pool.name)' keeps profile '\(erasure.profile)': create a pool, and move the data")
+            }
+        } else if PoolOptions.flag(value) != "true" {
+            throw CommandFailure(EINVAL, "\(variable) is '\(Text.short(value))': it is always true")
+        }
+        return CommandResult("set pool '\(pool.name)' \(variable) to \(Text.short(value))")
+    }
+
+    static func notApplicable(_ variable: String, to pool: Pool, _ errno: Int32) -> CommandFailure {
+        CommandFailure(errno, "pool '\(pool.name)' is replicated: only erasure-coded pools have \(variable)")
+    }
+}
+
+extension ErasureScheme {
+    /// The `min_size` of a new pool: one shard to spare, unless there is only one parity shard.
+    var defaultMinSize: UInt8 { UInt8(dataShards + min(1, parityShards - 1)) }
+
+    /// The bytes of data in a stripe.
+    var stripeWidth: Int { dataShards * Self.chunkSize }
+}

@@ -1,0 +1,187 @@
+import ArgumentParser
+import CRUSH
+import ClusterMap
+import Glibc
+import Wire
+
+/// `osd erasure-code-profile …`: the codes and placements that new erasure-coded pools can have.
+enum ErasureProfileCommands {
+    struct Family: ClusterCommand {
+        typealias Answer = CephReport
+        // Programs of earlier releases send these words for `ls`, and with a name for `get`.
+        static let entry = CommandEntry(
+            "osd erasure-code-profile", "Show, set and remove the profiles of erasure-coded pools.",
+            .read { view, arguments throws(CommandFailure) in
+                try arguments.optional("name") == nil ? list(view, arguments) : get(view, arguments)
+            })
+    }
+
+    struct Change: ClusterCommand {
+        static let entry = CommandEntry(
+            "osd erasure-code-profile set", "Create a profile for erasure-coded pools.",
+            discussion: """
+                k is the number of data shards, and m the number of parity shards; both default to 2. \
+                crush-failure-domain defaults to that of the cluster. crush-root and crush-device-class select the OSDs.
+                """, .change(set))
+        @Argument(help: "Its name.") var name: String
+        @Argument(help: ArgumentHelp("Its values, such as k=4 m=2.", valueName: "key=value")) var profile: [String] = []
+        @Flag(help: "Replace a different profile of this name. Existing pools do not change.") var force = false
+        var arguments: [String: String] {
+            ["name": name, "profile": profile.joined(separator: " ")].adding("force", if: force)
+        }
+    }
+
+    /// Stores a profile. An equal one is not an error, because the sender may have missed the first reply.
+    static func set(
+        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
+    ) throws(CommandFailure) -> CommandResult {
+        let name = try arguments.required("name"), crush = draft.map.crush
+        try draft.require(.seventh, for: "an erasure code profile")
+        try guardWord(name, "the name of a profile")
+        let profile = try parse(arguments.optional("profile") ?? "")
+        _ = try crush.existingType(profile.failureDomain(in: crush))
+        if let old = draft.records.erasureProfile(name) {
+            let (before, after) = (text(old, crush, separator: " "), text(profile, crush, separator: " "))
+            guard before == after || arguments.flag("force") else {
+                throw CommandFailure(
+                    EPERM,
+                    "will not override erasure code profile '\(name)', which is \(before): choose another name, or "
+                        + "add --force")
+            }
+            if (old.dataShards, old.parityShards) != (profile.dataShards, profile.parityShards) {
+                try guardUnused(name, draft.map, "its k and m cannot change, so choose another name")
+            }
+        }
+        try draft.guardCapacity(for: MonitorRecords.profileKey(name), name)
+        draft.setErasureProfile(name, to: profile)
+        let ignored = ignoredKeys.filter { profile.given[$0] != nil }.joined(separator: ", ")
+        let caveat = "; without effect: \(ignored), because all pools use ISA-L's Cauchy code with chunks of 64 KiB"
+        return CommandResult("erasure code profile '\(name)' is set" + (ignored.isEmpty ? "" : caveat))
+    }
+
+    struct Get: ClusterCommand {
+        typealias Answer = CephReport
+        static let entry = CommandEntry("osd erasure-code-profile get", "Show the values of a profile.", .read(get))
+        @Argument(help: "Its name.") var name: String
+        var arguments: [String: String] { ["name": name] }
+    }
+
+    static func get(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        let profile = try view.records.existingProfile(arguments.required("name")), crush = view.map.crush
+        return CommandResult(CephReport(fields(profile, crush), text: text(profile, crush, separator: "\n") + "\n"))
+    }
+
+    struct List: ClusterCommand {
+        typealias Answer = CephReport
+        static let entry = CommandEntry("osd erasure-code-profile ls", "Show the names of the profiles.", .read(list))
+    }
+
+    static func list(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        let names = view.records.erasureProfileNames
+        return CommandResult(CephReport(names, text: names.map { $0 + "\n" }.joined()))
+    }
+
+    struct Remove: ClusterCommand {
+        static let entry = CommandEntry(
+            "osd erasure-code-profile rm", "Remove a profile that no pool uses.", .change(remove))
+        @Argument(help: "Its name.") var name: String
+        var arguments: [String: String] { ["name": name] }
+    }
+
+    /// Removes a profile. A missing one is not an error, because the sender may have missed the first reply.
+    static func remove(
+        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
+    ) throws(CommandFailure) -> CommandResult {
+        let name = try arguments.required("name")
+        guard draft.records.erasureProfile(name) != nil else {
+            return CommandResult("erasure code profile '\(Text.short(name))' does not exist")
+        }
+        try guardUnused(name, draft.map, "it can be removed after the pool")
+        guard name != ErasureProfile.defaultName else {
+            throw CommandFailure(EPERM, "erasure code profile '\(name)' always exists: change it with `set --force`")
+        }
+        draft.setErasureProfile(name, to: nil)
+        return CommandResult("erasure code profile '\(name)' removed")
+    }
+
+    /// All profiles by name, for `osd dump`.
+    static func fields(_ view: ClusterView) -> JSONFields {
+        JSONFields(
+            view.records.erasureProfileNames.compactMap { name in
+                view.records.erasureProfile(name).map { (name, fields($0, view.map.crush)) }
+            })
+    }
+
+    private static func fields(_ profile: ErasureProfile, _ crush: CRUSHMap) -> JSONFields {
+        JSONFields(profile.values(in: crush).map { ($0.key, $0.value) })
+    }
+
+    private static func text(_ profile: ErasureProfile, _ crush: CRUSHMap, separator: String) -> String {
+        profile.values(in: crush).map { "\($0.key)=\($0.value)" }.joined(separator: separator)
+    }
+
+    // MARK: Checks
+
+    private static let keys = ["k", "m", ErasureProfile.domainKey, ErasureProfile.rootKey, ErasureProfile.classKey]
+    /// Keys that select among Ceph's implementations of the same guarantee. They are recorded and have no effect.
+    private static let ignoredKeys = [
+        "plugin", "technique", "stripe_unit", "allow_ec_optimizations", "w", "packetsize",
+        "jerasure-per-chunk-alignment",
+    ]
+
+    private static func parse(_ words: String) throws(CommandFailure) -> ErasureProfile {
+        var profile = ErasureProfile()
+        for word in words.split(separator: " ") {
+            let parts = word.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
+            guard parts.count == 2, (keys + ignoredKeys).contains(parts[0]) else {
+                throw CommandFailure(
+                    EINVAL,
+                    "'\(Text.short(String(word)))' is not a value of a profile: give KEY=VALUE for "
+                        + keys.joined(separator: ", "))
+            }
+            if !parts[1].isEmpty { try guardWord(parts[1], parts[0]) }
+            profile.given[parts[0]] = parts[1].isEmpty ? nil : parts[1]
+        }
+        for (key, range) in [("k", ErasureScheme.dataShardRange), ("m", ErasureScheme.parityShardRange)] {
+            profile.given[key] = "\(try CommandArguments.number(profile.given[key] ?? "2", key, in: range))"
+        }
+        let positions = profile.dataShards + profile.parityShards
+        guard positions <= ErasureScheme.maxPositions else {
+            throw CommandFailure(
+                EINVAL, "k+m is \(positions), the limit is \(ErasureScheme.maxPositions): give a smaller k")
+        }
+        if let plugin = profile.given["plugin"], plugin != "jerasure", plugin != "isa" {
+            throw CommandFailure(EINVAL, "the plugin '\(Text.short(plugin))' is not available: give jerasure or isa")
+        }
+        return profile
+    }
+
+    private static func guardWord(_ word: String, _ what: String) throws(CommandFailure) {
+        let isClean = word.unicodeScalars.allSatisfy {
+            $0.isASCII && ($0.properties.isAlphabetic || "0123456789-_.".unicodeScalars.contains($0))
+        }
+        guard isClean, word.utf8.count <= MapLimits.name else {
+            throw CommandFailure(
+                EINVAL,
+                "\(what) is '\(Text.short(word))': use up to \(MapLimits.name) letters, digits, '-', '_' and '.'")
+        }
+    }
+
+    private static func guardUnused(_ name: String, _ map: OSDMap, _ advice: String) throws(CommandFailure) {
+        guard let pool = map.poolsInOrder.first(where: { $0.erasure?.profile == Name(name) }) else { return }
+        throw CommandFailure(EBUSY, "pool '\(pool.name)' uses erasure code profile '\(name)': \(advice)")
+    }
+}
+
+extension MonitorRecords {
+    /// The erasure code profile with this name.
+    func existingProfile(_ name: String) throws(CommandFailure) -> ErasureProfile {
+        guard let profile = erasureProfile(name) else {
+            throw CommandFailure(
+                ENOENT,
+                "there is no erasure code profile '\(Text.short(name))': `osd erasure-code-profile ls` lists those "
+                    + "that exist")
+        }
+        return profile
+    }
+}
