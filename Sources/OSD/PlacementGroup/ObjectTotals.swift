@@ -8,6 +8,8 @@ struct VersionBytes {
     var whole: UInt64 = 0
     /// The bytes that each version shares with the next older one.
     var shared: UInt64 = 0
+    /// In an erasure-coded pool, the bytes that are not in shards.
+    var replicated: UInt64 = 0
 
     /// The bytes that are not shared.
     var own: UInt64 { whole - min(whole, shared) }
@@ -15,11 +17,13 @@ struct VersionBytes {
     mutating func add(_ other: VersionBytes) {
         whole &+= other.whole
         shared &+= other.shared
+        replicated &+= other.replicated
     }
 
     mutating func subtract(_ other: VersionBytes) {
         whole -= min(whole, other.whole)
         shared -= min(shared, other.shared)
+        replicated -= min(replicated, other.replicated)
     }
 }
 
@@ -52,10 +56,10 @@ struct ObjectTotals {
     /// True if the object has been counted, so that a change to it must update the totals.
     func covers(_ object: ObjectID) -> Bool { isDone || cursor.map { object <= $0 } ?? false }
 
-    /// Adds the next objects, whose versions have `shared` of their bytes in common.
-    mutating func add(_ count: ObjectCount, shared: UInt64 = 0) {
+    /// Adds the next objects, with `details` if more than their sizes is known.
+    mutating func add(_ count: ObjectCount, details: VersionBytes? = nil) {
         objects += UInt64(count.objects)
-        bytes.add(VersionBytes(whole: count.bytes, shared: shared))
+        bytes.add(details ?? VersionBytes(whole: count.bytes))
         if let last = count.last { cursor = last } else { isDone = true }
     }
 
@@ -84,7 +88,7 @@ extension PlacementGroup {
         let hasClones = !host.groupKeys(
             id, from: PGKeys.snapsStart, to: PGKeys.snapsEnd, limit: 1
         ).isEmpty
-        if hasClones {
+        if hasClones || isErasureCoded {
             countVersions()
         } else {
             totals.add(host.count(in: range, after: totals.cursor, limit: ScrubLimits.counted))
@@ -92,7 +96,7 @@ extension PlacementGroup {
         if !totals.isDone { host.requestScrubStep(for: slot, isUrgent: false) }
     }
 
-    /// Counts the next objects of a PG with snapshots, for which more has to be read.
+    /// Counts the next objects of a PG with snapshots or layouts, for which more has to be read.
     private func countVersions() {
         let objects = host.objects(in: range, after: totals.cursor, limit: ScrubLimits.countedVersions)
         var sum = VersionBytes()
@@ -100,15 +104,25 @@ extension PlacementGroup {
         var count = ObjectCount()
         (count.objects, count.bytes) = (objects.count, sum.whole)
         if objects.count == ScrubLimits.countedVersions { count.last = objects.last }
-        totals.add(count, shared: sum.shared)
+        totals.add(count, details: sum)
     }
 
     /// The size of a version; nil when it does not exist.
     func versionBytes(of object: ObjectID) -> VersionBytes? {
-        guard let size = host.size(of: object) else { return nil }
-        guard host.attribute(Self.snapshotsAttribute, of: object) != nil else { return VersionBytes(whole: size) }
+        guard var bytes = ownBytes(of: object) else { return nil }
+        guard host.attribute(Self.snapshotsAttribute, of: object) != nil else { return bytes }
         let shared = object.snap == .head ? snapSet(of: object).overlap : record(of: object)?.overlap ?? .nothing
-        return VersionBytes(whole: size, shared: shared.bytes(upTo: size))
+        bytes.shared = shared.bytes(upTo: bytes.whole)
+        return bytes
+    }
+
+    /// The size of a version, without regard to the others.
+    @inline(__always)
+    private func ownBytes(of object: ObjectID) -> VersionBytes? {
+        guard let summary = summary(of: object) else {
+            return host.size(of: object).map { VersionBytes(whole: $0, replicated: isErasureCoded ? $0 : 0) }
+        }
+        return VersionBytes(whole: summary.size, replicated: UInt64(summary.overlayBlocks) * PGLimits.blockSize)
     }
 
     /// The size of a version, for comparison before and after these operations. Omits the shared bytes if they do not
@@ -117,6 +131,6 @@ extension PlacementGroup {
         let changesVersions = operations.contains { operation in
             if case .setAttribute(_, Self.snapshotsAttribute, _) = operation { true } else { false }
         }
-        return changesVersions ? versionBytes(of: object) : host.size(of: object).map { VersionBytes(whole: $0) }
+        return changesVersions ? versionBytes(of: object) : ownBytes(of: object)
     }
 }

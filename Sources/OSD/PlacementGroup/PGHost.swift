@@ -75,6 +75,7 @@ public protocol PGStore: AnyObject {
 
 /// The other members, and the monitors.
 public protocol PGPeers: AnyObject {
+    /// Requests to a keeper may also go to this OSD. No reply arrives before this method returns.
     func send(_ message: PGMessage, to osd: OSDID)
     /// Sends a primary's message to several members, encoding it only once.
     func send(_ message: PGMessage, to osds: [OSDID])
@@ -146,6 +147,9 @@ public protocol PGBudget: AnyObject {
     /// `recoveryMayResume` is called later.
     func beginRecovery(for group: PGSlot) -> Bool
     func endRecovery()
+    /// Takes a slot for a fold, which an urgent one always gets; `endFold` releases it.
+    func beginFold(isUrgent: Bool) -> Bool
+    func endFold()
     /// An object's copy was recovered.
     func recovered(bytes: UInt64)
     /// True when background work must pause, so that clients keep their share. The PG's `pauseEnded` is then called
@@ -161,6 +165,8 @@ extension PGClients {
 
 extension PGBudget {
     public var flags: MapFlags { [] }
+    public func beginFold(isUrgent: Bool) -> Bool { true }
+    public func endFold() {}
 }
 
 extension PGStore {

@@ -16,6 +16,7 @@ extension PlacementGroup {
     public var statistics: PGStatistics {
         var (state, waitingFor) = condition
         if acting.count < Int(intervals.current.size) { state.formUnion([.undersized, .degraded]) }
+        if keepers.contains(.none) { state.formUnion([.undersized, .degraded]) }
         if acting != up { state.insert(.remapped) }
         if isReadyToMerge { state.insert(.premerge) }
         if !damage.objects.isEmpty { state.insert(.inconsistent) }
@@ -50,12 +51,36 @@ extension PlacementGroup {
             if let backfill = backfills.current, !backfills.full.contains(backfill.target) {
                 state.insert(backfill.stage == .running ? .backfilling : .backfillWait)
             }
+            if isErasureCoded { state.formUnion(stateOfShards) }
             if isClean { state.insert(.clean) }
-            if !snapsToTrim.isEmpty { state.insert(isClean ? .snapTrim : .snapTrimWait) }
+            if !snapsToTrim.isEmpty { state.insert(mayTrimSnapshots ? .snapTrim : .snapTrimWait) }
             return (state, phase == .peered ? peering.mightHaveUnfound.sorted() : [])
         default:
             return ([.peering], peering.awaiting.sorted())
         }
+    }
+
+    private var stateOfShards: PGStatistics.State {
+        let shortfall = audit.shortfall
+        var state: PGStatistics.State = audit.isComplete ? [] : .recovering
+        if shortfall.missing > 0 { state.insert(.degraded) }
+        if shortfall.lacksSpace { state.insert(.recoveryTooFull) }
+        if !audit.unfound.isEmpty { state.formUnion([.degraded, .recoveryUnfound]) }
+        return state
+    }
+
+    /// Counts shards instead of copies. The objects that the audit has not reached yet probably lack the same shards.
+    private func addShards(to counts: inout PGStatistics.Counts) {
+        let shortfall = audit.shortfall
+        let isRebuilding = audit.pass != nil && shortfall.missing + shortfall.misplaced > 0
+        let ahead = isRebuilding ? estimatedObjects(after: audit.pass?.cursor, of: counts.objects) : 0
+        counts.copies = counts.objects * UInt64(keepers.count)
+        let absent = UInt64(keepers.count { $0 == .none }) * counts.objects
+        let missing = absent + max(UInt64(shortfall.missing), shortfall.missing > 0 ? ahead : 0)
+        counts.degraded = min(counts.copies, max(counts.degraded, missing))
+        counts.misplaced = max(counts.misplaced, UInt64(shortfall.misplaced), shortfall.missing > 0 ? 0 : ahead)
+        counts.unfound += UInt64(audit.unfound.count)
+        counts.replicatedBytes = min(counts.bytes, totals.reported.bytes.replicated)
     }
 
     /// Numbers of objects and copies; zeros until the PG is activated.
@@ -79,15 +104,20 @@ extension PlacementGroup {
                 counts.degraded += lacking
             }
         }
+        if isErasureCoded { addShards(to: &counts) }
         return counts
     }
 
-    /// How many objects a member that is being backfilled still lacks, estimated from its position, since hashes are
-    /// spread evenly.
+    /// How many objects a member that is being backfilled still lacks, estimated from its position.
     private func estimatedMissing(of member: Member, objects: UInt64) -> UInt64 {
         var reached: ObjectID?
         if case .upTo(let object) = member.position { reached = object }
         if let backfill = backfills.current, backfill.target == member.osd { reached = backfill.cursor ?? reached }
+        return estimatedObjects(after: reached, of: objects)
+    }
+
+    /// Hashes are spread evenly.
+    private func estimatedObjects(after reached: ObjectID?, of objects: UInt64) -> UInt64 {
         guard let reached else { return objects }
         let whole = UInt64(range.lastReversedHash - range.firstReversedHash) + 1
         let left = UInt64(range.lastReversedHash - min(reached.reversedHash, range.lastReversedHash))
@@ -107,6 +137,8 @@ extension PlacementGroup {
             + "\(info.lastBackfill), les \(info.lastEpochStarted), missing \(missing.count), \(commits.count) commits, "
             + "\(writes.count) writes, \(requests.early.count) waiting, members \(held), "
             + "\(recovery.summary), backfill \(backfill ?? "none"), scrub \(scrubbing)"
+            + (isErasureCoded
+                ? ", keepers \(keepers), \(folds.count) folds, \(audit.shortfall), unfound \(audit.unfound)" : "")
     }
 
     /// Records the log's head every second or so, so that writes need no timestamps of their own.
@@ -131,9 +163,10 @@ extension PlacementGroup {
         return (writes.prefix { $0.version <= last.through }.count, now - oldest.at, waitingFor)
     }
 
-    /// True when every copy is complete and on the right OSD.
+    /// True when every copy and shard is complete and on the right OSD.
     var isClean: Bool {
         phase == .active && !recovery.isWorking && acting == up && acting.count == Int(intervals.current.size)
+            && (!isErasureCoded || audit.isComplete && !keepers.contains(.none))
     }
 
     /// True while a scrub window is being compared.

@@ -1,5 +1,6 @@
 import ClusterMap
 import DequeModule
+import ErasureCode
 import Protocol
 import Storage
 import Wire
@@ -81,6 +82,16 @@ public final class PlacementGroup<Host: PGHost> {
     /// True while this stray copy is being removed.
     var isRemoving = false
 
+    // The primary's state in an erasure-coded pool.
+    let erasure: (scheme: ErasureScheme, code: ErasureCode)?
+    /// Equals `erasure != nil`, which is slower to test.
+    let isErasureCoded: Bool
+    var keeperState = KeeperState()
+    var shardCalls = ShardCalls()
+    var bases = BaseLedger()
+    var folds = Folds()
+    var audit = Audit()
+
     /// Loads the PG from the store; everything else begins with the first call of `begin`.
     public init(id: PGID, slot: PGSlot, pool: Pool, intervals: IntervalHistory, host: Host) {
         self.id = id
@@ -91,6 +102,8 @@ public final class PlacementGroup<Host: PGHost> {
         copy = LocalCopy(of: id, cutAt: intervals.current.first)
         damage = KnownDamage(of: id)
         snapshots = pool.snapshots
+        erasure = pool.erasure.map { ($0, ErasureCode(dataShards: $0.dataShards, parityShards: $0.parityShards)) }
+        isErasureCoded = erasure != nil
         load()
     }
 
@@ -212,6 +225,7 @@ public final class PlacementGroup<Host: PGHost> {
         case .peered, .leasing, .active:
             recoveryPeersChanged()
             continueTrimming()
+            if isErasureCoded { shardHoldersChanged() }
             reconsiderHolders()
         default: break
         }
@@ -354,6 +368,8 @@ public final class PlacementGroup<Host: PGHost> {
             receivedTransfer(message.body, from: from)
         case .scrub(let message):
             receivedScrub(message, from: from)
+        case .shards(let message):
+            receivedShardMessage(message, from: from)
         default:
             if from == primary {
                 receivedFromPrimary(message.body, from: from)
@@ -402,6 +418,7 @@ public final class PlacementGroup<Host: PGHost> {
             // again.
             if peering.awaiting.contains(osd) { startPeering() }
         case .peered, .leasing, .active:
+            repeatShardRequests(to: osd)
             guard others.contains(osd) || recovery.fetches(from: osd) else { break }
             if phase == .active, members.contains(osd) { send(.started(interval), to: osd) }
             resendWrites(to: osd)

@@ -82,4 +82,22 @@ public enum RareBranch: String, CaseIterable, Sendable {
     case cloneRecovered
     /// An object was rolled back to a snapshot.
     case rolledBack
+    /// A write was encoded without passing through the overlay.
+    case directWrite
+    /// An overlay was folded into a new base.
+    case folded
+    /// A fold succeeded although clients changed blocks meanwhile.
+    case foldedPastWrite
+    /// A fold was given up.
+    case foldCancelled
+    /// A keeper did not store its shard of a new base.
+    case shardRefused
+    /// Data was decoded from other shards.
+    case decodedRead
+    /// A shard was read from an OSD that is not its keeper.
+    case readFromFormerKeeper
+    /// A keeper got a shard that it lacked, or that was bad.
+    case shardRebuilt
+    /// An audit dropped a base that no layout names.
+    case orphanDropped
 }

@@ -45,6 +45,7 @@ extension OSDCore: PGHost {
     public func isUp(_ osd: OSDID) -> Bool { map?.isUp(osd) ?? false }
 
     public func send(_ message: PGMessage, to osd: OSDID) {
+        if osd == id, deliverToKeeper(message, from: osd) { return environment.requestTurn() }
         if let session = session(of: message.group, to: osd) { send(.group(message), to: session) }
     }
 

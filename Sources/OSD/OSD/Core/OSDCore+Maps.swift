@@ -146,6 +146,7 @@ extension OSDCore {
     ) {
         placements.place(id, in: pool, of: next, into: &buffer)
         let placement = buffer.placement
+        if pool.erasure != nil { noteKeepers(placement.up, of: id) }
         if let group = hosted[id] {
             let upThru = next.upThru(of: placement.primary)
             group.advance(to: next.epoch, pool: pool, placement: placement, upThru: upThru)
@@ -213,6 +214,7 @@ extension OSDCore {
         for pool in before.poolsInOrder where next.pools[pool.id] == nil {
             for id in hosted.ids.filter({ $0.pool == pool.id }).sorted() { hosted.end(id)?.poolDeleted() }
             unhosted.remove(pool.id, from: 0)
+            if pool.erasure != nil { shards.deletedPools.append(pool.id) }
         }
     }
 

@@ -50,6 +50,8 @@ public final class OSDCore<Environment: OSDEnvironment> {
     var hosted = HostedPGs<OSDCore<Environment>>()
     var unhosted = UnhostedPGs()
     var placements = PlacementIndex()
+    lazy var keeper = ShardKeeper(host: self)
+    var shards = ShardDuties()
     /// PGs for which this incarnation has found data on its disk.
     var stored: Set<PGID> = []
     /// True once a map has shown this incarnation up, and the PGs have begun.
@@ -174,6 +176,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
             guard interval.acting.contains(id) || interval.up.contains(id) else { continue }
             wanted.formUnion(interval.acting)
             wanted.formUnion(interval.up)
+            wanted.formUnion(interval.keepers.lazy.filter { $0 != .none })
         }
         wanted.remove(id)
         for osd in wanted.sorted() { _ = session(to: osd) }
@@ -247,6 +250,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
         case .group(let message):
             guard let osd = sessions.sender(on: session) else { return }
             guard isServing, message.interval <= epoch else { return early.hold(.group(message), session) }
+            if deliverToKeeper(message, from: osd) { return }
             guard let group = hosted[message.group] ?? hostForQuery(message.group, in: message.interval) else { return }
             group.received(message, from: osd)
         case .heartbeat(let heartbeat):
@@ -305,25 +309,35 @@ public final class OSDCore<Environment: OSDEnvironment> {
             switch completion {
             case .committed(let token):
                 pace.commit(now: environment.nowMilliseconds)
-                hosted[PGSlot(index: UInt32(token))]?.committed()
+                let slot = PGSlot(index: UInt32(token))
+                slot == .keeper ? keeperCommitted() : hosted[slot]?.committed()
             case .read(let token, let result):
-                let group = hosted[PGSlot(index: UInt32(token >> 32))]
                 switch result {
                 case .success(let data):
-                    group?.readCompleted(UInt32(truncatingIfNeeded: token), .data(data))
+                    readCompleted(token, .data(data))
                 // The damage is not in the data, but in the metadata that locates it, so another copy of the object
                 // cannot repair it.
                 case .failure(let error) where error.code == .failed: stop(after: error)
                 case .failure(let error):
                     environment.note("\(id): \(error)")
-                    group?.readCompleted(UInt32(truncatingIfNeeded: token), .failed(error.description))
+                    readCompleted(token, .failed(error.description))
                 }
             case .loaded(let token):
-                hosted[PGSlot(index: UInt32(token >> 32))]?.loadCompleted(UInt32(truncatingIfNeeded: token))
+                let (slot, number) = (PGSlot(index: UInt32(token >> 32)), UInt32(truncatingIfNeeded: token))
+                slot == .keeper ? keeper.loadCompleted(number) : hosted[slot]?.loadCompleted(number)
             case .failed(let error):
                 stop(after: error)
             }
         }
+        guard !shards.localReplies.isEmpty else { return }
+        deliverLocalReplies()
+        storeCompleted()
+    }
+
+    @inline(__always)
+    private func readCompleted(_ token: UInt64, _ outcome: ReadOutcome) {
+        let (slot, number) = (PGSlot(index: UInt32(token >> 32)), UInt32(truncatingIfNeeded: token))
+        slot == .keeper ? keeper.readCompleted(number, outcome) : hosted[slot]?.readCompleted(number, outcome)
     }
 
     /// The turn of the event loop is over: sends the remaining messages.
@@ -377,6 +391,8 @@ public final class OSDCore<Environment: OSDEnvironment> {
             acting.isReported = false
             for group in hosted.all { group.tick() }
             removeUnneededPGs()
+            announceStrayShards()
+            removeShardsOfDeletedPools()
         }
         if isServing, now - lastSecond >= 1000 {
             lastSecond = now

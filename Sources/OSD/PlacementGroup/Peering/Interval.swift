@@ -20,6 +20,9 @@ public struct Interval: Hashable, Sendable {
     public var primary: OSDID?
     /// The newest epoch in which, according to the maps of this interval, its primary was alive (`up_thru`).
     public var upThru: Epoch
+    /// In an erasure-coded pool, the OSD for the shards of each position, with holes. `up`, `acting`, `size` and `minSize`
+    /// then describe the copies.
+    public var keepers: [OSDID] = []
 
     /// True when the PG serves in this interval once it has peered: there are `min_size` members. The `min_size` is
     /// the pool's at the time of the interval, not today's.
@@ -32,6 +35,7 @@ public struct Interval: Hashable, Sendable {
     func isSame(as other: Interval) -> Bool {
         up == other.up && acting == other.acting && size == other.size && minSize == other.minSize
             && bits == other.bits && isPausedForMerge == other.isPausedForMerge && primary == other.primary
+            && keepers == other.keepers
     }
 }
 
@@ -68,6 +72,8 @@ public struct IntervalHistory: Sendable {
     public private(set) var past: [PastInterval] = []
     /// Every OSD that was in the up or acting set, with its last epoch as a member.
     private var members: [OSDID: Epoch] = [:]
+    /// Every OSD that was a keeper in a past interval, with its last epoch as one.
+    public private(set) var formerKeepers: [OSDID: Epoch] = [:]
     /// True when the PG no longer exists.
     private(set) var isOver = false
 
@@ -90,6 +96,13 @@ public struct IntervalHistory: Sendable {
     private static func interval(
         at epoch: Epoch, _ group: PGID, _ pool: Pool, _ placement: OSDMap.Placement, _ upThru: Epoch
     ) -> Interval {
+        if let scheme = pool.erasure, let copies = placement.copies {
+            return Interval(
+                first: epoch, up: copies.up, acting: copies.acting, size: UInt8(scheme.copies),
+                minSize: UInt8(scheme.minCopies(minSize: pool.minSize)), bits: UInt8(pool.bits(ofGroup: group.seed)),
+                isPausedForMerge: pool.isPausedForMerge(group.seed), primary: copies.acting.first, upThru: upThru,
+                keepers: placement.up + repeatElement(.none, count: max(0, scheme.positions - placement.up.count)))
+        }
         let up = placement.up.filter { $0 != .none }
         // The two sets are usually equal, and then share their memory.
         let acting = placement.acting == placement.up ? up : placement.acting.filter { $0 != .none }
@@ -121,6 +134,7 @@ public struct IntervalHistory: Sendable {
                     first: current.first, last: epoch.previous, acting: current.acting, primary: current.primary))
         }
         for osd in current.up + current.acting { members[osd] = epoch.previous }
+        for osd in current.keepers where osd != .none { formerKeepers[osd] = epoch.previous }
         current = next
         return true
     }
@@ -133,7 +147,8 @@ public struct IntervalHistory: Sendable {
         isOver = true
         past.removeAll()
         members.removeAll()
-        (current.up, current.acting, current.primary) = ([], [], nil)
+        formerKeepers.removeAll()
+        (current.up, current.acting, current.keepers, current.primary) = ([], [], [], nil)
     }
 
     /// Records that the history of these epochs is lost. Any of `osds` may have been a member during them.
@@ -153,6 +168,7 @@ public struct IntervalHistory: Sendable {
         }
         past.removeAll { $0.acting.isEmpty }
         members[osd] = nil
+        formerKeepers[osd] = nil
     }
 
     /// An OSD has returned with an older copy of its disk. Its data is still valid, but it is no longer a witness.
@@ -166,5 +182,6 @@ public struct IntervalHistory: Sendable {
     public mutating func forget(before epoch: Epoch) {
         past.removeAll { $0.last < epoch }
         members = members.filter { $1 >= epoch }
+        formerKeepers = formerKeepers.filter { $1 >= epoch }
     }
 }

@@ -147,6 +147,7 @@ extension PlacementGroup {
         others = members.map(\.osd).filter { $0 != me }
         enter(serves ? .leasing : .peered)
         startRecovery()
+        if isErasureCoded { beginAudit() }
         if serves { beginServiceWhenAllowed() }
     }
 
@@ -256,6 +257,7 @@ extension PlacementGroup {
             reconsiderHolders()
             scrubTick()
             sampleLogHead()
+            if isErasureCoded { erasureTick() }
             if recovery.isWorking {
                 retryFullMembers()
                 recovery.searchForNextUnfound()

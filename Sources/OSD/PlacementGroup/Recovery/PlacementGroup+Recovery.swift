@@ -24,11 +24,13 @@ extension PlacementGroup {
         backfills = Backfills()
         transfers = Transfers()
         unfoundResolution = nil
+        if isErasureCoded { cancelShardWork() }
     }
 
     /// Continues recovery when the OSD has a free recovery slot.
     public func recoveryMayResume() {
         continueRecovery()
+        if isErasureCoded { continueShardJobs() }
         continueTrimming()
     }
 
@@ -96,7 +98,7 @@ extension PlacementGroup {
             }
     }
 
-    /// True when a request only writes data to an existing object: such data can be sent again.
+    /// True when a request only writes data to an existing object: such data can be sent again. Writes to a layout do more.
     private func isPlainDataWrite(_ request: OperationRequest) -> Bool {
         let isData = request.steps.allSatisfy { step in
             switch step {
@@ -104,17 +106,18 @@ extension PlacementGroup {
             default: false
             }
         }
-        return isData
+        return isData && !isErasureCoded
             && (request.context.isNone || request.context.sequence <= snapSet(of: request.object).sequence)
     }
 
     /// True when enough members of the acting set have the object: as many as the PG needs to serve, and at least
-    /// two if there are two.
+    /// two if there are two. In an erasure-coded pool, at least m + 1 if there are so many.
     private func hasEnoughCopies(_ object: ObjectID) -> Bool {
         guard recovery.missing.contains(object) else { return true }
         let holders = members.count { $0.isComplete && !$0.isMissing(object) && acting.contains($0.osd) }
         // One copy is not enough, whatever the pool's `min_size` is: the acknowledged write would depend on one disk.
-        return holders >= min(acting.count, max(2, Int(intervals.current.minSize)))
+        let needed = erasure.map { $0.scheme.parityShards + 1 } ?? 2
+        return holders >= min(acting.count, max(needed, Int(intervals.current.minSize)))
     }
 
     /// True while requests may have to wait for objects that are being recovered or compared.
@@ -424,6 +427,7 @@ extension PlacementGroup {
         precondition(
             members.allSatisfy { $0.withheld == nil }, "PG \(id) withholds writes from whole members: \(summary)")
         recovery.finish()
+        if isErasureCoded { audit.recoveryEnded() }
         startCounting()
         rechooseActingSet()
         if isClean { becomeClean() }

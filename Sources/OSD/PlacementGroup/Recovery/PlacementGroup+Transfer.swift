@@ -217,6 +217,7 @@ extension PlacementGroup {
 
     /// A pause is over.
     public func pauseEnded(_ number: UInt32) {
+        if let resume = audit.pauses.removeValue(forKey: number) { return resume() }
         guard let work = transfers.endPause(number) else { return }
         switch work {
         case .scrub: scrubMayResume()
@@ -237,6 +238,8 @@ extension PlacementGroup {
             case Self.snapshotsAttribute where part.object.snap == .head:
                 (try? SnapSet(decoding: attribute.value)) != nil
             case Self.snapshotsAttribute: (try? CloneRecord(decoding: attribute.value)) != nil
+            case ObjectLayout.attribute where isErasureCoded:
+                (try? ObjectLayout.Summary(decoding: attribute.value)) != nil
             default: true
             }
         }

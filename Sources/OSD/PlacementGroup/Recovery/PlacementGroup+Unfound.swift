@@ -55,9 +55,15 @@ extension PlacementGroup {
 
     /// Unfound objects after `after`, in storage order.
     func listUnfound(after: ObjectID?) -> UnfoundListing {
-        let listed = recovery.unfound.all.filter { object in after.map { object > $0 } ?? true }
+        let listed = recovery.unfound.all.union(versionsWithoutBase).filter { object in
+            after.map { object > $0 } ?? true
+        }
         let page = listed.sorted().prefix(UnfoundLimits.listing)
         let objects = page.map { object in
+            guard recovery.unfound.all.contains(object) else {
+                return UnfoundObject(
+                    object: object, need: version(of: object), have: .zero, holder: me, holders: absentKeepers)
+            }
             let need = needed(object), (have, keeper) = newestAvailable(of: object)
             return UnfoundObject(
                 object: object, need: need, have: have, holder: keeper, holders: absentHolders(since: need.epoch))
@@ -114,7 +120,8 @@ extension PlacementGroup {
         }
         let lost = decision == .revert ? firstLost(of: recovery.unfound.all) : [:]
         let oldest = recovery.unfound.all.lazy.map { (lost[$0] ?? self.needed($0)).epoch }.min()
-        let absent = oldest.map { absentHolders(since: $0) } ?? []
+        var absent = oldest.map { absentHolders(since: $0) } ?? []
+        if !audit.unfound.isEmpty { absent = Set(absent + absentKeepers).sorted() }
         guard absent.isEmpty else { return tell(.awaits(absent)) }
         guard unfoundResolution == nil, writes.count < PGLimits.writesInFlight / 2 else {
             let underway = unfoundResolution?.inProgress ?? 0
@@ -140,6 +147,7 @@ extension PlacementGroup {
                 markLost(versions.sorted(), of: head)
             }
         }
+        if isErasureCoded { giveUpVersionsWithoutBase(decision) }
         endUnfoundResolution()
         continueRecovery()
     }
@@ -172,6 +180,8 @@ extension PlacementGroup {
     /// the object if the log says that it did not exist before.
     private func mayRevert(_ object: ObjectID, firstLost: Version?) -> Bool {
         guard let firstLost, newestAvailable(of: object).1 == me else { return false }
+        // The base of an older version may have been dropped.
+        guard summary(of: object)?.base == nil else { return false }
         if !hasOlder(object) {
             guard version(of: object) == .zero, object.snap != .head || clones(of: object).isEmpty else { return false }
         }
@@ -265,7 +275,7 @@ extension PlacementGroup {
 
     /// Submits an internal write, which no client asked for, and returns its version.
     @discardableResult
-    private func submitInternalWrite(
+    func submitInternalWrite(
         _ kind: LogEntry.Kind, _ object: ObjectID, _ operations: [Transaction.Operation] = []
     ) -> Version {
         let version = nextVersion()
@@ -290,7 +300,7 @@ extension PlacementGroup {
     }
 
     /// Clears a clone's overlap, because it now follows a different older clone.
-    private func clearOverlap(_ clone: ObjectID) {
+    func clearOverlap(_ clone: ObjectID) {
         guard var record = record(of: clone), !record.overlap.isEmpty else { return }
         record.overlap = .nothing
         var changes = VersionChanges()
@@ -300,7 +310,7 @@ extension PlacementGroup {
     }
 
     /// Removes clones from their head's record; a whiteout is removed with the last clone.
-    private func forget(_ clones: Set<SnapID>, of head: ObjectID) {
+    func forget(_ clones: Set<SnapID>, of head: ObjectID) {
         let before = objectInfo(of: head)
         guard before.flags.contains(.hasSnapshots) else { return }
         var set = snapSet(of: head)

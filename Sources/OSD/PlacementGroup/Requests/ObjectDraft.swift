@@ -17,6 +17,8 @@ struct ObjectDraft {
     private(set) var isRemoved = false
     /// The store operations of the steps, all of them on `object`.
     private(set) var operations: [Transaction.Operation] = []
+    /// The operations at the client's offsets, once `operations` were translated for a layout.
+    private(set) var clientOperations: [Transaction.Operation]?
     /// The outputs of the steps for the client.
     var outputs: [Bytes] = []
     /// The cost of the changes that loaded classes have made.
@@ -45,6 +47,11 @@ struct ObjectDraft {
         }
     }
 
+    /// Replaces the operations by those that have the same effect on an object with a layout. No step may follow.
+    mutating func translate(to stored: [Transaction.Operation]) {
+        (clientOperations, operations) = (operations, stored)
+    }
+
     /// Adds one more store operation.
     mutating func append(_ operation: Transaction.Operation) {
         operations.append(operation)
@@ -59,7 +66,7 @@ struct ObjectDraft {
 
 extension PlacementGroup {
     func size(in draft: ObjectDraft) -> UInt64 {
-        var size = draft.isStored ? host.size(of: draft.object) ?? 0 : 0
+        var size = draft.isStored ? size(of: draft.object) ?? 0 : 0
         for operation in draft.operations {
             switch operation {
             case .write(_, let offset, let data): size = max(size, offset + UInt64(data.count))

@@ -83,6 +83,9 @@ struct ObjectQueue {
     /// True while a request reads the object, or holds it.
     func isInUse(_ object: ObjectID) -> Bool { activities[object].map { !$0.reads.isEmpty || $0.holds > 0 } ?? false }
 
+    /// True while something holds the object.
+    func isHeld(_ object: ObjectID) -> Bool { activities[object]?.holds ?? 0 > 0 }
+
     /// True while requests wait for the object.
     func isAwaited(_ object: ObjectID) -> Bool { activities[object]?.waiting.isEmpty == false }
 

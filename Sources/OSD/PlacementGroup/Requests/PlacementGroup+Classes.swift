@@ -80,7 +80,7 @@ private final class DraftContext<Host: PGHost>: ObjectContext {
         let draft = execution.draft
         guard draft.exists else { throw .errno(Errno.noEntry) }
         if draft.operations.isEmpty {
-            return group.host.extents(of: draft.object, offset: offset, length: length)
+            return group.extents(of: draft.object, offset: offset, length: length)
         }
         // Data that is not stored yet has no holes.
         let end = min(offset + length, group.size(in: draft))

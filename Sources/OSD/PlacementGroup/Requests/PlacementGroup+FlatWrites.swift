@@ -36,9 +36,10 @@ extension PlacementGroup {
         return true
     }
 
-    /// Only the general path handles recovery, a full PG and the trimming of the log.
+    /// Only the general path handles layouts, recovery, a full PG and the trimming of the log.
     private var takesFlatWrites: Bool {
-        host.flags.level >= .fifth && !recovery.isWorking && copy.log.entries.count < host.tuning.logCut && hasSpace
+        host.flags.level >= .fifth && !isErasureCoded && !recovery.isWorking
+            && copy.log.entries.count < host.tuning.logCut && hasSpace
     }
 
     /// Computes what the write stores, and counts it in the totals. Nil if it has to record a new snapshot first.

@@ -32,6 +32,9 @@ extension PlacementGroup {
         case .backlog?:
             reads[number] = nil
             continueBacklog()
+        case .resume(let resume)?:
+            reads[number] = nil
+            resume()
         default:
             // The load belongs to an older interval, so nothing waits for it.
             break
@@ -61,6 +64,10 @@ extension PlacementGroup {
                 return false
             }
         }
+        // A plain object that grows gets a layout of its extents.
+        if isErasureCoded, request.isWrite, summary(of: version) == nil, let size = host.size(of: version), size > 0 {
+            guard isLoaded(.extents(version, offset: 0, length: size), for: request, client) else { return false }
+        }
         // A full PG accepts only writes over existing data.
         for case .write(let offset, let data) in request.steps where !hasSpace {
             guard isLoaded(.extents(version, offset: offset, length: UInt64(data.count)), for: request, client) else {
@@ -85,7 +92,7 @@ extension PlacementGroup {
     /// Widens a single write to whole blocks, so that only the primary has to read the rest of them.
     func widenWrite(of request: OperationRequest, in operations: inout [Transaction.Operation]) {
         guard request.steps.count == 1, case .write(let offset, let data) = request.steps[0],
-            (offset | UInt64(data.count)) % PGLimits.blockSize != 0, !others.isEmpty,
+            (offset | UInt64(data.count)) % PGLimits.blockSize != 0, !others.isEmpty, !isErasureCoded,
             let whole = host.widened(request.object, offset: offset, data: data)
         else { return }
         for index in operations.indices {

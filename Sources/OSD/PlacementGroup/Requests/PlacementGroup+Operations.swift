@@ -19,9 +19,9 @@ extension PlacementGroup {
         let exists = before.version != .zero && !before.flags.contains(.isWhiteout)
         let draft = ObjectDraft(request.object, exists: exists, flags: before.flags)
         var execution = Execution(request: request, client: client, draft: draft, before: before)
-        if let range = run(&execution) {
+        if let need = run(&execution) {
             hold(request.object)
-            fetch(offset: range.offset, length: range.length, for: execution)
+            provide(need, for: execution)
         }
     }
 
@@ -36,15 +36,22 @@ extension PlacementGroup {
             answer(request, client, errno: Errno.blocklisted)
             return unhold(request.object)
         }
-        if let range = run(&execution) {
-            fetch(offset: range.offset, length: range.length, for: execution)
+        if let need = run(&execution) {
+            provide(need, for: execution)
         } else {
             unhold(request.object)
         }
     }
 
-    /// Runs the steps and submits their result as a write, or returns the range that has to be read first.
-    private func run(_ execution: inout Execution) -> (offset: UInt64, length: UInt64)? {
+    private func provide(_ need: DraftNeed, for execution: Execution) {
+        switch need {
+        case .read(let offset, let length): fetch(offset: offset, length: length, for: execution)
+        case .base(let plan, let data): storeDirectBase(plan, data: data, for: execution)
+        }
+    }
+
+    /// Runs the steps and submits their result as a write, or returns what they need first.
+    private func run(_ execution: inout Execution) -> DraftNeed? {
         let (request, client, before) = (execution.request, execution.client, execution.before)
         while execution.step < request.steps.count {
             switch applyStep(request.steps[execution.step], in: &execution) {
@@ -62,8 +69,11 @@ extension PlacementGroup {
                     for: request, from: client)
                 return nil
             case .reads(let offset, let length):
-                return (offset, length)
+                return .read(offset: offset, length: length)
             }
+        }
+        if isErasureCoded {
+            do { try translate(&execution) } catch { return error }
         }
         if !execution.hasRead || isLoaded(changesOf: execution) {
             finish(&execution.draft, before: before, request, client)
@@ -124,7 +134,7 @@ extension PlacementGroup {
         guard name.utf8.count <= StorageLimits.attributeName, value.count <= StorageLimits.attributeValue else {
             return false
         }
-        var attributes = attributes(in: draft)
+        var attributes = attributes(in: draft).filter { !isLayoutAttribute($0.key) }
         attributes[name] = value
         return attributes.count <= OperationLimits.attributes
             && attributes.reduce(0) { $0 + $1.key.utf8.count + $1.value.count } <= OperationLimits.attributesSize
@@ -133,7 +143,7 @@ extension PlacementGroup {
     /// Adds a step to the draft.
     func applyStep(_ step: ObjectOperation, in execution: inout Execution) -> StepOutcome {
         let object = execution.draft.object
-        let mayNeedSpace = step.addsData || (step.clearsPartialBlock && execution.mayShareData)
+        let mayNeedSpace = step.addsData || (step.clearsPartialBlock && (execution.mayShareData || isErasureCoded))
         if mayNeedSpace, !hasSpace, !overwrites(step, in: execution),
             !(step.needsLittleSpace && (execution.draft.exists || step.isCreation) && execution.request.triesWhenFull)
         {
@@ -199,7 +209,8 @@ extension PlacementGroup {
         case .writeFull(let data) where size(in: draft) == UInt64(data.count): range = 0..<UInt64(data.count)
         default: return false
         }
-        guard !range.isEmpty, draft.keepsBlocks, execution.request.context.snaps.isEmpty, host.takesOverwrites,
+        guard !range.isEmpty, summary(of: draft.object) == nil, draft.keepsBlocks,
+            execution.request.context.snaps.isEmpty, host.takesOverwrites,
             !draft.flags.contains(.hasSnapshots) || snapSet(of: draft.object).clones.isEmpty
         else { return false }
         return host.extents(of: draft.object, offset: range.lowerBound, length: UInt64(range.count)) == [range]
@@ -263,7 +274,7 @@ extension ObjectOperation {
 
     fileprivate var isCreation: Bool { if case .create = self { true } else { false } }
 
-    /// True if the step zeroes part of a block. If snapshots share the block, the rest of it must be written again.
+    /// True if the step zeroes part of a block. If snapshots share the block, or it is coded, the rest of it must be written again.
     fileprivate var clearsPartialBlock: Bool {
         let block = PGLimits.blockSize
         return switch self {

@@ -20,11 +20,15 @@ struct PendingRead {
         case backlog
         /// The load or the data for a client's read from a replica.
         case replica(OperationRequest, SessionID)
+        /// Slots of an object with a layout.
+        case overlay((ReadOutcome) -> Void)
+        /// A load for work with shards.
+        case resume(() -> Void)
 
         /// The client's request that gets the data.
         var request: (request: OperationRequest, client: SessionID)? {
             switch self {
-            case .push, .scrub, .load, .changes, .backlog: nil
+            case .push, .scrub, .load, .changes, .backlog, .overlay, .resume: nil
             case .request(let request, let client, _, _), .replica(let request, let client): (request, client)
             case .execution(let execution, _, _): (execution.request, execution.client)
             }
@@ -48,8 +52,9 @@ struct Execution {
     /// Data of the stored object that this step has requested.
     var fetched: [FetchedRange] = []
 
-    /// Whether any step has waited for data.
+    /// Whether the request has waited for data or for a base.
     var hasRead = false
+    var directBase: DirectBase?
 
     /// True if snapshots share data with the object, or may share some after the request.
     var mayShareData: Bool { !draft.flags.isEmpty || !request.context.isNone }
@@ -117,7 +122,9 @@ extension PlacementGroup {
             pushRead(key, serial: serial, outcome)
         case .scrub(let number):
             scrubRead(number, outcome)
-        case .load, .changes, .backlog:
+        case .overlay(let completion):
+            completion(outcome)
+        case .load, .changes, .backlog, .resume:
             preconditionFailure("group \(id): load \(number) ends as a read")
         case .request(let request, let client, var outputs, let step):
             switch outcome {
@@ -158,6 +165,7 @@ extension PlacementGroup {
 
     /// Discards the results of client reads in progress on an object, because this copy of it is about to change.
     func invalidateReads(of object: ObjectID) {
+        if isErasureCoded { folds.cancel(object) }
         for (number, read) in reads where read.purpose.request?.request.object.isSameObject(as: object) == true {
             reads[number]?.isInvalidated = true
         }
@@ -175,9 +183,9 @@ extension PlacementGroup {
             }
             let pending = PendingRead(purpose: .request(request, client, outputs: outputs, step: step))
             // A write may extend the object before the read ends.
-            let size = host.size(of: draft.object) ?? 0
+            let size = size(of: draft.object) ?? 0
             let length = min(UInt64(length), size - min(size, offset))
-            return host.read(draft.object, offset: offset, length: Int(length), number: newRead(pending), for: slot)
+            return readData(of: draft.object, offset: offset, length: Int(length), number: newRead(pending))
         }
         draft.outputs = outputs
         continueRead(Execution(request: request, client: client, draft: draft, step: step))
@@ -216,8 +224,7 @@ extension PlacementGroup {
     /// Reads stored data for a step, which then runs again.
     func fetch(offset: UInt64, length: UInt64, for execution: Execution) {
         let pending = PendingRead(purpose: .execution(execution, offset: offset, length: length))
-        host.read(
-            execution.draft.object, offset: offset, length: Int(length), number: newRead(pending), for: slot)
+        readData(of: execution.draft.object, offset: offset, length: Int(length), number: newRead(pending))
     }
 
     /// Evaluates a step that reads or checks the object, in its state after the earlier steps.
@@ -250,9 +257,8 @@ extension PlacementGroup {
         case .listWatchers:
             return .done(Self.encode(liveWatchers(in: draft)))
         case .stat:
-            let info = objectInfo(of: draft.object)
-            return .done(
-                ObjectStatus(size: size(in: draft), version: info.version, modified: info.modified).encoded)
+            let (version, modified) = (clientVersion(of: draft.object), objectInfo(of: draft.object).modified)
+            return .done(ObjectStatus(size: size(in: draft), version: version, modified: modified).encoded)
         case .getAttribute(let name):
             guard isClientAttribute(name), let value = attribute(name, in: draft) else {
                 return .failed(errno: Errno.noData)
@@ -265,7 +271,7 @@ extension PlacementGroup {
             let value = isClientAttribute(name) ? attribute(name, in: draft) ?? .empty : .empty
             return Self.compare(operand, comparison, value) ? .done(.empty) : .failed(errno: Errno.canceled)
         case .assertVersion(let expected):
-            let version = version(of: draft.object)
+            let version = clientVersion(of: draft.object)
             return version == expected
                 ? .done(.empty) : .failed(errno: version > expected ? Errno.range : Errno.overflow)
         case .getOmap(let keys):
@@ -331,7 +337,7 @@ extension PlacementGroup {
             return data(offset: offset, length: length, in: execution).map { .done(SparseData($0, at: offset).encoded) }
                 ?? .reads(offset: offset, length: length)
         }
-        let extents = host.extents(of: draft.object, offset: offset, length: length)
+        let extents = extents(of: draft.object, offset: offset, length: length)
         guard let first = extents.first, let last = extents.last else {
             return .done(SparseData(extents: [], data: .empty).encoded)
         }
@@ -361,5 +367,6 @@ extension PlacementGroup {
     /// True for attributes that clients may access. The others are internal to the PG.
     func isClientAttribute(_ name: Name) -> Bool {
         name != ObjectInfo.attribute && name != Self.watchersAttribute && name != Self.snapshotsAttribute
+            && !isLayoutAttribute(name)
     }
 }

@@ -16,6 +16,7 @@ extension PlacementGroup {
 
     private func beginReplicaRead(_ request: OperationRequest, _ client: SessionID) -> Bool {
         guard case .replica(activated: true) = phase, info.isComplete, acting.contains(me), !isPausedForMerge,
+            !isErasureCoded,
             request.isPlainRead, case .read(let offset, let length) = request.steps[0], range.contains(request.object),
             !isFenced(request), mayRead() || omits(.holdsLeases)
         else { return false }

@@ -59,7 +59,8 @@ extension PlacementGroup {
         let span = changedSpan(of: request)
         writes.append(
             PendingWrite(
-                version: version, object: request.object, span: span, prior: prior, client: client, request: request.id,
+                version: version, object: request.object, span: span,
+                prior: isErasureCoded ? clientVersion(of: request.object) : prior, client: client, request: request.id,
                 outputs: outputs, errno: errno, watch: request.watch, message: message))
         requests.begin(.write(span), of: request.object)
         if recovery.isWorking {
@@ -67,6 +68,7 @@ extension PlacementGroup {
         } else {
             host.send(message, to: others)
         }
+        let layouts = isErasureCoded ? (earlier + [entry]).map { ($0.object, summary(of: $0.object)) } : nil
         if earlier.isEmpty {
             let isCounted = totals.covers(entry.object)
             let bytes = isCounted ? versionBytes(of: entry.object, changedBy: operations) : nil
@@ -79,6 +81,7 @@ extension PlacementGroup {
             apply(transaction, entries, trimTo: trimTo, .write(version, interval: interval))
             for (object, before) in zip(counted, bytes) { totals.changed(from: before, to: versionBytes(of: object)) }
         }
+        if let layouts { layoutsChanged(from: layouts, by: operations) }
     }
 
     /// The blocks in which reads would notice a write that is about to be applied.
@@ -86,7 +89,7 @@ extension PlacementGroup {
         let span = request.span
         guard span != .whole, case .write(let offset, let data) = request.steps[0] else { return .whole }
         // An object that is missing or removed has no size, so a write that creates it covers all of it.
-        let size = host.size(of: request.object) ?? 0
+        let size = size(of: request.object) ?? 0
         return offset + UInt64(data.count) <= size ? span : span.including(from: size)
     }
 
@@ -171,8 +174,10 @@ extension PlacementGroup {
         }
     }
 
-    /// True when a full member would have to store the data that a write adds.
-    var hasFullMember: Bool { members.contains { $0.isFull && !getsLogOnly($0) } }
+    /// True when a full member or keeper would have to store the data that a write adds.
+    var hasFullMember: Bool {
+        members.contains { $0.isFull && !getsLogOnly($0) } || isErasureCoded && !keeperState.full.isEmpty
+    }
 
     /// True for a full member that gets only log entries: it is still being backfilled, so the PG does not depend on
     /// its copy. The objects that it lacks for this reason must fit into a message. False at the end of its backfill,
@@ -322,6 +327,7 @@ extension PlacementGroup {
     /// this report, a write here would have to be refused first to find that out.
     public func handleFullness(from osd: OSDID, isFull: Bool) {
         if let index = members.index(of: osd) { noteFullness(of: index, isFull: isFull) }
+        if isErasureCoded { noteFullness(ofKeeper: osd, isFull: isFull) }
     }
 
     /// Records whether a member is full. Writes no longer wait for a member that gets only log entries from now on.
@@ -349,6 +355,7 @@ extension PlacementGroup {
             release(.write(write.span), of: write.object)
             if write.request == .none { trimCompleted(write.version) }
         }
+        if isErasureCoded { dropReleasedBases() }
         if scrub.awaitsCommits { beginComparisons() }
         // Admits requests that waited for the number of writes in progress to drop.
         while !requests.early.isEmpty, writes.count < PGLimits.writesInFlight / 2, phase == .active,

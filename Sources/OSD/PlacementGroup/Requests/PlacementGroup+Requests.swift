@@ -86,9 +86,11 @@ extension PlacementGroup {
         return true
     }
 
-    /// True unless the request needs an object that is missing or being compared, or a lease that has expired.
+    /// True unless the request needs an object that is missing, being compared or overdue for its fold, or a lease that has
+    /// expired.
     private func mayProceed(_ request: OperationRequest) -> Bool {
         if mayBlock, isBlocked(request) { return false }
+        if isErasureCoded, folds.blocksWrites(to: request.object), request.isWrite { return false }
         if request.isWrite || mayRead() { return true }
         requests.waitForLease(request.object)
         return false
@@ -97,6 +99,7 @@ extension PlacementGroup {
     /// An operation on the object has ended: requests that waited for it continue, in their order of arrival.
     func release(_ use: ObjectQueue.Use, of object: ObjectID) {
         if requests.end(use, of: object), recovery.awaitsWrites { resumeRecovery(of: object) }
+        if isErasureCoded { continueShardWork(on: object) }
         wake(object)
     }
 
@@ -157,7 +160,7 @@ extension PlacementGroup {
     private func versionSeen(by request: OperationRequest) -> Version {
         let object = request.object
         guard !request.isWrite, requests.isWritten(object), let passed = writes.first(where: { $0.object == object })
-        else { return version(of: object) }
+        else { return clientVersion(of: object) }
         return passed.prior
     }
 

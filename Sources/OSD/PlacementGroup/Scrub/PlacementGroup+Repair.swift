@@ -219,7 +219,7 @@ extension PlacementGroup {
             noteDamage([finding], forget: [])
             host.occurred(finding.isRepairable ? .readRepaired : .nothingToRepairFrom)
         }
-        if finding == nil, damage.objects[object] != nil, !scrub.repairing.contains(object) {
+        if finding == nil, damage.objects[object]?.isOfShards == false, !scrub.repairing.contains(object) {
             // The object has been rewritten since it was listed.
             noteDamage([], forget: [object])
         }

@@ -28,6 +28,7 @@ extension PlacementGroup {
         } else {
             guard let kind = scrub.ordered ?? dueScrub else { return }
             scrub.begin(kind, at: info.lastUpdate)
+            audit.endScrub()
         }
         host.requestReservation(.scrubbing, for: slot)
     }
@@ -179,6 +180,7 @@ extension PlacementGroup {
 
     private func nextWindow() {
         guard mayScrub, let run = scrub.pass, mayContinue(run) else { return releaseReservations() }
+        guard !isErasureCoded || isAudited(for: run) else { return }
         let limit = host.tuning.scrubObjects
         var objects = host.objects(in: range, after: run.cursor, limit: limit)
         var isLast = objects.count < limit
@@ -255,7 +257,7 @@ extension PlacementGroup {
         let window = ScrubWindow.range(after: after, through: reached)
         var changed: [InconsistentObject] = []
         var unlisted: UInt32 = 0
-        var gone = damage.objects.keys.filter { window.contains($0) }
+        var gone = damage.objects.filter { window.contains($0.key) && !$0.value.isOfShards }.map(\.key)
         if !examination.isDeep { gone.removeAll { isStillDamaged($0, examination) } }
         for finding in findings(of: examination, in: window) {
             gone.removeAll { $0 == finding.object }
@@ -309,6 +311,7 @@ extension PlacementGroup {
     private func scrubDone(_ run: Scrub.Pass) {
         let stamp = ScrubRecord.Stamp(version: run.version, seconds: host.wallNanoseconds / 1_000_000_000)
         scrub.finish()
+        audit.endScrub()
         startCounting()
         let step = damage.scrubbed(stamp, isDeep: run.kind.isDeep, unlisted: run.unlisted, in: interval)
         commit(Transaction([step]), .note)

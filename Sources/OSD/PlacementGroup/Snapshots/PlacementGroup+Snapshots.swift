@@ -76,11 +76,11 @@ extension PlacementGroup {
         let set = flags.contains(.hasSnapshots) ? snapSet(of: head) : SnapSet()
         let overlaps = set.clones.dropFirst().map { record(of: head.at($0))?.overlap ?? .nothing } + [set.overlap]
         let clones = zip(set.clones, overlaps).map { id, overlap in
-            let size = host.size(of: head.at(id)) ?? 0
+            let size = self.size(of: head.at(id)) ?? 0
             return ObjectSnapshots.Clone(
                 id: id, snaps: record(of: head.at(id))?.snaps ?? [], size: size, overlap: overlap.ranges(upTo: size))
         }
-        let size = flags.contains(.isWhiteout) ? nil : host.size(of: head)
+        let size = flags.contains(.isWhiteout) ? nil : self.size(of: head)
         let result = ObjectSnapshots(sequence: set.sequence, clones: clones, headSize: size)
         return .encoding { result.encode(into: &$0) }
     }
@@ -114,7 +114,7 @@ extension PlacementGroup {
         let head = draft.object
         let before = draft.flags.contains(.hasSnapshots) ? snapSet(of: head) : SnapSet()
         var set = before
-        let size = draft.isStored ? host.size(of: head) ?? 0 : 0
+        let size = draft.isStored ? size(of: head) ?? 0 : 0
         // The clone that this write may create.
         let clone = head.at(request.context.sequence)
         guard request.context.sequence <= set.sequence || isLoaded(.record(clone), for: request, client) else { return }
@@ -122,7 +122,7 @@ extension PlacementGroup {
         if let errno = keep(head, size, exists: draft.isStored, for: request, in: &set, &versions) {
             return refuse(request, client, errno: errno, prior: prior)
         }
-        let hasRemoved = Self.note(draft.operations, size, in: &set)
+        let hasRemoved = Self.note(draft.clientOperations ?? draft.operations, size, in: &set)
         versions.operations += draft.operations
         let isKept = draft.exists || !set.clones.isEmpty
         if isKept {
@@ -248,13 +248,13 @@ extension PlacementGroup {
         case .clone(let id):
             let clone = head.at(id)
             var changes = VersionChanges()
-            let size = host.size(of: head) ?? 0
+            let size = size(of: head) ?? 0
             if let errno = keep(head, size, exists: exists, for: request, in: &set, &changes) {
                 return refuse(request, client, errno: errno, prior: prior)
             }
             host.occurred(.rolledBack)
             let made = changes.newClone
-            set.rolledBack(to: id, size: host.size(of: clone) ?? 0) { version in
+            set.rolledBack(to: id, size: self.size(of: clone) ?? 0) { version in
                 if version == made?.id { return made?.record }
                 // Ignore the local record of a missing clone. It may predate the trimming of the next older clone, and
                 // claim too much overlap.

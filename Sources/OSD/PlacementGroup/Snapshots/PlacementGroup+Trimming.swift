@@ -33,9 +33,14 @@ extension PlacementGroup {
         trimming.inProgress.removeAll()
     }
 
-    /// Trims a few more clones, with ordinary writes, and only while every copy is complete and on the right OSD.
+    /// True while every copy is complete and on the right OSD. An erasure-coded PG also trims while OSDs are down, because
+    /// overwrites need space there.
+    var mayTrimSnapshots: Bool { isErasureCoded ? phase == .active && !recovery.isWorking : isClean }
+
+    /// Trims a few more clones, with ordinary writes.
     func continueTrimming() {
-        guard let wanted = snapshots?.trimming, !wanted.isEmpty, isClean, !isPausedForMerge, requests.early.isEmpty,
+        guard let wanted = snapshots?.trimming, !wanted.isEmpty, mayTrimSnapshots, !isPausedForMerge,
+            requests.early.isEmpty,
             let snap = nextToTrim()
         else { return }
         while trimming.inProgress.count < SnapLimits.trimsInFlight, writes.count < PGLimits.writesInFlight {

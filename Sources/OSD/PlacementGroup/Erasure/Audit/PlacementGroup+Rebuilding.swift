@@ -1,0 +1,197 @@
+import Protocol
+import Storage
+import Wire
+
+/// The jobs of the audit. Each checks the shards of one base, and rebuilds those that are missing or bad. Jobs use recovery's
+/// slots, flags and pauses.
+extension PlacementGroup {
+    /// A shard that is being rebuilt.
+    private struct Rebuild {
+        let shard: ShardID
+        let table: ChunkChecksums
+        /// The OSD to read from at each position.
+        let holders: [OSDID]
+        let purpose: ShardPut.Purpose
+    }
+
+    private enum RebuildFailure { case noSpace, tooFewShards, interrupted }
+
+    /// A keeper lacks its shard of the base, or cannot read it.
+    func repairShards(of base: BaseID, _ head: ObjectID, readsData: Bool) {
+        audit.addUrgent(Audit.Job(head: head, base: base, readsData: readsData))
+        continueShardJobs()
+    }
+
+    func continueShardJobs() {
+        guard isActivated, audit.beginStarting() else { return }
+        while let job = audit.next {
+            if isStopped(job) {
+                audit.skipNext()
+            } else if host.beginRecovery(for: slot) {
+                audit.beginNext()
+                check(job)
+            } else {
+                break
+            }
+        }
+        audit.endStarting()?()
+    }
+
+    private func isStopped(_ job: Audit.Job) -> Bool {
+        let flags = host.flags
+        if job.shortfall.missing > 0 { return flags.contains(.noRecover) }
+        return job.shortfall.misplaced > 0 && !flags.isDisjoint(with: [.noRecover, .noBackfill, .noRebalance])
+    }
+
+    // MARK: One base
+
+    private func check(_ job: Audit.Job) {
+        let own = keepers.enumerated().filter { $1 != .none }.map {
+            (osd: $1, shard: ShardID(job.head, job.base, position: $0))
+        }
+        let (shards, start) = (own + job.misplaced, host.nowMilliseconds)
+        ask(shards.map { ($0.osd, .check($0.shard, readsData: job.readsData)) }) { [unowned self] replies in
+            let table = Self.commonTable(in: replies)
+            var holders = [OSDID](repeating: .none, count: keepers.count)
+            var (inPlace, bad, absent) = (Set<Int>(), [Int](), [Int]())
+            for ((osd, shard), reply) in zip(shards, replies) {
+                let isKeeper = keepers[shard.position] == osd
+                switch reply {
+                case .checksums(table)?:
+                    if holders[shard.position] == .none || bad.contains(shard.position) {
+                        holders[shard.position] = osd
+                    }
+                    if isKeeper { inPlace.insert(shard.position) }
+                case .absent?, nil:
+                    if isKeeper { absent.append(shard.position) }
+                default:
+                    // The other blocks of a bad shard may be needed.
+                    if holders[shard.position] == .none { holders[shard.position] = osd }
+                    if isKeeper { bad.append(shard.position) }
+                }
+            }
+            if job.readsData || !bad.isEmpty { noteBadShards(at: bad, of: job) }
+            let positions = absent + (job.replacesBadShards ? bad : [])
+            let isAvailable = holders.count { $0 != .none } >= coding.scheme.dataShards
+            guard isAvailable || !job.isPartOfPass, let decoded = try? ChunkChecksums(decoding: table) else {
+                return end(job, failure: .tooFewShards)
+            }
+            let rebuilds = positions.map { position in
+                let isMove = absent.contains(position) && holders[position] != .none
+                let shard = ShardID(job.head, job.base, position: position)
+                return Rebuild(shard: shard, table: decoded, holders: holders, purpose: isMove ? .move : .rebuild)
+            }
+            pause(after: job.readsData ? .scrub : .recovery, since: start) { [unowned self] in
+                rebuild(rebuilds[...], for: job, inPlace: inPlace, bad: bad)
+            }
+        }
+    }
+
+    /// The table of checksums that most shards have; empty if none has one.
+    private static func commonTable(in replies: [ShardReply?]) -> Bytes {
+        var counts: [Bytes: Int] = [:]
+        for case .checksums(let table)? in replies { counts[table, default: 0] += 1 }
+        return counts.max { ($0.value, $0.key) < ($1.value, $1.key) }?.key ?? .empty
+    }
+
+    private func rebuild(
+        _ rebuilds: ArraySlice<Rebuild>, for job: Audit.Job, inPlace: Set<Int>, bad: [Int],
+        failure: RebuildFailure? = nil
+    ) {
+        guard let next = rebuilds.first else {
+            if !bad.isEmpty { noteBadShards(at: bad.filter { !inPlace.contains($0) }, of: job) }
+            dropMisplaced(job.misplaced, inPlace: inPlace)
+            return end(job, failure: failure)
+        }
+        copyStripes(of: next, from: 0) { [unowned self] result in
+            let position = next.shard.position
+            if result == nil {
+                host.occurred(.shardRebuilt)
+                host.recovered(bytes: UInt64(next.table.stripeCount * next.table.chunkSize))
+            } else {
+                dropPartial([(keepers[position], ShardID(job.head, job.base, position: position, isPartial: true))])
+            }
+            let inPlace = result == nil ? inPlace.union([position]) : inPlace
+            rebuild(rebuilds.dropFirst(), for: job, inPlace: inPlace, bad: bad, failure: failure ?? result)
+        }
+    }
+
+    private func end(_ job: Audit.Job, failure: RebuildFailure?) {
+        audit.end(job)
+        host.endRecovery()
+        let versions = listedVersions(of: job.head).filter { summary(of: $0)?.base == job.base }
+        audit.forgetUnfound { $1 == job.base }
+        if versions.isEmpty {
+            // A write has released the base meanwhile, perhaps before the rebuilt shard arrived.
+            if phase == .active { releaseUnlessNamed(job.base, by: job.head) } else { audit.noteIncomplete() }
+        } else if let failure {
+            var left = job.shortfall
+            left.lacksSpace = failure == .noSpace
+            audit.noteIncomplete(left)
+            for version in versions where failure == .tooFewShards && missing[version] == nil {
+                audit.noteUnfound(job.base, of: version)
+            }
+        }
+        continueShardJobs()
+    }
+
+    // MARK: One shard
+
+    /// Sends a shard to its keeper in parts. It has a temporary name until the last part, which also replaces a bad shard.
+    private func copyStripes(of rebuild: Rebuild, from first: Int, then completion: @escaping (RebuildFailure?) -> Void)
+    {
+        let (shard, table, start) = (rebuild.shard, rebuild.table, host.nowMilliseconds)
+        let stripes = first..<min(table.stripeCount, first + max(1, 2 * host.tuning.part / table.chunkSize))
+        let isLast = stripes.upperBound == table.stripeCount
+        readVerified(stripes, of: rebuild, distrusting: nil) { [unowned self] data in
+            guard let data else { return completion(.tooFewShards) }
+            let partial = ShardID(shard.object, shard.base, position: shard.position, isPartial: true)
+            var put = ShardPut(
+                isLast ? shard : partial, source: first == 0 ? nil : partial, purpose: rebuild.purpose,
+                chunkSize: table.chunkSize)
+            for (index, stripe) in stripes.enumerated() {
+                put.checksums.append((stripe, table[stripe]))
+                guard table.sum(ofStripe: stripe, at: shard.position) != 0 else { continue }
+                put.chunks.append(
+                    .init(stripe: stripe, data: data[index * table.chunkSize..<(index + 1) * table.chunkSize]))
+            }
+            ask(keepers[shard.position], .put(put)) { [unowned self] reply in
+                switch reply {
+                case .done?:
+                    pause(after: .recovery, since: start) { [unowned self] in
+                        isLast ? completion(nil) : copyStripes(of: rebuild, from: stripes.upperBound, then: completion)
+                    }
+                case .noSpace?: completion(.noSpace)
+                default: completion(.interrupted)
+                }
+            }
+        }
+    }
+
+    /// Reads or decodes stripes of a shard. If they do not match their checksums, each position is left out in turn.
+    private func readVerified(
+        _ stripes: Range<Int>, of rebuild: Rebuild, distrusting position: Int?,
+        then completion: @escaping (Bytes?) -> Void
+    ) {
+        let (table, wanted) = (rebuild.table, rebuild.shard.position)
+        guard stripes.contains(where: { table.sum(ofStripe: $0, at: wanted) != 0 }) else { return completion(.empty) }
+        var read = ShardRead(
+            rebuild.shard, stripes.lowerBound * table.chunkSize..<stripes.upperBound * table.chunkSize,
+            holders: rebuild.holders)
+        (read.distrusted, read.repairsDamage) = (position, false)
+        self.read(read) { [unowned self] result in
+            let data = try? result.get()
+            if let data, table.matches(data, stripes: stripes, at: wanted) { return completion(data) }
+            let next = position.map { $0 + 1 } ?? 0
+            guard next < keepers.count, data != nil || position != nil else { return completion(nil) }
+            readVerified(stripes, of: rebuild, distrusting: next, then: completion)
+        }
+    }
+
+    /// Leaves busy clients their share of the time.
+    private func pause(after work: SharedWork, since start: UInt64, then resume: @escaping () -> Void) {
+        nextRead &+= 1
+        guard host.pause(nextRead, after: work, for: slot, took: host.nowMilliseconds - start) else { return resume() }
+        audit.pauses[nextRead] = resume
+    }
+}

@@ -1,0 +1,81 @@
+import Protocol
+import Storage
+import Wire
+
+/// Bad shards, which are listed under the versions that name their base, and bases with too few shards.
+extension PlacementGroup {
+    /// Lists the keepers at these positions as having bad shards, in place of what was listed for the base before.
+    func noteBadShards(at positions: [Int], of job: Audit.Job) {
+        guard !positions.isEmpty || !damage.objects.isEmpty else { return }
+        let versions = listedVersions(of: job.head).filter { version in
+            summary(of: version)?.base == job.base && damage.objects[version]?.isOfShards != false
+        }
+        guard !positions.isEmpty else { return forgetShardDamage(where: versions.contains) }
+        let shards = positions.map { InconsistentObject.Shard(osd: keepers[$0], errors: .badShard, entry: nil) }
+        let findings = versions.map {
+            InconsistentObject(object: $0, version: version(of: $0), errors: [], shards: shards, good: nil)
+        }
+        noteDamage(
+            findings.filter { damage.objects[$0.object] != nil || damage.objects.count < ScrubLimits.inconsistent },
+            forget: [])
+        shareDamage()
+    }
+
+    func forgetShardDamage(where isResolved: (ObjectID) -> Bool) {
+        let gone = damage.objects.filter { $0.value.isOfShards && isResolved($0.key) }.keys.sorted()
+        guard !gone.isEmpty else { return }
+        noteDamage([], forget: gone)
+        shareDamage()
+    }
+
+    /// The versions that still name a base with too few shards.
+    var versionsWithoutBase: [ObjectID] { audit.unfound.filter { summary(of: $0.key)?.base == $0.value }.keys.sorted() }
+
+    /// Removes the versions whose bases have too few shards. No older state of them exists, so a revert keeps them.
+    func giveUpVersionsWithoutBase(_ decision: UnfoundDecision) {
+        for version in versionsWithoutBase {
+            let head = version.head
+            if decision == .revert {
+                unfoundResolution?.add(UnfoundCounts(kept: 1))
+                continue
+            }
+            // A write whose read has stalled holds the object, but begins again. Any other holder keeps its draft.
+            let isStalled = keeperState.stalledReads.contains { reads[$0]?.purpose.request?.request.object == head }
+            let isBusy = requests.isHeld(head) && !isStalled || scrub.isBeingCompared(head)
+            guard !isBusy, !listedVersions(of: head).contains(where: isMissingOnAnyMember),
+                unfoundResolution?.inProgress ?? 0 < UnfoundLimits.batchSize
+            else {
+                unfoundResolution?.add(UnfoundCounts(left: 1))
+                continue
+            }
+            invalidateReads(of: head)
+            version == head ? removeHead(head) : removeClone(version)
+            unfoundResolution?.add(UnfoundCounts(removed: 1))
+        }
+        audit.forgetUnfound { summary(of: $0)?.base != $1 }
+        audit.retrySoon()
+    }
+
+    private func removeHead(_ head: ObjectID) {
+        let before = objectInfo(of: head)
+        var draft = ObjectDraft(head, exists: true, flags: before.flags)
+        draft.append(.remove(head))
+        unfoundResolution?.ordered(nextVersion())
+        finish(
+            &draft, before: before, OperationRequest(id: .none, epoch: interval, group: id, object: head, steps: []),
+            SessionID(0))
+    }
+
+    private func removeClone(_ clone: ObjectID) {
+        if let newer = snapSet(of: clone.head).clones.first(where: { $0 > clone.snap }) {
+            clearOverlap(clone.at(newer))
+        }
+        forget([clone.snap], of: clone.head)
+        submitInternalWrite(.delete, clone, removalFromIndex(of: clone) + [.remove(clone)])
+    }
+}
+
+extension InconsistentObject {
+    /// True if shards of the object's base are bad, not its copies.
+    var isOfShards: Bool { allErrors == .badShard }
+}

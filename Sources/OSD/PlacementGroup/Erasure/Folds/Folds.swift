@@ -1,0 +1,96 @@
+import Protocol
+import Storage
+import Wire
+
+/// The folds in progress, at most one for each object, and the objects that may need one.
+struct Folds {
+    struct Fold {
+        /// The head or a clone.
+        let version: ObjectID
+        let plan: EncodingPlan
+        /// The blocks that had data when the fold began.
+        let encoded: [Int]
+        /// The blocks that clients have changed since.
+        fileprivate(set) var rewritten = BitSet()
+        /// The new base, once it is stored.
+        fileprivate(set) var base: BaseID?
+        fileprivate(set) var isLoading = false
+        fileprivate(set) var isCancelled = false
+        /// True if the overlay is so large that writes wait.
+        fileprivate(set) var blocksWrites = false
+        /// Each is called at the end, with whether the fold succeeded.
+        fileprivate(set) var completions: [(Bool) -> Void] = []
+
+        init(of version: ObjectID, _ plan: EncodingPlan, encoded: [Int]) {
+            (self.version, self.plan, self.encoded) = (version, plan, encoded)
+        }
+    }
+
+    private struct Candidate {
+        /// When the version was last written, in milliseconds.
+        var since: UInt64
+        /// The most urgent occasion on which the version was considered since.
+        var considered: EncodingPolicy.Occasion?
+    }
+
+    private var running: [ObjectID: Fold] = [:]
+    /// Heads whose overlays are large.
+    private(set) var overflowing: Set<ObjectID> = []
+    private var candidates: [ObjectID: Candidate] = [:]
+
+    var count: Int { running.count }
+
+    // MARK: In progress
+
+    subscript(head: ObjectID) -> Fold? { running.isEmpty ? nil : running[head] }
+
+    func blocksWrites(to head: ObjectID) -> Bool { !running.isEmpty && running[head]?.blocksWrites == true }
+
+    mutating func begin(_ fold: Fold) { running[fold.version.head] = fold }
+    mutating func stored(_ base: BaseID, for head: ObjectID) { running[head]?.base = base }
+    mutating func setLoading(_ isLoading: Bool, for head: ObjectID) { running[head]?.isLoading = isLoading }
+    mutating func blockWrites(to head: ObjectID) { running[head]?.blocksWrites = true }
+    mutating func onEnd(of head: ObjectID, _ completion: @escaping (Bool) -> Void) {
+        running[head]?.completions.append(completion)
+    }
+    mutating func end(_ head: ObjectID) -> Fold? { running.removeValue(forKey: head) }
+
+    mutating func noteChanges(to head: ObjectID, _ changes: [Range<Int>]) {
+        guard running[head]?.version == head else { return }
+        for block in changes.joined() { running[head]?.rewritten.insert(block) }
+    }
+
+    /// The version has other data or another base than the fold has read.
+    mutating func cancel(_ version: ObjectID) {
+        if running[version.head]?.version == version { running[version.head]?.isCancelled = true }
+    }
+
+    // MARK: Candidates
+
+    mutating func setOverflowing(_ isOverflowing: Bool, _ head: ObjectID) {
+        if isOverflowing { overflowing.insert(head) } else { overflowing.remove(head) }
+    }
+
+    mutating func addCandidate(_ version: ObjectID, writtenAt time: UInt64) {
+        guard candidates.count < ShardLimits.foldCandidates || candidates[version] != nil else { return }
+        candidates[version] = Candidate(since: time)
+    }
+
+    /// The candidates that were not considered on their present occasion yet, in storage order.
+    func due(now: UInt64, _ tuning: ErasureTuning, isSpaceShort: Bool) -> [(ObjectID, EncodingPolicy.Occasion)] {
+        candidates.compactMap { version, candidate -> (ObjectID, EncodingPolicy.Occasion)? in
+            let idle = now - min(now, candidate.since)
+            if idle >= tuning.longIdleMilliseconds || isSpaceShort { return (version, .atRest) }
+            return idle >= tuning.idleMilliseconds && candidate.considered == nil ? (version, .idle) : nil
+        }.sorted { $0.0 < $1.0 }
+    }
+
+    /// No fold is worthwhile on this occasion.
+    mutating func dismiss(_ version: ObjectID, on occasion: EncodingPolicy.Occasion) {
+        switch occasion {
+        case .idle: candidates[version]?.considered = occasion
+        case .atRest: candidates[version] = nil
+        case .overflow: overflowing.remove(version)
+        }
+    }
+}

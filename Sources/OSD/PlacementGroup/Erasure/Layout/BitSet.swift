@@ -1,0 +1,40 @@
+import Wire
+
+/// A set of small numbers, such as the blocks or stripes of an object.
+package struct BitSet: Hashable, Sendable {
+    /// The last word is never zero.
+    private var words: [UInt64] = []
+
+    package init() {}
+
+    package var isEmpty: Bool { words.isEmpty }
+
+    package func contains(_ number: Int) -> Bool {
+        number >> 6 < words.count && words[number >> 6] >> UInt64(number & 63) & 1 == 1
+    }
+
+    /// The members in ascending order.
+    package var members: [Int] { (0..<words.count * 64).filter(contains) }
+
+    package mutating func insert(_ number: Int) {
+        while words.count <= number >> 6 { words.append(0) }
+        words[number >> 6] |= 1 << UInt64(number & 63)
+    }
+
+    /// True if the number was a member.
+    @discardableResult
+    package mutating func remove(_ number: Int) -> Bool {
+        guard contains(number) else { return false }
+        words[number >> 6] &= ~(1 << UInt64(number & 63))
+        while words.last == 0 { words.removeLast() }
+        return true
+    }
+
+    /// Decodes a set whose members are below `limit`.
+    init(from reader: inout ByteReader, limit: Int) throws(WireError) {
+        words = try reader.readArray(atMost: (limit + 63) / 64) { r throws(WireError) in try r.readU64() }
+        guard words.last != 0 else { throw WireError("a bitmap ends with an empty word") }
+    }
+
+    func encode(into writer: inout ByteWriter) { writer.writeArray(words) { $0.writeU64($1) } }
+}

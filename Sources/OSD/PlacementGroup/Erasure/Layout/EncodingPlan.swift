@@ -1,0 +1,134 @@
+import ClusterMap
+import Protocol
+import Storage
+import Wire
+
+/// The stripes in which a new base differs from its source.
+package struct EncodingPlan: Sendable {
+    /// The base that has all other stripes; nil if those are zeros.
+    package var source: BaseID?
+    package var chunkSize: Int
+    package var dataShards: Int
+    /// In ascending order.
+    package var stripes: [Int] = []
+    /// Data chunks of these stripes that the source has already.
+    package var unchangedChunks = BitSet()
+    /// The object's newest clone; see `ObjectLayout.ownStripes`.
+    package var newestClone = SnapID.none
+
+    package var stripeSize: Int { chunkSize * dataShards }
+
+    /// The data chunks of a stripe, numbered from the beginning of the object.
+    func chunks(of stripe: Int) -> Range<Int> { stripe * dataShards..<(stripe + 1) * dataShards }
+
+    /// The stripes as ranges of the object, with adjacent ones joined.
+    package var ranges: [Range<UInt64>] {
+        stripes.reduce(into: []) { ranges, stripe in
+            let start = UInt64(stripe * stripeSize)
+            ranges.append(
+                (ranges.last?.upperBound == start ? ranges.removeLast().lowerBound : start)..<start + UInt64(stripeSize)
+            )
+        }
+    }
+}
+
+/// Decides what is encoded, and when.
+package struct EncodingPolicy {
+    /// Why an object is considered for a fold.
+    package enum Occasion: Comparable {
+        /// The object was not written for a short time. Only stripes that have changed much are worth encoding.
+        case idle
+        /// The object was not written for long, space is short, or an administrator asks.
+        case atRest
+        /// The overlay is large.
+        case overflow
+    }
+
+    package var scheme: ErasureScheme
+    package var tuning: ErasureTuning
+    /// `.none` if the object has no clones.
+    package var newestClone: SnapID
+
+    package init(scheme: ErasureScheme, tuning: ErasureTuning, newestClone: SnapID) {
+        (self.scheme, self.tuning, self.newestClone) = (scheme, tuning, newestClone)
+    }
+
+    /// An object that is smaller than a stripe gets smaller chunks. When it grows, its next base has no source.
+    private func emptyPlan(for summary: ObjectLayout.Summary) -> EncodingPlan {
+        let row = ObjectLayout.blockSize * scheme.dataShards
+        let fitting = min(tuning.chunkSize, max(1, (Int(summary.size) + row - 1) / row) * ObjectLayout.blockSize)
+        let source = summary.chunkSize >= fitting ? summary.base : nil
+        return EncodingPlan(
+            source: source, chunkSize: source == nil ? fitting : summary.chunkSize, dataShards: scheme.dataShards,
+            newestClone: newestClone)
+    }
+
+    /// The plan for the whole stripes of a write; nil if there are none. The last stripe of an object counts if the write
+    /// fills half of it.
+    ///
+    /// - Parameter layout: has the size after the write, and no data in its whole blocks.
+    package func directWrite(of range: Range<Int>, to layout: ObjectLayout) -> EncodingPlan? {
+        var plan = emptyPlan(for: layout.summary)
+        guard plan.source == layout.summary.base else { return nil }
+        let width = plan.stripeSize
+        let first = (range.lowerBound + width - 1) / width
+        let end = (range.upperBound + (range.upperBound == layout.summary.size ? width / 2 : 0)) / width
+        guard first < end else { return nil }
+        plan.stripes = Array(first..<end)
+        return plan
+    }
+
+    /// The plan for a fold, and the bytes that it frees on all OSDs together; nil if no fold is worthwhile. A stripe is
+    /// encoded only if that saves space. It may not if its blocks are scattered, or if a clone keeps the old chunks.
+    package func fold(of layout: ObjectLayout, on occasion: Occasion) -> (plan: EncodingPlan, gain: Int)? {
+        var plan = emptyPlan(for: layout.summary)
+        let blocksPerChunk = plan.chunkSize / ObjectLayout.blockSize
+        var overlay: [Int: Int] = [:]
+        for block in layout.slots where block != ObjectLayout.freeSlot {
+            overlay[Int(block) / blocksPerChunk, default: 0] += 1
+        }
+        // A base with small chunks has one stripe, which the first new stripe must replace.
+        let replacesBase = plan.source != layout.summary.base
+        let changed = Array(overlay.keys) + (replacesBase ? [0] : layout.staleChunks.members)
+        var total = 0
+        for stripe in Set(changed.map { $0 / plan.dataShards }).sorted() {
+            guard plan.stripes.count < max(1, tuning.foldSize / plan.stripeSize) else { break }
+            let change = change(of: stripe, in: layout, plan, overlay: overlay)
+            let isWorthwhile = change.gain > 0 && (occasion != .idle || change.isLarge)
+            guard isWorthwhile || replacesBase && stripe == 0 else { continue }
+            plan.stripes.append(stripe)
+            for chunk in change.unchangedChunks { plan.unchangedChunks.insert(chunk) }
+            total += change.gain
+        }
+        return total >= tuning.idleGain || occasion == .overflow && total > 0 ? (plan, total) : nil
+    }
+
+    /// What encoding a stripe would do. The change is large if the overlay has a quarter of the stripe's data.
+    private func change(of stripe: Int, in layout: ObjectLayout, _ plan: EncodingPlan, overlay: [Int: Int]) -> (
+        gain: Int, isLarge: Bool, unchangedChunks: [Int]
+    ) {
+        let blocksPerChunk = plan.chunkSize / ObjectLayout.blockSize
+        var (overlayBlocks, codedBlocks, oldChunks, newChunks) = (0, 0, 0, 0)
+        var unchanged: [Int] = []
+        for chunk in plan.chunks(of: stripe) {
+            let coded = (chunk * blocksPerChunk..<(chunk + 1) * blocksPerChunk).count(where: layout.coded.contains)
+            let (recent, isStale) = (overlay[chunk] ?? 0, layout.staleChunks.contains(chunk))
+            (overlayBlocks, codedBlocks) = (overlayBlocks + recent, codedBlocks + coded)
+            if plan.source != nil, recent == 0, !isStale {
+                unchanged.append(chunk)
+            } else {
+                oldChunks += coded > 0 || isStale ? 1 : 0
+                newChunks += coded + recent > 0 ? 1 : 0
+            }
+        }
+        if oldChunks > 0 || codedBlocks > 0 { oldChunks += scheme.parityShards }
+        if overlayBlocks + codedBlocks > 0 { newChunks += scheme.parityShards }
+        let isShared =
+            newestClone != .none && !(layout.newestClone == newestClone && layout.ownStripes.contains(stripe))
+        let freed =
+            overlayBlocks * ObjectLayout.blockSize * scheme.copies
+            + (isShared ? 0 : oldChunks * layout.summary.chunkSize)
+        let gain = freed - newChunks * plan.chunkSize
+        return (gain, 3 * overlayBlocks >= codedBlocks || newChunks < oldChunks, unchanged)
+    }
+}

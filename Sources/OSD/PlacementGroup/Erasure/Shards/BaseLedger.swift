@@ -1,0 +1,66 @@
+import Storage
+import Wire
+
+/// The bases that no layout may name at present, but that must not be dropped yet.
+struct BaseLedger {
+    /// A base that may have lost the last layout that named it.
+    struct Release {
+        let head: ObjectID
+        /// The base may be dropped when all copies have committed this write.
+        let version: Version
+        /// True while the object's versions are being loaded.
+        fileprivate(set) var isLoading = false
+    }
+
+    /// The newest number in use.
+    private(set) var last = BaseID.none
+    /// Bases that are being stored, or wait for the write that names them.
+    private(set) var pending: Set<BaseID> = []
+    /// The pending bases of direct writes. Each holds its object.
+    private var directWrites: [ObjectID: BaseID] = [:]
+    private(set) var released: [BaseID: Release] = [:]
+
+    /// The number for a new base; nil if the epoch has none left.
+    mutating func begin(in epoch: Epoch) -> BaseID? {
+        guard let base = last.next(in: epoch) else { return nil }
+        last = base
+        pending.insert(base)
+        return base
+    }
+
+    /// The base was stored for a write that holds its object.
+    mutating func awaitWrite(of head: ObjectID, naming base: BaseID) { directWrites[head] = base }
+
+    /// The object is no longer held. Returns the base that was stored for it, if any.
+    mutating func endWrite(of head: ObjectID) -> BaseID? {
+        directWrites.isEmpty ? nil : directWrites.removeValue(forKey: head)
+    }
+
+    /// A write has replaced the base, or nobody waits to name it any more.
+    mutating func release(_ base: BaseID, of head: ObjectID, at version: Version) {
+        pending.remove(base)
+        released[base] = Release(head: head, version: version, isLoading: released[base]?.isLoading ?? false)
+    }
+
+    /// The released bases whose writes are committed.
+    func due(committed: Version) -> [(key: BaseID, value: Release)] {
+        released.filter { $0.value.version <= committed && !$0.value.isLoading }.sorted { $0.key < $1.key }
+    }
+
+    mutating func setLoading(_ isLoading: Bool, for base: BaseID) { released[base]?.isLoading = isLoading }
+
+    mutating func forget(_ base: BaseID) {
+        pending.remove(base)
+        released[base] = nil
+    }
+
+    /// True if the base is being stored, or was released and not dropped yet.
+    func isInUse(_ base: BaseID) -> Bool { pending.contains(base) || released[base] != nil }
+
+    /// Leaves all bases to the next audit.
+    mutating func cancel() { self = BaseLedger(last: last) }
+}
+
+extension BaseLedger {
+    private init(last: BaseID) { self.last = last }
+}

@@ -1,0 +1,74 @@
+import Protocol
+import Storage
+import Wire
+
+/// Stores new bases on the keepers.
+extension PlacementGroup {
+    /// True while a new base would survive the loss of one more keeper.
+    var hasEnoughKeepers: Bool { keepers.count { $0 != .none } > coding.scheme.dataShards }
+
+    func encodingPolicy(for object: ObjectID) -> EncodingPolicy {
+        let newestClone = object.snap == .head ? snapSet(of: object).clones.last ?? .none : .head
+        return EncodingPolicy(scheme: coding.scheme, tuning: host.tuning.erasure, newestClone: newestClone)
+    }
+
+    /// Encodes the plan's stripes, which `data` has one after the other. The completion gets the base once every keeper that
+    /// is up has its shard on disk, or nil. The caller must end with `releaseUnlessNamed`.
+    func storeBase(
+        _ plan: EncodingPlan, data: Bytes, of head: ObjectID, for purpose: ShardPut.Purpose,
+        then completion: @escaping (BaseID?) -> Void
+    ) {
+        guard hasEnoughKeepers else { return completion(nil) }
+        guard let base = bases.begin(in: host.epoch) else {
+            // The monitors answer with a new epoch, which has new numbers.
+            host.requestUpThru(host.epoch)
+            return completion(nil)
+        }
+        let puts = zip(keepers, encode(plan, data, as: base, of: head, for: purpose)).filter { $0.0 != .none }
+        ask(puts.map { ($0, .put($1)) }) { [unowned self] replies in
+            var isStored = true
+            for ((osd, _), reply) in zip(puts, replies) {
+                if case .done? = reply { continue }
+                isStored = false
+                if case .noSpace? = reply { noteFullness(ofKeeper: osd, isFull: true) }
+                if case .absent? = reply, let source = plan.source { repairShards(of: source, head, readsData: false) }
+            }
+            if !isStored {
+                host.occurred(.shardRefused)
+                releaseUnlessNamed(base, by: head)
+            }
+            completion(isStored ? base : nil)
+        }
+    }
+
+    private func encode(
+        _ plan: EncodingPlan, _ data: Bytes, as base: BaseID, of head: ObjectID, for purpose: ShardPut.Purpose
+    )
+        -> [ShardPut]
+    {
+        var puts = keepers.indices.map { position in
+            ShardPut(
+                ShardID(head, base, position: position),
+                source: plan.source.map { ShardID(head, $0, position: position) },
+                purpose: purpose, chunkSize: plan.chunkSize)
+        }
+        let code = coding.code
+        for (index, stripe) in plan.stripes.enumerated() {
+            var chunks = plan.chunks(of: index).map { chunk in
+                data[(chunk * plan.chunkSize..<(chunk + 1) * plan.chunkSize).clamped(to: 0..<data.count)].padded(
+                    to: plan.chunkSize)
+            }
+            chunks += code.parity(of: chunks)
+            let sums = chunks.map(ChunkChecksums.sum)
+            for position in puts.indices {
+                puts[position].checksums.append((stripe, sums))
+                if position < plan.dataShards, plan.unchangedChunks.contains(stripe * plan.dataShards + position) {
+                    continue
+                }
+                puts[position].chunks.append(
+                    .init(stripe: stripe, data: sums[position] == 0 ? .empty : chunks[position]))
+            }
+        }
+        return puts
+    }
+}

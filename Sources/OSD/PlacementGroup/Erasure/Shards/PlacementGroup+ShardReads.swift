@@ -1,0 +1,223 @@
+import Protocol
+import Storage
+import Wire
+
+/// Why data could not be read from shards or from an overlay.
+enum ShardFailure: Error {
+    /// Too few shards were found. An OSD that is down may have more.
+    case unavailable
+    /// Too few shards are readable, and no OSD is absent. Or the overlay is unreadable.
+    case damaged
+}
+
+/// A read of one shard's range, which may have to be decoded from other shards.
+struct ShardRead {
+    var shard: ShardID
+    var range: Range<Int>
+    /// The OSD to ask first for each position.
+    var holders: [OSDID]
+    /// A position whose data is not used.
+    var distrusted: Int?
+    /// False for the reads of a repair.
+    var repairsDamage = true
+    fileprivate var found: [Int: Bytes] = [:]
+    fileprivate var hasDamage = false
+
+    init(_ shard: ShardID, _ range: Range<Int>, holders: [OSDID]) {
+        (self.shard, self.range, self.holders) = (shard, range, holders)
+    }
+}
+
+extension PlacementGroup {
+    typealias ReadCompletion = (Result<Bytes, ShardFailure>) -> Void
+
+    // MARK: Objects
+
+    /// Reads an object's data at the client's offsets. The result goes to `readCompleted`.
+    func readData(of object: ObjectID, offset: UInt64, length: Int, number: UInt32) {
+        guard let layout = layout(of: object) else {
+            return host.read(object, offset: offset, length: length, number: number, for: slot)
+        }
+        let range = (offset..<offset + UInt64(length)).clamped(to: 0..<layout.summary.size)
+        read([range], of: object, layout) { [unowned self] result in
+            switch result {
+            case .success(let data): readCompleted(number, .data(data))
+            // A write to other blocks has replaced the base, which may be dropped already.
+            case .failure where summary(of: object)?.base != layout.summary.base: restartRead(number)
+            case .failure(.unavailable):
+                keeperState.stalledReads.append(number)
+                audit.requestIfIdle()
+            case .failure(.damaged): readCompleted(number, .failed("\(object) cannot be read"))
+            }
+        }
+    }
+
+    /// Begins a client's request again.
+    func restartRead(_ number: UInt32) {
+        reads[number]?.isInvalidated = true
+        readCompleted(number, .data(.empty))
+    }
+
+    /// Pieces that one read of the overlay or of a shard covers.
+    private struct Transfer {
+        let position: Int?
+        var range: Range<Int>
+        /// Their `offset` is that in the result.
+        var pieces: [ObjectLayout.Piece]
+    }
+
+    /// Reads ranges of an object into one buffer. `overlayRead` is called as soon as its slots may change again.
+    func read(
+        _ ranges: [Range<UInt64>], of object: ObjectID, _ layout: ObjectLayout, overlayRead: (() -> Void)? = nil,
+        then completion: @escaping ReadCompletion
+    ) {
+        let (transfers, length) = (transfers(for: ranges, layout), ranges.reduce(0) { $0 + $1.count })
+        var results = [Bytes](repeating: .empty, count: transfers.count)
+        var failure: ShardFailure?
+        // Both counts include this method, so that nothing completes while it starts the reads.
+        var (awaited, awaitedHere) = (transfers.count + 1, transfers.count { $0.position == nil } + 1)
+        func complete(isLocal: Bool) {
+            awaitedHere -= isLocal ? 1 : 0
+            if isLocal, awaitedHere == 0 { overlayRead?() }
+            awaited -= 1
+            guard awaited == 0 else { return }
+            completion(failure.map { .failure($0) } ?? .success(Self.assemble(transfers, results, length: length)))
+        }
+        for (index, transfer) in transfers.enumerated() {
+            let done: ReadCompletion = { result in
+                switch result {
+                case .success(let data): results[index] = data.padded(to: transfer.range.count)
+                case .failure(let error): failure = error
+                }
+                complete(isLocal: transfer.position == nil)
+            }
+            if let position = transfer.position, let base = layout.summary.base {
+                read(ShardRead(ShardID(object, base, position: position), transfer.range, holders: keepers), then: done)
+            } else {
+                readOverlay(of: object, transfer.range, then: done)
+            }
+        }
+        complete(isLocal: true)
+    }
+
+    private func readOverlay(of object: ObjectID, _ range: Range<Int>, then completion: @escaping ReadCompletion) {
+        let pending = PendingRead(
+            purpose: .overlay { outcome in
+                if case .data(let data) = outcome { completion(.success(data)) } else { completion(.failure(.damaged)) }
+            })
+        host.read(object, offset: UInt64(range.lowerBound), length: range.count, number: newRead(pending), for: slot)
+    }
+
+    /// Reads of shards include small gaps. Reads of the overlay do not, because other slots may be written meanwhile.
+    private func transfers(for ranges: [Range<UInt64>], _ layout: ObjectLayout) -> [Transfer] {
+        var (pieces, start) = ([ObjectLayout.Piece](), 0)
+        for range in ranges {
+            for var piece in layout.pieces(of: range, dataShards: coding.scheme.dataShards) {
+                piece.offset += start - Int(range.lowerBound)
+                pieces.append(piece)
+            }
+            start += range.count
+        }
+        pieces.sort { ($0.position ?? -1, $0.storedOffset) < ($1.position ?? -1, $1.storedOffset) }
+        return pieces.reduce(into: []) { transfers, piece in
+            let end = piece.storedOffset + piece.length
+            guard let last = transfers.last.map({ (position: $0.position, range: $0.range) }),
+                last.position == piece.position,
+                piece.storedOffset - last.range.upperBound <= (piece.position == nil ? 0 : layout.summary.chunkSize),
+                end - last.range.lowerBound <= ShardLimits.read
+            else {
+                return transfers.append(
+                    Transfer(position: piece.position, range: piece.storedOffset..<end, pieces: [piece]))
+            }
+            transfers[transfers.count - 1].range = last.range.lowerBound..<end
+            transfers[transfers.count - 1].pieces.append(piece)
+        }
+    }
+
+    private static func assemble(_ transfers: [Transfer], _ results: [Bytes], length: Int) -> Bytes {
+        if transfers.count == 1, transfers[0].pieces[0].length == length { return results[0] }
+        let covered = transfers.reduce(0) { $0 + $1.pieces.reduce(0) { $0 + $1.length } }
+        return Bytes(count: length) { buffer in
+            if covered < length { buffer.initializeMemory(as: UInt8.self, repeating: 0) }
+            for (transfer, data) in zip(transfers, results) {
+                for piece in transfer.pieces {
+                    let start = piece.storedOffset - transfer.range.lowerBound
+                    let target = UnsafeMutableRawBufferPointer(rebasing: buffer[piece.offset...])
+                    data[start..<start + piece.length].withUnsafeBytes { target.copyMemory(from: $0) }
+                }
+            }
+        }
+    }
+
+    // MARK: Shards
+
+    /// Whom a read asks next.
+    private enum Round: Int { case holder, otherHolders, everyone }
+
+    func read(_ read: ShardRead, then completion: @escaping ReadCompletion) {
+        continueRead(read, in: .holder, then: completion)
+    }
+
+    private func sources(for read: ShardRead, in round: Round) -> [(osd: OSDID, position: Int)] {
+        let wanted = read.shard.position
+        let sources: [(osd: OSDID, position: Int)] =
+            switch round {
+            case .holder: [(read.holders[wanted], wanted)]
+            case .otherHolders: read.holders.indices.filter { $0 != wanted }.map { (read.holders[$0], $0) }
+            case .everyone:
+                shardHolders.flatMap { osd in read.holders.indices.filter { read.holders[$0] != osd }.map { (osd, $0) }
+                }
+            }
+        return sources.filter { $0.osd != .none && $0.position != read.distrusted && read.found[$0.position] == nil }
+    }
+
+    private func continueRead(_ read: ShardRead, in round: Round, then completion: @escaping ReadCompletion) {
+        let sources = sources(for: read, in: round)
+        let requests = sources.map { osd, position in
+            let shard = ShardID(read.shard.object, read.shard.base, position: position)
+            return (osd, ShardRequest.get(shard, offset: read.range.lowerBound, length: read.range.count))
+        }
+        ask(requests) { [unowned self] replies in
+            var read = read
+            for (source, reply) in zip(sources, replies) {
+                switch reply {
+                case .data(let data)? where data.count <= read.range.count:
+                    if source.osd != keepers[source.position] { host.occurred(.readFromFormerKeeper) }
+                    if source.position == read.shard.position {
+                        return completion(.success(data.padded(to: read.range.count)))
+                    }
+                    read.found[source.position] = data.padded(to: read.range.count)
+                case .unreadable?:
+                    read.hasDamage = true
+                    if read.repairsDamage { repairShards(of: read.shard.base, read.shard.object, readsData: true) }
+                default: break
+                }
+            }
+            if read.found.count >= coding.scheme.dataShards {
+                host.occurred(.decodedRead)
+                completion(.success(coding.code.shard(at: read.shard.position, from: read.found)))
+            } else if let next = Round(rawValue: round.rawValue + 1) {
+                continueRead(read, in: next, then: completion)
+            } else {
+                readInHalves(read, then: completion)
+            }
+        }
+    }
+
+    /// Shards that are damaged in different places may still have enough data for each block.
+    private func readInHalves(_ read: ShardRead, then completion: @escaping ReadCompletion) {
+        let (range, size) = (read.range, ObjectLayout.blockSize)
+        let middle = (range.lowerBound / size + (range.upperBound + size - 1) / size) / 2 * size
+        guard read.hasDamage, middle > range.lowerBound else {
+            let isFinal = read.hasDamage && !keepers.contains(.none) && absentKeepers.isEmpty
+            return completion(.failure(isFinal ? .damaged : .unavailable))
+        }
+        var (first, second) = (read, read)
+        (first.range, first.found, first.hasDamage) = (range.lowerBound..<middle, [:], false)
+        (second.range, second.found, second.hasDamage) = (middle..<range.upperBound, [:], false)
+        self.read(first) { [unowned self] result in
+            guard case .success(let head) = result else { return completion(result) }
+            self.read(second) { completion($0.map { Bytes(head.array + $0.array) }) }
+        }
+    }
+}

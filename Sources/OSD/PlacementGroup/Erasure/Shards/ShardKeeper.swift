@@ -1,0 +1,267 @@
+import DequeModule
+import Protocol
+import Storage
+import Wire
+
+/// What the keeper needs from its OSD. Its commits, loads and reads use `PGSlot.keeper`.
+public protocol KeeperHost: PGStore {
+    /// The objects of a PG; nil unless `interval` is its current one.
+    func range(of group: PGID, in interval: Epoch) -> ObjectRange?
+    /// Whether the store has space for a shard.
+    func canStore(_ transaction: Transaction, for purpose: ShardPut.Purpose) -> Bool
+    /// Sends a message to a PG's primary, which may be this OSD. It never arrives before this method returns.
+    func send(_ message: PGMessage, toPrimary osd: OSDID)
+    /// The copy of an object on this OSD is damaged, and will be replaced.
+    func foundDamage(in object: ObjectID)
+}
+
+extension PGSlot {
+    /// The slot of an OSD's `ShardKeeper`.
+    public static var keeper: PGSlot { PGSlot(index: .max) }
+}
+
+/// Stores the shards of all erasure-coded PGs on one OSD, for their primaries. It has no log and no state besides the
+/// shards, and does not need the PG to be hosted. It ignores requests of past intervals.
+public final class ShardKeeper<Host: KeeperHost> {
+    private struct Job {
+        var request: ShardRequest
+        var number: UInt32
+        var group: PGID
+        var interval: Epoch
+        var primary: OSDID
+    }
+
+    /// A `get` or a `check` that waits for the store.
+    private struct Read {
+        var job: Job
+        var shard: ShardID
+        /// For a `check`: the checksums, and the stripes that are being read.
+        var progress: (table: ChunkChecksums, stripes: Range<Int>)?
+        /// True if the shard was removed or replaced meanwhile.
+        var isInvalidated = false
+    }
+
+    /// The host owns this object.
+    private unowned(unsafe) let host: Host
+    /// Changes and listings run in their order of arrival. If there are any, the first waits for a load.
+    private var queue: Deque<Job> = []
+    /// For each transaction in progress, the replies that wait until it is durable.
+    private var commits: Deque<[(Job, ShardReply)]> = []
+    private var reads: [UInt32: Read] = [:]
+    private var lastRead: UInt32 = 0
+    /// The number of the queue's loads. No read has it.
+    private static var queueLoad: UInt32 { 0 }
+
+    public init(host: Host) { self.host = host }
+
+    // MARK: Events
+
+    /// A request from a primary. The OSD's map is at least as new as the sender's interval.
+    public func received(_ request: ShardRequest, number: UInt32, in group: PGID, interval: Epoch, from primary: OSDID)
+    {
+        let job = Job(request: request, number: number, group: group, interval: interval, primary: primary)
+        switch request {
+        case .get(let shard, _, _), .check(let shard, _):
+            beginRead(Read(job: job, shard: shard))
+        default:
+            queue.append(job)
+            if queue.count == 1 { continueQueue() }
+        }
+    }
+
+    /// The oldest uncommitted transaction is durable.
+    public func committed() {
+        for (job, reply) in commits.removeFirst() { send(reply, for: job) }
+    }
+
+    public func loadCompleted(_ number: UInt32) {
+        guard number != Self.queueLoad else { return continueQueue() }
+        if let read = reads.removeValue(forKey: number) { beginRead(Read(job: read.job, shard: read.shard)) }
+    }
+
+    /// Removes shards of a pool that was deleted.
+    public func remove(_ shards: [ShardID]) { commit(Transaction(shards.map { .remove($0.stored) })) }
+
+    /// True while a transaction is in progress.
+    public var isCommitting: Bool { !commits.isEmpty }
+
+    // MARK: Changes and listings
+
+    private func continueQueue() {
+        while let job = queue.first, perform(job) { queue.removeFirst() }
+    }
+
+    /// False if the job waits for a load.
+    private func perform(_ job: Job) -> Bool {
+        guard let range = host.range(of: job.group, in: job.interval) else { return true }
+        switch job.request {
+        case .put(let put):
+            let source = put.source?.object ?? put.shard.object
+            return !range.contains(put.shard.object) || source != put.shard.object || store(put, for: job)
+        case .drop(let shards):
+            let removals = shards.filter { range.contains($0.object) }.map { Transaction.Operation.remove($0.stored) }
+            guard isLoaded(.operations(removals)) else { return false }
+            if !removals.isEmpty { commit(Transaction(removals)) }
+            sendWhenDurable(.done, for: job)
+        case .list(let after, let limit):
+            sendWhenDurable(list(range, after: after, limit: limit), for: job)
+        case .namedBases(let objects):
+            send(bases(namedBy: objects.filter(range.contains), in: range), for: job)
+        case .get, .check:
+            preconditionFailure("reads are not queued")
+        }
+        return true
+    }
+
+    private func store(_ put: ShardPut, for job: Job) -> Bool {
+        let (target, source) = (put.shard.stored, put.source?.stored)
+        guard isLoaded(.record(target)), source.map({ isLoaded(.record($0)) }) ?? true else { return false }
+        let exists = host.size(of: target) != nil
+        // A shard never changes, so this request is a repetition.
+        if exists, put.purpose == .write || put.purpose == .reclaim {
+            sendWhenDurable(.done, for: job)
+            return true
+        }
+        // A clone of an absent shard would succeed, and give a shard with holes.
+        guard let table = source.map(checksums) ?? ChunkChecksums(chunkSize: put.chunkSize),
+            table.chunkSize == put.chunkSize
+        else {
+            send(.absent, for: job)
+            return true
+        }
+        let transaction = transaction(for: put, after: table)
+        guard isLoaded(.operations(transaction.operations)) else { return false }
+        guard host.canStore(transaction, for: put.purpose) else {
+            send(.noSpace, for: job)
+            return true
+        }
+        if exists, !put.shard.isPartial { host.foundDamage(in: put.shard.object) }
+        commit(transaction)
+        sendWhenDurable(.done, for: job)
+        return true
+    }
+
+    private func transaction(for put: ShardPut, after table: ChunkChecksums) -> Transaction {
+        let target = put.shard.stored
+        var (table, operations) = (table, [Transaction.Operation]())
+        if let source = put.source, source != put.shard {
+            operations.append(.clone(source.stored, to: target))
+            if source.isPartial { operations.append(.remove(source.stored)) }
+        } else if put.source == nil, host.size(of: target) != nil {
+            operations.append(.remove(target))
+        }
+        for chunk in put.chunks {
+            let offset = UInt64(chunk.stripe * put.chunkSize)
+            if !chunk.data.isEmpty {
+                operations.append(.write(target, offset: offset, data: chunk.data))
+            } else if table.sum(ofStripe: chunk.stripe, at: put.shard.position) != 0 {
+                operations.append(.zero(target, offset: offset, length: UInt64(put.chunkSize)))
+            }
+        }
+        for (stripe, sums) in put.checksums { table[stripe] = sums }
+        return Transaction(operations + [.setAttribute(target, name: ChunkChecksums.attribute, value: table.encoded)])
+    }
+
+    private func list(_ range: ObjectRange, after: ObjectID?, limit: Int) -> ShardReply {
+        var stored = host.objects(in: range.shards, after: after?.inShardPool.last, limit: limit)
+        let hasMore = stored.count == limit
+        while hasMore, let last = stored.last {
+            let rest = host.objects(in: range.shards, after: last, limit: limit).prefix { $0.isSameObject(as: last) }
+            stored += rest
+            if rest.count < limit { break }
+        }
+        return .listed(stored.compactMap(ShardID.init(stored:)), hasMore: hasMore)
+    }
+
+    private func bases(namedBy heads: [ObjectID], in range: ObjectRange) -> ShardReply {
+        var bases: Set<BaseID> = []
+        for version in heads.flatMap({ host.versions(of: $0, in: range) }) {
+            guard let value = host.attribute(ObjectLayout.attribute, of: version) else { continue }
+            guard let summary = try? ObjectLayout.Summary(decoding: value) else { return .unreadable }
+            if let base = summary.base { bases.insert(base) }
+        }
+        return .bases(bases.sorted())
+    }
+
+    private func isLoaded(_ need: StoreNeed) -> Bool { host.load(need, number: Self.queueLoad, for: .keeper) }
+
+    private func commit(_ transaction: Transaction) {
+        for (number, read) in reads where transaction.operations.contains(where: { $0.object == read.shard.stored }) {
+            reads[number]?.isInvalidated = true
+        }
+        commits.append([])
+        host.commit(transaction, for: .keeper)
+    }
+
+    // MARK: Reads
+
+    /// Nil if the shard is absent, or its table cannot be read.
+    private func checksums(of shard: ObjectID) -> ChunkChecksums? {
+        host.attribute(ChunkChecksums.attribute, of: shard).flatMap { try? ChunkChecksums(decoding: $0) }
+    }
+
+    private func add(_ read: Read) -> UInt32 {
+        repeat { lastRead &+= 1 } while lastRead == Self.queueLoad || reads[lastRead] != nil
+        reads[lastRead] = read
+        return lastRead
+    }
+
+    private func beginRead(_ read: Read) {
+        guard host.range(of: read.job.group, in: read.job.interval)?.contains(read.shard.object) == true else { return }
+        let (stored, number) = (read.shard.stored, add(read))
+        guard host.load(.record(stored), number: number, for: .keeper) else { return }
+        let exists = host.size(of: stored) != nil
+        if exists, case .get(_, let offset, let length) = read.job.request {
+            return host.read(stored, offset: UInt64(offset), length: length, number: number, for: .keeper)
+        }
+        reads[number] = nil
+        guard let table = checksums(of: stored) else { return send(exists ? .unreadable : .absent, for: read.job) }
+        continueCheck(read, table, from: 0)
+    }
+
+    private func continueCheck(_ read: Read, _ table: ChunkChecksums, from stripe: Int) {
+        guard case .check(_, readsData: true) = read.job.request, stripe < table.stripeCount else {
+            // The shard may have been rebuilt a moment ago.
+            return sendWhenDurable(.checksums(table.encoded), for: read.job)
+        }
+        let stripes = stripe..<min(table.stripeCount, stripe + max(1, ScrubLimits.readSize / table.chunkSize))
+        host.read(
+            read.shard.stored, offset: UInt64(stripe * table.chunkSize), length: stripes.count * table.chunkSize,
+            number: add(Read(job: read.job, shard: read.shard, progress: (table, stripes))), for: .keeper)
+    }
+
+    public func readCompleted(_ number: UInt32, _ outcome: ReadOutcome) {
+        guard let read = reads.removeValue(forKey: number) else { return }
+        guard !read.isInvalidated else { return beginRead(Read(job: read.job, shard: read.shard)) }
+        guard case .data(let data) = outcome else { return send(.unreadable, for: read.job) }
+        guard let (table, stripes) = read.progress else { return send(.data(data), for: read.job) }
+        guard table.matches(data, stripes: stripes, at: read.shard.position) else {
+            return send(.unreadable, for: read.job)
+        }
+        continueCheck(read, table, from: stripes.upperBound)
+    }
+
+    // MARK: Replies
+
+    private func send(_ reply: ShardReply, for job: Job) {
+        let message = PGMessage(group: job.group, interval: job.interval, body: .shards(.reply(job.number, reply)))
+        host.send(message, toPrimary: job.primary)
+    }
+
+    /// Sends a reply once everything that this keeper has written is durable.
+    private func sendWhenDurable(_ reply: ShardReply, for job: Job) {
+        commits.isEmpty ? send(reply, for: job) : commits[commits.count - 1].append((job, reply))
+    }
+}
+
+extension PGStore {
+    /// The clones and the head that the store has of an object, whatever its snap set says.
+    func versions(of head: ObjectID, in range: ObjectRange) -> [ObjectID] {
+        var versions: [ObjectID] = []
+        while true {
+            let page = objects(in: range, after: versions.last ?? head.at(.none), limit: 8)
+            versions += page.prefix { $0.isSameObject(as: head) }
+            if page.count < 8 || versions.last != page.last { return versions }
+        }
+    }
+}
