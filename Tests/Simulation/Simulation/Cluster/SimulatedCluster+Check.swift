@@ -118,7 +118,7 @@ extension SimulatedCluster {
                         "osd pool selfmanaged-snap rm", ["pool": "rbd", "snapid": "\(snap)"])
                 }
             }
-            administrator.command("osd pool set", ["pool": "rbd", "var": "min_size", "val": "2"])
+            administrator.command("osd pool set", ["pool": "rbd", "var": "min_size", "val": "\(minSizes.usual)"])
             // Repeated, because an earlier command whose answer was lost with its monitor may have been executed again
             // since.
             for index in disks.indices where disks[index] != nil {
@@ -148,7 +148,8 @@ extension SimulatedCluster {
     /// After a last power failure, opens the stores without their OSDs, and compares the copies of every PG. An OSD
     /// that should not have a copy must have nothing of the PG.
     private func compareCopies() throws -> [String] {
-        run(milliseconds: 3000)
+        // Objects are folded a moment after their last write, and scrubs drop what these folds leave.
+        run(milliseconds: erasure == nil ? 3000 : 12_000)
         guard isClean else { return ["the cluster did not stay clean: \(states)"] }
         let names = disks.indices.filter { disks[$0] != nil }
         let summaries = osds.compactMap { $0?.core }.flatMap { $0.groupSummaries }
@@ -170,7 +171,7 @@ extension SimulatedCluster {
         }
         for group in pool.groups {
             let range = ObjectRange(pool: pool.id, seed: group.seed, bits: pool.bits(ofGroup: group.seed))
-            let acting = map.placement(of: group).acting
+            let placement = map.placement(of: group), acting = placement.copies?.acting ?? placement.acting
             var first: PGCopy?
             for (osd, reader) in readers.sorted(by: { $0.key < $1.key }) {
                 let copy = try reader.copy(of: group, in: range)
@@ -189,7 +190,11 @@ extension SimulatedCluster {
                 }
                 first = first ?? copy
             }
-            if acting.count != 3 { problems.append("\(group) is on \(acting)") }
+            if acting.count != erasure?.copies ?? 3 { problems.append("\(group) is on \(acting)") }
+            guard let erasure, let first else { continue }
+            let shards = try readers.mapValues { try $0.copy(of: group, in: range.shards).objects }
+            problems +=
+                ShardCheck(scheme: erasure, keepers: placement.up, objects: first.objects, shards: shards).problems
         }
         return problems
     }
@@ -220,12 +225,15 @@ extension SimulatedCluster {
         for index in osds.indices where Bool.random(using: &random) { killOSD(index) }
         try startAllDaemons(likely: false)
         let isGone = run(seconds: 30) {
-            osds.compactMap { $0?.core }.allSatisfy { $0.isServing && $0.groupSummaries.isEmpty }
+            osds.compactMap { $0?.core }.allSatisfy {
+                $0.isServing && $0.groupSummaries.isEmpty && !$0.isRemovingShards
+            }
         }
         guard isGone else { return ["copies of a deleted pool stay: \(states)"] }
         var problems = stops
         for osd in osds.compactMap({ $0 }) {
-            let objects = try osd.store.list(ObjectRange(pool: Self.pool, seed: 0, bits: 0), limit: 10)
+            let all = ObjectRange(pool: Self.pool, seed: 0, bits: 0)
+            let objects = try osd.store.list(all, limit: 10) + osd.store.list(all.shards, limit: 10)
             let groups = try osd.store.groups()
             guard !objects.isEmpty || !groups.isEmpty else { continue }
             problems.append("\(osd.identity.entity) still has \(objects) and \(groups) of a deleted pool")
@@ -235,7 +243,7 @@ extension SimulatedCluster {
 }
 
 /// The data of a PG in a store.
-private struct PGCopy: CustomStringConvertible {
+struct PGCopy: CustomStringConvertible {
     struct Object: Equatable {
         var data: Bytes
         var attributes: [Attribute]

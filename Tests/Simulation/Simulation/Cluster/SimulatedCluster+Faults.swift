@@ -184,9 +184,11 @@ extension SimulatedCluster {
             administrator.command("osd down", ["ids": "\(osd)"])
         case 4:
             count("min_size changed")
-            let size = [rottingDisk == nil ? "1" : "3", "2", "2", "3"].randomElement(using: &random) ?? "2"
-            if size == "1" { mayHaveSingleCopy = true }
-            administrator.command("osd pool set", ["pool": "rbd", "var": "min_size", "val": size])
+            let (least, usual) = minSizes
+            let size =
+                [rottingDisk == nil ? least : poolSize, usual, usual, poolSize].randomElement(using: &random) ?? usual
+            if size == 1 { mayHaveSingleCopy = true }
+            administrator.command("osd pool set", ["pool": "rbd", "var": "min_size", "val": "\(size)"])
         case 5:
             count("osd reweighted", "osd.\(osd)")
             let weight = ["0.3", "0.6", "0.9", "1"].randomElement(using: &random) ?? "1"
@@ -285,7 +287,8 @@ extension SimulatedCluster {
     /// A disk has failed, and a new one replaces it.
     private func replaceDisk() throws {
         guard try waitUntilClean() else { return }
-        let index = anyOSD()
+        // With one parity shard, a disk that loses bits is the only one that may fail.
+        let index = (erasure?.parityShards == 1 ? rottingDisk : nil) ?? anyOSD()
         count("disk replaced", "osd.\(index)")
         killOSD(index)
         disks[index] = nil
@@ -354,7 +357,7 @@ extension SimulatedCluster {
 
     /// An OSD is emptied and removed.
     private func removeOSD() throws {
-        guard existing.count > 3, try waitUntilClean() else { return }
+        guard existing.count > poolSize, try waitUntilClean() else { return }
         let index = anyOSD()
         let osd = OSDID(Int32(index))
         guard send("osd out", ["ids": "\(index)"]) != nil else { return }

@@ -62,6 +62,8 @@ public final class SimulatedCluster {
     var workload: Workload
     /// Whether some of the clients are Ceph's.
     private let admitsCeph: Bool
+    /// Nil if the pool is replicated.
+    let erasure: ErasureScheme?
     /// False when clients should not begin new requests.
     var isWorking = true
     /// True while slow disks should not delay anything.
@@ -105,6 +107,7 @@ public final class SimulatedCluster {
         random = SeededGenerator(seed: seed)
         network = SimulatedNetwork(events: events, seed: seed ^ 0x5bd1_e995)
         let count = 3 + Int(seed % 5)
+        erasure = Self.scheme(for: seed, osds: count)
         // Most clusters with dedicated monitors have three.
         monitorKeys = (0..<(seed % 4 == 0 ? 1 : 3)).map { _ in SimulatedKeys() }
         monitors = monitorKeys.map { _ in nil }
@@ -122,6 +125,21 @@ public final class SimulatedCluster {
         administrator = SimulatedAdministrator(cluster: self)
         clients = Array(repeating: nil, count: 2 + Int(seed / 4 % 3))
         for index in clients.indices { startClient(index) }
+    }
+
+    /// Half of the clusters have an erasure-coded pool, with or without spare OSDs.
+    private static func scheme(for seed: UInt64, osds: Int) -> ErasureScheme? {
+        guard (2...5).contains(seed % 8) else { return nil }
+        let codes = [(2, 1), (2, 2), (3, 2), (2, 3), (4, 2)].filter { $0 + $1 <= osds }
+        let (k, m) = codes[Int(seed / 8) % codes.count]
+        return ErasureScheme(dataShards: k, parityShards: m, profile: "default")
+    }
+
+    /// The OSDs of each PG.
+    var poolSize: Int { erasure?.positions ?? 3 }
+    /// The least `min_size` that the pool accepts, and the one that it has at first.
+    var minSizes: (least: Int, usual: Int) {
+        erasure.map { ($0.dataShards, $0.dataShards + ($0.parityShards > 1 ? 1 : 0)) } ?? (1, 2)
     }
 
     /// The id of a new disk.
@@ -145,10 +163,19 @@ public final class SimulatedCluster {
             map.osds[disk.identity.osd] = OSDRecord(uuid: disk.identity.store)
         }
         map.pools = [:]
-        let rule = map.crush.rules.first?.id.rawValue ?? 0
+        var rule = map.crush.rules.first?.id.rawValue ?? 0
+        if erasure != nil {
+            rule = try map.crush.addErasureRule(named: "erasure", failureDomain: .osd).rawValue
+            map.flags.level = .newest
+        }
         map.pools[Self.pool] = Pool(
-            id: Self.pool, name: "rbd", size: 3, minSize: 2, groupCount: 4, rule: rule, created: map.epoch,
+            id: Self.pool, name: "rbd", size: UInt8(poolSize), minSize: UInt8(minSizes.usual), groupCount: 4,
+            rule: rule, created: map.epoch,
             application: "rbd")
+        if let erasure {
+            map.pools[Self.pool]?.kind = .erasure
+            map.pools[Self.pool]?.erasure = erasure
+        }
         map.nextPool = PoolID(2)
         if monitorKeys.count > 1 {
             map.monitors = monitorKeys.indices.map {

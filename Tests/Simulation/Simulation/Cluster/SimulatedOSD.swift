@@ -156,6 +156,10 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
         // when it is resent.
         (tuning.logCut, tuning.logKept, tuning.requestsKept, tuning.scan) = (120, 60, 2000, 1)
         tuning.part = 16384
+        // Objects have several stripes, and are folded all the time.
+        (tuning.erasure.chunkSize, tuning.erasure.plainSize) = (cluster.seed / 16 % 2 == 0 ? 8192 : 16384, 8192)
+        (tuning.erasure.overlaySize, tuning.erasure.foldSize, tuning.erasure.idleGain) = (8192, 128 << 10, 1)
+        (tuning.erasure.idleMilliseconds, tuning.erasure.longIdleMilliseconds) = (200, 1500)
         tuning.omittedRule = cluster.options.omittedRule
         (tuning.scrubObjects, tuning.scrubInterval, tuning.deepScrubInterval) = (2, 4, 12)
         return tuning
