@@ -42,8 +42,20 @@ enum ErasurePools {
         return CommandResult("rule '\(name)' \(isNew ? "created" : "already exists")")
     }
 
+    /// Adds the rule of a new pool, which gets the pool's name.
+    static func rule(ofPool name: Name, _ erasure: ErasureScheme, _ draft: inout MapDraft) throws(CommandFailure)
+        -> RuleID
+    {
+        do throws(CommandFailure) { return try rule(named: name.text, for: erasure.profile.text, &draft) } catch {
+            throw CommandFailure(
+                error.errno,
+                "the pool needs a rule of its name, or one from `osd crush rule create-erasure` as the last argument: "
+                    + error.message)
+        }
+    }
+
     /// Adds the rule that a profile describes. An existing rule of this name is used only if it is the same.
-    static func rule(
+    private static func rule(
         named name: String, for profileName: String, _ draft: inout MapDraft
     ) throws(CommandFailure) -> RuleID {
         let profile = try draft.records.existingProfile(profileName)

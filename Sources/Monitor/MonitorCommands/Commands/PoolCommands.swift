@@ -83,7 +83,7 @@ enum PoolCommands {
             ?? UInt32(clamping: view.setting(.poolGroups))
         let rule =
             if let erasure, arguments.optional("rule") == nil {
-                try ErasurePools.rule(named: name.text, for: erasure.profile.text, &draft)
+                try ErasurePools.rule(ofPool: name, erasure, &draft)
             } else {
                 try draft.map.crush.existingRule(arguments.optional("rule") ?? CRUSHMap.defaultRule).id
             }

@@ -37,7 +37,6 @@ extension ClusterView {
         let pools = map.poolsInOrder.filter { pool in
             guard let profile = pool.erasure?.profile, map.sharesHosts(pool) else { return false }
             return records.erasureProfile(profile.text)?.given[ErasureProfile.domainKey] == nil
-                && map.crush.rule(RuleID(pool.rule))?.name == pool.name.text
         }
         add(
             "POOL_SHARDS_SHARE_HOST", .warning,
