@@ -114,8 +114,9 @@ public final class ShardKeeper<Host: KeeperHost> {
     }
 
     private func store(_ put: ShardPut, for job: Job) -> Bool {
-        let (target, source) = (put.shard.stored, put.source?.stored)
-        guard isLoaded(.record(target)), source.map({ isLoaded(.record($0)) }) ?? true else { return false }
+        let target = put.shard.stored
+        var operations = Self.operations(for: put)
+        guard isLoaded(.operations(operations)) else { return false }
         let exists = host.size(of: target) != nil
         // A shard never changes, so this request is a repetition.
         if exists, put.purpose == .write || put.purpose == .reclaim {
@@ -123,14 +124,19 @@ public final class ShardKeeper<Host: KeeperHost> {
             return true
         }
         // A clone of an absent shard would succeed, and give a shard with holes.
-        guard let table = source.map(checksums) ?? ChunkChecksums(chunkSize: put.chunkSize),
+        guard var table = put.source.map({ checksums(of: $0.stored) }) ?? ChunkChecksums(chunkSize: put.chunkSize),
             table.chunkSize == put.chunkSize
         else {
             send(.absent, for: job)
             return true
         }
-        let transaction = transaction(for: put, after: table)
-        guard isLoaded(.operations(transaction.operations)) else { return false }
+        operations.removeAll { operation in
+            guard case .zero(_, let offset, _) = operation else { return !exists && operation == .remove(target) }
+            return table.sum(ofStripe: Int(offset) / put.chunkSize, at: put.shard.position) == 0
+        }
+        for (stripe, sums) in put.checksums { table[stripe] = sums }
+        let transaction = Transaction(
+            operations + [.setAttribute(target, name: ChunkChecksums.attribute, value: table.encoded)])
         guard host.canStore(transaction, for: put.purpose) else {
             send(.noSpace, for: job)
             return true
@@ -141,25 +147,21 @@ public final class ShardKeeper<Host: KeeperHost> {
         return true
     }
 
-    private func transaction(for put: ShardPut, after table: ChunkChecksums) -> Transaction {
+    private static func operations(for put: ShardPut) -> [Transaction.Operation] {
         let target = put.shard.stored
-        var (table, operations) = (table, [Transaction.Operation]())
-        if let source = put.source, source != put.shard {
-            operations.append(.clone(source.stored, to: target))
-            if source.isPartial { operations.append(.remove(source.stored)) }
-        } else if put.source == nil, host.size(of: target) != nil {
-            operations.append(.remove(target))
-        }
-        for chunk in put.chunks {
-            let offset = UInt64(chunk.stripe * put.chunkSize)
-            if !chunk.data.isEmpty {
-                operations.append(.write(target, offset: offset, data: chunk.data))
-            } else if table.sum(ofStripe: chunk.stripe, at: put.shard.position) != 0 {
-                operations.append(.zero(target, offset: offset, length: UInt64(put.chunkSize)))
+        let start: [Transaction.Operation] =
+            switch put.source {
+            case nil: [.remove(target)]
+            case put.shard?: [.touch(target)]
+            case let source?: [.clone(source.stored, to: target)] + (source.isPartial ? [.remove(source.stored)] : [])
             }
-        }
-        for (stripe, sums) in put.checksums { table[stripe] = sums }
-        return Transaction(operations + [.setAttribute(target, name: ChunkChecksums.attribute, value: table.encoded)])
+        return start
+            + put.chunks.map { chunk in
+                let offset = UInt64(chunk.stripe * put.chunkSize)
+                return chunk.data.isEmpty
+                    ? .zero(target, offset: offset, length: UInt64(put.chunkSize))
+                    : .write(target, offset: offset, data: chunk.data)
+            }
     }
 
     private func list(_ range: ObjectRange, after: ObjectID?, limit: Int) -> ShardReply {
@@ -209,7 +211,8 @@ public final class ShardKeeper<Host: KeeperHost> {
     private func beginRead(_ read: Read) {
         guard host.range(of: read.job.group, in: read.job.interval)?.contains(read.shard.object) == true else { return }
         let (stored, number) = (read.shard.stored, add(read))
-        guard host.load(.record(stored), number: number, for: .keeper) else { return }
+        // `.record` would also look for a head, which shards do not have.
+        guard host.load(.operations([.touch(stored)]), number: number, for: .keeper) else { return }
         let exists = host.size(of: stored) != nil
         if exists, case .get(_, let offset, let length) = read.job.request {
             return host.read(stored, offset: UInt64(offset), length: length, number: number, for: .keeper)
