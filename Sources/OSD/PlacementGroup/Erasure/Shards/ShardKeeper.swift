@@ -116,7 +116,9 @@ public final class ShardKeeper<Host: KeeperHost> {
     private func store(_ put: ShardPut, for job: Job) -> Bool {
         let target = put.shard.stored
         var operations = Self.operations(for: put)
-        guard isLoaded(.operations(operations)) else { return false }
+        // Chunks that are smaller than a unit may need the rest of the source's unit.
+        let inherited = put.source.map { Self.changes(of: put, to: $0.stored) } ?? []
+        guard isLoaded(.operations(operations + inherited)) else { return false }
         let exists = host.size(of: target) != nil
         // A shard never changes, so this request is a repetition.
         if exists, put.purpose == .write || put.purpose == .reclaim {
@@ -155,13 +157,16 @@ public final class ShardKeeper<Host: KeeperHost> {
             case put.shard?: [.touch(target)]
             case let source?: [.clone(source.stored, to: target)] + (source.isPartial ? [.remove(source.stored)] : [])
             }
-        return start
-            + put.chunks.map { chunk in
-                let offset = UInt64(chunk.stripe * put.chunkSize)
-                return chunk.data.isEmpty
-                    ? .zero(target, offset: offset, length: UInt64(put.chunkSize))
-                    : .write(target, offset: offset, data: chunk.data)
-            }
+        return start + changes(of: put, to: target)
+    }
+
+    private static func changes(of put: ShardPut, to shard: ObjectID) -> [Transaction.Operation] {
+        put.chunks.map { chunk in
+            let offset = UInt64(chunk.stripe * put.chunkSize)
+            return chunk.data.isEmpty
+                ? .zero(shard, offset: offset, length: UInt64(put.chunkSize))
+                : .write(shard, offset: offset, data: chunk.data)
+        }
     }
 
     private func list(_ range: ObjectRange, after: ObjectID?, limit: Int) -> ShardReply {
