@@ -198,7 +198,8 @@ enum CephPGReports {
                     "acting": acting,
                 ] as JSONFields,
                 text:
-                    "osdmap e\(view.map.epoch) pg \(group) (\(group)) -> up \(Layout.osds(up)) acting \(Layout.osds(acting))"
+                    "osdmap e\(view.map.epoch) pg \(group) (\(group)) -> up \(Layout.osds(up)) "
+                    + "acting \(Layout.osds(acting))"
             ))
     }
 

@@ -226,18 +226,22 @@ struct PGQuery: Report {
     var recoveryState: String
     var up: [Int32]
     var acting: [Int32]
+    /// The OSDs that replicate metadata and recent writes of an erasure-coded PG; absent for a replicated one.
+    var copies: [Int32]?
     var waitingFor: [Int32]
     var info: Info
     var stats: PGDump.GroupData
     var scrub: Scrubs
     var members: [Peer]
 
-    init(_ report: PGReport) {
+    /// The primary of an erasure-coded PG reports its copies as up and acting, so `sets` replaces these.
+    init(_ report: PGReport, sets: (up: [Int32], acting: [Int32])? = nil) {
         pgid = report.info.group.description
         state = report.statistics.state.text
         recoveryState = report.phase
-        up = report.up.map(\.rawValue)
-        acting = report.acting.map(\.rawValue)
+        up = sets?.up ?? report.up.map(\.rawValue)
+        acting = sets?.acting ?? report.acting.map(\.rawValue)
+        copies = sets == nil ? nil : report.acting.map(\.rawValue)
         waitingFor = report.statistics.waitingFor.map(\.rawValue)
         info = Info(
             lastUpdate: "\(report.info.lastUpdate)", logTail: "\(report.info.logTail)",
@@ -269,6 +273,7 @@ struct PGQuery: Report {
     var text: String {
         let set = Layout.osds
         var lines = ["pg \(pgid) is \(state) (\(recoveryState)), up \(set(up)), acting \(set(acting))"]
+        if let copies { lines[0] += ", copies \(set(copies))" }
         lines.append(
             "log \(info.logTail)..\(info.lastUpdate), \(info.logEntries) entries; interval since epoch "
                 + "\(info.sameIntervalSince), started \(info.lastEpochStarted), all since "

@@ -90,7 +90,7 @@ struct PGActions: Sendable {
         let answer = try await send(group, .query)
         do throws(WireError) {
             let output = Calling.current.program.isOfCeph ? output.asStructured : output
-            output.show(PGQuery(try PGReport(decoding: answer))) { $0.text }
+            output.show(PGQuery(try PGReport(decoding: answer), sets: group.erasureSets)) { $0.text }
         } catch {
             throw unreadable(group, error)
         }
@@ -189,6 +189,8 @@ struct PGActions: Sendable {
         var pool: Name
         var primary: Int32
         var epoch: UInt32
+        /// The up and acting sets of an erasure-coded PG.
+        var erasureSets: (up: [Int32], acting: [Int32])?
     }
 
     /// The PG with this name, which must have a primary.
@@ -210,7 +212,9 @@ struct PGActions: Sendable {
         guard let pool = pools.first(where: { $0.id == id.pool }) else {
             throw CommandError(errno: ENOENT, "pool \(id.pool) does not exist: `nacre pool ls` lists those that do")
         }
-        return Group(id: id, pool: pool.name, primary: state.actingPrimary, epoch: dump.epoch)
+        return Group(
+            id: id, pool: pool.name, primary: state.actingPrimary, epoch: dump.epoch,
+            erasureSets: pool.erasure == nil ? nil : (state.up, state.acting))
     }
 
     /// Sends a command to the PG's primary, and returns the reply. Throws ETIMEDOUT if there is none.

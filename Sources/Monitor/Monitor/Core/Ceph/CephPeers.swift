@@ -355,7 +355,7 @@ package struct CephPeers {
         case .poolStatistics(let names):
             guard reply.errno == 0 else { return [] }
             let pools = try SpaceReport(json: reply.output).pools.filter { names.contains($0.name) }
-            answer = CephPoolStatistics.message(pools.map(\.forCeph), of: map.cluster, tid: tid)
+            answer = CephPoolStatistics.message(pools.map { $0.forCeph(map) }, of: map.cluster, tid: tid)
         case .pool:
             let snap = UInt64(String(reply.output)).map { SnapID($0) }
             guard reply.errno == 0, !leads, mayRead(session) else {
@@ -390,8 +390,8 @@ extension SpaceReport {
 }
 
 extension SpaceReport.Pool {
-    fileprivate var forCeph: CephPoolStatistics {
-        let copies = (stats.bytesUsed + stats.stored / 2) / max(1, stats.stored)
+    fileprivate func forCeph(_ map: OSDMap) -> CephPoolStatistics {
+        let copies = UInt64(map.pools[PoolID(id)]?.size ?? 0)
         return CephPoolStatistics(
             name, stored: stats.stored, used: stats.bytesUsed, objects: stats.objects, copies: stats.objects * copies,
             reads: (stats.rd ?? 0, (stats.rdBytes ?? 0) >> 10), writes: (stats.wr ?? 0, (stats.wrBytes ?? 0) >> 10))
