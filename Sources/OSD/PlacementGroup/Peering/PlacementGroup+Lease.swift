@@ -73,6 +73,7 @@ extension PlacementGroup {
         // Not before older leases have expired: until then, peering must still hear from a member of their intervals.
         noteStarted()
         for osd in others { send(.started(interval), to: osd) }
+        if isErasureCoded, !recovery.isWorking { audit.objectsSettled() }
         if !recovery.isWorking, isClean { becomeClean() }
         serveWaitingRequests()
     }

@@ -427,7 +427,7 @@ extension PlacementGroup {
         precondition(
             members.allSatisfy { $0.withheld == nil }, "PG \(id) withholds writes from whole members: \(summary)")
         recovery.finish()
-        if isErasureCoded { audit.recoveryEnded() }
+        if isErasureCoded { audit.objectsSettled() }
         startCounting()
         rechooseActingSet()
         if isClean { becomeClean() }

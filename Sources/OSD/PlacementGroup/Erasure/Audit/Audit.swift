@@ -37,13 +37,23 @@ struct Audit {
         var shortfall = Shortfall()
         /// False for the repair of a single base, outside any pass.
         var isPartOfPass = false
+        /// The OSDs that have told which shards of the base they have.
+        var heard: Set<OSDID> = []
+
+        var key: BaseKey { BaseKey(base, of: head) }
+    }
+
+    /// A base with too few shards on the OSDs that were heard.
+    struct Unfound {
+        let base: BaseID
+        let heard: Set<OSDID>
     }
 
     private(set) var pass: Pass?
     /// True if a pass has found the shards of all keepers that are up, and none was missed since.
     private(set) var isComplete = false
     /// Versions whose bases have too few shards.
-    private(set) var unfound: [ObjectID: BaseID] = [:]
+    private(set) var unfound: [ObjectID: Unfound] = [:]
     private var lastShortfall = Shortfall()
     /// The seconds until the next pass; nil if none is needed. The wait doubles while passes leave work undone.
     private var delay: (left: Int?, next: Int) = (nil, 1)
@@ -53,7 +63,7 @@ struct Audit {
     private(set) var scrubbed: Scrub.Kind?
 
     private var queue: Deque<Job> = []
-    private(set) var running: [BaseID: Job] = [:]
+    private(set) var running: [BaseKey: Job] = [:]
     /// What follows the jobs of the pass's window.
     private var afterWindow: (() -> Void)?
     private var isStarting = false
@@ -73,8 +83,8 @@ struct Audit {
 
     mutating func noteOrphans() { hasOrphans = true }
 
-    /// All copies are complete now.
-    mutating func recoveryEnded() { hasOrphans ? request() : retrySoon() }
+    /// The PG has begun to serve, or all its copies are complete now.
+    mutating func objectsSettled() { hasOrphans ? request() : retrySoon() }
 
     private mutating func backOff() { delay = (delay.next, min(2 * delay.next, ShardLimits.longestAuditDelay)) }
 
@@ -101,6 +111,7 @@ struct Audit {
 
     mutating func endPass() {
         guard let ended = pass else { return }
+        if !isComplete, !ended.isIncomplete { delay.next = 1 }
         (pass, lastShortfall, isComplete) = (nil, ended.shortfall, !ended.isIncomplete)
         scrubbed = ended.scrub?.kind ?? scrubbed
         if ended.isIncomplete { requestIfIdle() }
@@ -118,11 +129,15 @@ struct Audit {
 
     // MARK: Unfound bases
 
-    mutating func noteUnfound(_ base: BaseID, of version: ObjectID) { unfound[version] = base }
+    mutating func noteUnfound(_ version: ObjectID, by job: Job) {
+        unfound[version] = Unfound(base: job.base, heard: job.heard)
+    }
 
     mutating func forgetUnfound(where isResolved: (ObjectID, BaseID) -> Bool) {
-        if !unfound.isEmpty { unfound = unfound.filter { !isResolved($0.key, $0.value) } }
+        if !unfound.isEmpty { unfound = unfound.filter { !isResolved($0.key, $0.value.base) } }
     }
+
+    mutating func forgetUnfound(_ base: BaseKey) { forgetUnfound { BaseKey($1, of: $0) == base } }
 
     // MARK: Jobs
 
@@ -135,25 +150,25 @@ struct Audit {
 
     /// Queues a repair before the jobs of the pass. If too many wait, a pass or a scrub finds the base.
     mutating func addUrgent(_ job: Job) {
-        guard running[job.base] == nil, queue.count < 4 * PGLimits.scan,
-            !queue.contains(where: { $0.base == job.base && !$0.isPartOfPass })
+        guard running[job.key] == nil, queue.count < 4 * PGLimits.scan,
+            !queue.contains(where: { $0.key == job.key && !$0.isPartOfPass })
         else { return }
         queue.prepend(job)
     }
 
     /// The next job, if it may begin.
     var next: Job? {
-        running.count < PGLimits.recoveriesInFlight ? queue.first.flatMap { running[$0.base] == nil ? $0 : nil } : nil
+        running.count < PGLimits.recoveriesInFlight ? queue.first.flatMap { running[$0.key] == nil ? $0 : nil } : nil
     }
 
     mutating func skipNext() { noteIncomplete(queue.removeFirst().shortfall) }
 
     mutating func beginNext() {
         let job = queue.removeFirst()
-        running[job.base] = job
+        running[job.key] = job
     }
 
-    mutating func end(_ job: Job) { running[job.base] = nil }
+    mutating func end(_ job: Job) { running[job.key] = nil }
 
     /// Enters the loop that starts jobs; false if it is already running.
     mutating func beginStarting() -> Bool {

@@ -9,6 +9,8 @@ extension PlacementGroup {
     private struct Window {
         var after: ObjectID?
         var last: ObjectID?
+        /// The OSDs that have listed their shards.
+        var heard: Set<OSDID> = []
 
         func contains(_ object: ObjectID) -> Bool {
             after.map { object.head > $0 } ?? true && last.map { object.head <= $0 } ?? true
@@ -43,6 +45,7 @@ extension PlacementGroup {
             var listed: [(osd: OSDID, shard: ShardID)] = []
             for (osd, reply) in zip(holders, replies) {
                 guard case .listed(let shards, let hasMore)? = reply else { continue }
+                window.heard.insert(osd)
                 if hasMore { window.end(at: shards.last?.object) }
                 listed += shards.filter { range.contains($0.object) }.map { (osd, $0) }
             }
@@ -62,30 +65,30 @@ extension PlacementGroup {
     ) {
         // This copy's layouts of objects that it lacks are out of date.
         if missing.keys.contains(where: window.contains) { audit.noteIncomplete() }
-        var named: [BaseID: ObjectID] = [:]
+        var named: Set<BaseKey> = []
         var foldable: [ObjectID] = []
         for version in versions where missing[version] == nil {
             guard let layout = try? ObjectLayout(attribute: { host.attribute($0, of: version) }) else { continue }
-            if let base = layout.summary.base { named[base] = version.head }
+            if let base = layout.summary.base { named.insert(BaseKey(base, of: version)) }
             if layout.summary.overlayBlocks > 0 || !layout.staleChunks.isEmpty { foldable.append(version) }
         }
-        audit.forgetUnfound { version, base in window.contains(version) && named[base] == nil }
+        audit.forgetUnfound { version, base in window.contains(version) && !named.contains(BaseKey(base, of: version)) }
         forgetShardDamage { window.contains($0) && summary(of: $0)?.base == nil }
-        dropPartial(listed.filter { audit.running[$0.shard.base] == nil })
+        dropPartial(listed.filter { audit.running[BaseKey(of: $0.shard)] == nil })
         let whole = listed.filter { !$0.shard.isPartial && !isNew($0.shard.base) }
-        let byBase = Dictionary(grouping: whole, by: \.shard.base)
-        let jobs = named.filter { !isNew($0.key) }.sorted { $0.key < $1.key }.compactMap { base, head in
-            job(for: base, of: head, found: byBase[base]?.filter { $0.shard.object == head } ?? [])
+        let byBase = Dictionary(grouping: whole) { BaseKey(of: $0.shard) }
+        let jobs = named.filter { !isNew($0.number) }.sorted().compactMap { base in
+            job(for: base, found: byBase[base] ?? [], heard: window.heard)
         }
-        dropOrphans(whole.filter { named[$0.shard.base] != $0.shard.object }) { [unowned self] in
+        dropOrphans(whole.filter { !named.contains(BaseKey(of: $0.shard)) }) { [unowned self] in
             audit.add(jobs) { [unowned self] in foldInTurn(foldable[...]) { [unowned self] in endWindow(window) } }
             continueShardJobs()
         }
     }
 
     /// Nil if all is well with the base.
-    private func job(for base: BaseID, of head: ObjectID, found: [(osd: OSDID, shard: ShardID)]) -> Audit.Job? {
-        var job = Audit.Job(head: head, base: base, isPartOfPass: true)
+    private func job(for base: BaseKey, found: [(osd: OSDID, shard: ShardID)], heard: Set<OSDID>) -> Audit.Job? {
+        var job = Audit.Job(head: base.head, base: base.number, isPartOfPass: true, heard: heard)
         let found = found.filter { $0.shard.position < keepers.count }
         job.misplaced = found.filter { keepers[$0.shard.position] != $0.osd }
         let inPlace = Set(found.filter { keepers[$0.shard.position] == $0.osd }.map(\.shard.position))
@@ -100,7 +103,7 @@ extension PlacementGroup {
         }
         let isAvailable = available.count >= coding.scheme.dataShards
         guard isAvailable, job.shortfall.missing + job.shortfall.misplaced == 0 else { return job }
-        audit.forgetUnfound { $1 == base }
+        audit.forgetUnfound(base)
         dropMisplaced(job.misplaced, inPlace: inPlace)
         return nil
     }

@@ -51,6 +51,8 @@ extension PlacementGroup {
         }
         let (shards, start) = (own + job.misplaced, host.nowMilliseconds)
         ask(shards.map { ($0.osd, .check($0.shard, readsData: job.readsData)) }) { [unowned self] replies in
+            var job = job
+            for (asked, reply) in zip(shards, replies) where reply == nil { job.heard.remove(asked.osd) }
             let table = Self.commonTable(in: replies)
             var holders = [OSDID](repeating: .none, count: keepers.count)
             var (inPlace, bad, absent) = (Set<Int>(), [Int](), [Int]())
@@ -81,7 +83,7 @@ extension PlacementGroup {
                 let shard = ShardID(job.head, job.base, position: position)
                 return Rebuild(shard: shard, table: decoded, holders: holders, purpose: isMove ? .move : .rebuild)
             }
-            pause(after: job.readsData ? .scrub : .recovery, since: start) { [unowned self] in
+            pause(after: job.readsData ? .scrub : .recovery, since: start) { [unowned self, job] in
                 rebuild(rebuilds[...], for: job, inPlace: inPlace, bad: bad)
             }
         }
@@ -120,16 +122,18 @@ extension PlacementGroup {
         audit.end(job)
         host.endRecovery()
         let versions = listedVersions(of: job.head).filter { summary(of: $0)?.base == job.base }
-        audit.forgetUnfound { $1 == job.base }
+        // Only a pass knows which shards the former keepers have.
+        if job.isPartOfPass { audit.forgetUnfound(job.key) }
         if versions.isEmpty {
             // A write has released the base meanwhile, perhaps before the rebuilt shard arrived.
             if phase == .active { releaseUnlessNamed(job.base, by: job.head) } else { audit.noteIncomplete() }
+            if !job.misplaced.isEmpty { audit.request() }
         } else if let failure {
             var left = job.shortfall
             left.lacksSpace = failure == .noSpace
             audit.noteIncomplete(left)
-            for version in versions where failure == .tooFewShards && missing[version] == nil {
-                audit.noteUnfound(job.base, of: version)
+            for version in versions where job.isPartOfPass && failure == .tooFewShards && missing[version] == nil {
+                audit.noteUnfound(version, by: job)
             }
         }
         continueShardJobs()

@@ -29,7 +29,9 @@ extension PlacementGroup {
     }
 
     /// The versions that still name a base with too few shards.
-    var versionsWithoutBase: [ObjectID] { audit.unfound.filter { summary(of: $0.key)?.base == $0.value }.keys.sorted() }
+    var versionsWithoutBase: [ObjectID] {
+        audit.unfound.filter { summary(of: $0.key)?.base == $0.value.base }.keys.sorted()
+    }
 
     /// Removes the versions whose bases have too few shards. No older state of them exists, so a revert keeps them.
     func giveUpVersionsWithoutBase(_ decision: UnfoundDecision) {
@@ -42,7 +44,9 @@ extension PlacementGroup {
             // A write whose read has stalled holds the object, but begins again. Any other holder keeps its draft.
             let isStalled = keeperState.stalledReads.contains { reads[$0]?.purpose.request?.request.object == head }
             let isBusy = requests.isHeld(head) && !isStalled || scrub.isBeingCompared(head)
-            guard !isBusy, !listedVersions(of: head).contains(where: isMissingOnAnyMember),
+            // An OSD that has returned since the audit may have the missing shards.
+            let isCertain = audit.unfound[version]?.heard.isSuperset(of: shardHolders) == true
+            guard isCertain, !isBusy, !listedVersions(of: head).contains(where: isMissingOnAnyMember),
                 unfoundResolution?.inProgress ?? 0 < UnfoundLimits.batchSize
             else {
                 unfoundResolution?.add(UnfoundCounts(left: 1))

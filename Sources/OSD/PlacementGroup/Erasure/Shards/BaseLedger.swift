@@ -1,11 +1,21 @@
 import Storage
 import Wire
 
+/// Identifies a base. Its number alone does not: after a merge, two objects may have bases with the same number.
+struct BaseKey: Hashable, Comparable {
+    let number: BaseID
+    let head: ObjectID
+
+    init(_ number: BaseID, of version: ObjectID) { (self.number, head) = (number, version.head) }
+    init(of shard: ShardID) { self.init(shard.base, of: shard.object) }
+
+    static func < (left: BaseKey, right: BaseKey) -> Bool { (left.number, left.head) < (right.number, right.head) }
+}
+
 /// The bases that no layout may name at present, but that must not be dropped yet.
 struct BaseLedger {
     /// A base that may have lost the last layout that named it.
     struct Release {
-        let head: ObjectID
         /// The base may be dropped when all copies have committed this write.
         let version: Version
         /// True while the object's versions are being loaded.
@@ -18,7 +28,7 @@ struct BaseLedger {
     private(set) var pending: Set<BaseID> = []
     /// The pending bases of direct writes. Each holds its object.
     private var directWrites: [ObjectID: BaseID] = [:]
-    private(set) var released: [BaseID: Release] = [:]
+    private(set) var released: [BaseKey: Release] = [:]
 
     /// The number for a new base; nil if the epoch has none left.
     mutating func begin(in epoch: Epoch) -> BaseID? {
@@ -39,23 +49,24 @@ struct BaseLedger {
     /// A write has replaced the base, or nobody waits to name it any more.
     mutating func release(_ base: BaseID, of head: ObjectID, at version: Version) {
         pending.remove(base)
-        released[base] = Release(head: head, version: version, isLoading: released[base]?.isLoading ?? false)
+        let key = BaseKey(base, of: head)
+        released[key] = Release(version: version, isLoading: released[key]?.isLoading ?? false)
     }
 
     /// The released bases whose writes are committed.
-    func due(committed: Version) -> [(key: BaseID, value: Release)] {
+    func due(committed: Version) -> [(key: BaseKey, value: Release)] {
         released.filter { $0.value.version <= committed && !$0.value.isLoading }.sorted { $0.key < $1.key }
     }
 
-    mutating func setLoading(_ isLoading: Bool, for base: BaseID) { released[base]?.isLoading = isLoading }
+    mutating func setLoading(_ isLoading: Bool, for base: BaseKey) { released[base]?.isLoading = isLoading }
 
-    mutating func forget(_ base: BaseID) {
-        pending.remove(base)
+    mutating func forget(_ base: BaseKey) {
+        pending.remove(base.number)
         released[base] = nil
     }
 
     /// True if the base is being stored, or was released and not dropped yet.
-    func isInUse(_ base: BaseID) -> Bool { pending.contains(base) || released[base] != nil }
+    func isInUse(_ base: BaseKey) -> Bool { pending.contains(base.number) || released[base] != nil }
 
     /// Leaves all bases to the next audit.
     mutating func cancel() { self = BaseLedger(last: last) }

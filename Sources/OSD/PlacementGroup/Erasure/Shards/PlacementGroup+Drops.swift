@@ -45,30 +45,35 @@ extension PlacementGroup {
     /// a version that was seen already. But the base then stays in the clone, until a write releases it again.
     ///
     /// - Parameter rest: the versions that were not seen yet; nil at the beginning.
-    private func search(for base: BaseID, _ release: BaseLedger.Release, among rest: ArraySlice<ObjectID>?) {
+    private func search(for base: BaseKey, _ release: BaseLedger.Release, among rest: ArraySlice<ObjectID>?) {
         var rest = rest
-        while let version = rest == nil ? release.head : rest?.first {
+        while let version = rest == nil ? base.head : rest?.first {
             let resume = PendingRead.Purpose.resume { [unowned self, rest] in
                 bases.setLoading(false, for: base)
                 let isCurrent = bases.released[base]?.version == release.version
                 isCurrent ? search(for: base, release, among: rest) : dropReleasedBases()
             }
             guard load(.record(version), for: resume) else { return bases.setLoading(true, for: base) }
-            if summary(of: version)?.base == base { return bases.forget(base) }
-            rest = (rest ?? listedVersions(of: release.head)[...]).dropFirst()
+            if summary(of: version)?.base == base.number { return bases.forget(base) }
+            rest = (rest ?? listedVersions(of: base.head)[...]).dropFirst()
         }
         bases.forget(base)
-        guard isSettled(release.head) else { return audit.noteOrphans() }
-        drop(keepers.enumerated().filter { $1 != .none }.map { ($1, ShardID(release.head, base, position: $0)) })
+        guard isSettled(base.head) else { return audit.noteOrphans() }
+        drop(keepers.enumerated().filter { $1 != .none }.map { ($1, ShardID(base.head, base.number, position: $0)) })
     }
 
     // MARK: The audit
 
     /// Drops the shards of bases that this copy does not name, after all other copies have said the same.
     func dropOrphans(_ orphans: [(osd: OSDID, shard: ShardID)], then completion: @escaping () -> Void) {
-        func mayDrop(_ shard: ShardID) -> Bool { isSettled(shard.object) && !bases.isInUse(shard.base) }
+        func mayDrop(_ shard: ShardID) -> Bool { isSettled(shard.object) && !bases.isInUse(BaseKey(of: shard)) }
         let candidates = orphans.filter { mayDrop($0.shard) }
         if orphans.contains(where: { !isSettled($0.shard.object) }) { audit.noteOrphans() }
+        // A release drops only the shards that are in place.
+        let isLeftOver = orphans.contains { osd, shard in
+            bases.isInUse(BaseKey(of: shard)) && keepers.firstIndex(of: osd) != shard.position
+        }
+        if isLeftOver { audit.request() }
         guard !candidates.isEmpty else { return completion() }
         let question = ShardRequest.namedBases(Set(candidates.map(\.shard.object)).sorted())
         ask(members.map { ($0.osd, question) }) { [unowned self] replies in

@@ -190,6 +190,8 @@ extension PlacementGroup {
                 case .unreadable?:
                     read.hasDamage = true
                     if read.repairsDamage { repairShards(of: read.shard.base, read.shard.object, readsData: true) }
+                case .absent? where read.repairsDamage && audit.isComplete && source.osd == keepers[source.position]:
+                    repairShards(of: read.shard.base, read.shard.object, readsData: false)
                 default: break
                 }
             }
