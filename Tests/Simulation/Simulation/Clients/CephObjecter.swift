@@ -195,8 +195,10 @@ final class CephObjecter {
         // Placement, snapshots, owner and flags, quotas, and tiers.
         for count in [20, 24, 21, 16, 33] { _ = try reader.readRaw(count) }
         try reader.versioned("hit sets", supported: 1) { _, _ throws(WireError) in }
-        // Caches and the profile, the field of version 15, and more of caches.
-        for count in [48, 4, 30] { _ = try reader.readRaw(count) }
+        // Caches, the erasure code profile, the field of version 15, and more of caches.
+        _ = try reader.readRaw(44)
+        _ = try reader.readString(atMost: MapLimits.name)
+        for count in [4, 30] { _ = try reader.readRaw(count) }
         try reader.versioned("options", supported: 1) { _, _ throws(WireError) in }
     }
 
