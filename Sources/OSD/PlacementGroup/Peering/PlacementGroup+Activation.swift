@@ -217,6 +217,14 @@ extension PlacementGroup {
         commit(Transaction(copy.beginRemoval()), .removal)
     }
 
+    /// A copy that was activated in an interval without writes has keys, but nothing that a primary would have it remove.
+    private func removeKeysOfEmptyStray() {
+        guard isEmptyStray, !host.groupKeys(id, from: PGKeys.info, to: PGKeys.logStart, limit: 1).isEmpty else {
+            return
+        }
+        commit(Transaction([.removeGroup(id)]), .note)
+    }
+
     /// Continues after one removal step has been committed.
     func removalStored() {
         guard isRemoving, phase == .stray else { return endRemoval() }
@@ -250,6 +258,7 @@ extension PlacementGroup {
     public func tick() {
         if phase == .stray {
             info.lastBackfill == .nothing && info.lastUpdate == .zero ? startRemoval() : announceStray()
+            removeKeysOfEmptyStray()
         }
         unconfirmed.resetQuery()
         if isClean, info.historyLastEpochClean < interval { becomeClean() }
