@@ -49,8 +49,8 @@ enum ErasurePools {
         do throws(CommandFailure) { return try rule(named: name.text, for: erasure.profile.text, &draft) } catch {
             throw CommandFailure(
                 error.errno,
-                "the pool needs a rule of its name, or one from `osd crush rule create-erasure` as the last argument: "
-                    + error.message)
+                "the pool's rule cannot be made from profile '\(erasure.profile)': \(error.message); or name a rule from "
+                    + "`osd crush rule create-erasure` as the last argument")
         }
     }
 

@@ -7,7 +7,8 @@ struct NewPoolArguments {
     private(set) var groupCount: UInt32?
     /// The CRUSH rule's name.
     private(set) var rule: String?
-    private(set) var isErasureCoded = false
+    /// `replicated` or `erasure`; nil when it is not given.
+    private(set) var type: String?
     /// The erasure code profile's name.
     private(set) var profile: String?
 
@@ -21,8 +22,8 @@ struct NewPoolArguments {
                 throw ValidationError("pgp_num is \(placed) and pg_num \(count): they must be equal for a new pool")
             }
         }
-        isErasureCoded = rest.first == "erasure"
-        if isErasureCoded || rest.first == "replicated" { rest.removeFirst() }
+        let isErasureCoded = rest.first == "erasure"
+        if isErasureCoded || rest.first == "replicated" { type = rest.removeFirst() }
         if isErasureCoded, let name = rest.popFirst(), !name.isEmpty { profile = name }
         rule = rest.popFirst()
         guard let extra = rest.first else { return }

@@ -43,7 +43,7 @@ enum PoolCommands {
                 var arguments = ["pool": name].adding("yes-i-really-mean-it", if: yesIReallyMeanIt)
                 arguments["pg_num"] = new.groupCount.map(String.init)
                 arguments["rule"] = new.rule
-                arguments["pool_type"] = new.isErasureCoded ? "erasure" : nil
+                arguments["pool_type"] = new.type
                 arguments["erasure_code_profile"] = new.profile
                 arguments["size"] = size.map(String.init)
                 arguments["min_size"] = minSize.map(String.init)
@@ -64,7 +64,7 @@ enum PoolCommands {
         let erasure = arguments.optional("pool_type") == "erasure" ? try ErasurePools.scheme(draft, arguments) : nil
         if let existing = draft.map.pool(named: name) {
             // As in Ceph, a command that names no type accepts any pool.
-            guard erasure == nil || erasure == existing.erasure else {
+            guard arguments.optional("pool_type") == nil || erasure == existing.erasure else {
                 let kind = existing.erasure.map { "has profile '\($0.profile)'" } ?? "is replicated"
                 throw CommandFailure(EINVAL, "pool '\(name)' already exists and \(kind): choose another name")
             }
