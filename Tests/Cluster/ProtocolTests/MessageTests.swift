@@ -55,7 +55,7 @@ import Wire
                 .scanned([ObjectVersion(object, v(2))], more: true), .backfillProgress(object, lacking: missing),
                 .backfilled(lacking: missing),
                 .backfillStored, .reserve, .reserved(true), .started(Epoch(4)), .clean(Epoch(4)), .remove,
-            ] + scrubBodies
+            ] + scrubBodies + ShardMessageTests.samples.map { .shards($0) }
         let steps: [ObjectOperation] = [
             .read(offset: 1, length: 2), .stat, .getAttribute(name: "a"), .getOmap(keys: [Bytes("k")]),
             .listOmap(after: .empty, prefix: Bytes("p"), limit: 5), .listWatchers, .assertExists,

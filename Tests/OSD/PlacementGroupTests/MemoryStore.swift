@@ -78,6 +78,8 @@ struct MemoryStore {
     private(set) var rotten: Set<ObjectID> = []
     /// The number of leading bytes of these objects that are still readable.
     var soundBytes: UInt64 = 0
+    /// A range of each of these objects fails its checksums, until the object is replaced.
+    var badRanges: [ObjectID: Range<UInt64>] = [:]
 
     /// What may go wrong with a copy of an object.
     enum Rot: CaseIterable { case data, omap, attribute, info, missing, extra }
@@ -117,7 +119,10 @@ struct MemoryStore {
         current.apply(transaction)
         for operation in transaction.operations {
             switch operation {
-            case .remove(let object), .truncate(let object, 0): rotten.remove(object)
+            case .remove(let object), .truncate(let object, 0):
+                rotten.remove(object)
+                badRanges[object] = nil
+            case .clone(let source, let target): badRanges[target] = badRanges[source]
             default: break
             }
         }

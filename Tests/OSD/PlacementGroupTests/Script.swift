@@ -21,8 +21,8 @@ final class Script {
     var number: UInt64 = 0
     private(set) var answers: [UInt64: OperationReply] = [:]
 
-    init(osds: Int = 3) {
-        cluster = PGCluster(seed: 1, osds: osds)
+    init(osds: Int = 3, erasure: ErasureScheme? = nil) {
+        cluster = PGCluster(seed: 1, osds: osds, erasure: erasure)
         drain()
     }
 
@@ -119,8 +119,7 @@ final class Script {
         }
         for host in cluster.hosts where host.isRunning {
             while !slowDisks.contains(host.osd.rawValue), !host.store.pending.isEmpty {
-                let slot = host.store.completeOldest()
-                host.groups[Int(slot.index)].committed()
+                host.completeCommit()
                 isBusy = true
             }
             if !host.reads.isEmpty, !holdsReads {

@@ -24,6 +24,7 @@ import Wire
         private(set) var live: [SnapID] = []
 
         init(osds: Int = 3) { script = Script(osds: osds) }
+        init(_ script: Script) { self.script = script }
 
         var context: SnapContext { SnapContext(sequence: books.sequence, snaps: live) ?? .none }
 

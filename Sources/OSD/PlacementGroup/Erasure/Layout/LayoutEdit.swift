@@ -11,7 +11,7 @@ package struct LayoutEdit {
 
     package private(set) var layout: ObjectLayout
     /// The blocks that were written or discarded.
-    private(set) var changedBlocks: [Range<Int>] = []
+    package private(set) var changedBlocks: [Range<Int>] = []
     private let object: ObjectID
     private let original: ObjectLayout
     /// True if the stored object has the original layout.
@@ -148,7 +148,7 @@ package struct LayoutEdit {
     }
 
     /// Turns blocks into holes.
-    mutating func discard(_ blocks: Range<Int>) {
+    package mutating func discard(_ blocks: Range<Int>) {
         changedBlocks.append(blocks)
         for case let slot? in layout.slots(of: blocks) { free(slot) }
         for block in blocks { uncode(block) }

@@ -1,0 +1,297 @@
+import BuiltInClasses
+import ClusterMap
+import ObjectClass
+import PlacementGroup
+import Protocol
+import Storage
+import Wire
+
+/// One OSD of the simulated cluster: its PGs, its store and its pending messages.
+final class TestHost: PGHost, KeeperHost {
+    let osd: OSDID
+    unowned let cluster: PGCluster
+    var store = MemoryStore()
+    var groups: [PlacementGroup<TestHost>] = []
+    lazy var keeper = ShardKeeper(host: self)
+    var incarnation = 0
+    var isRunning = true
+    var isServing = false
+    var epoch = Epoch(1)
+    var early: [(from: OSDID, message: PGMessage)] = []
+    var earlyRequests: [(OperationRequest, SessionID)] = []
+    var reads: [(ObjectID, UInt64, Int, UInt32, PGSlot)] = []
+    var turns: [(kind: ReservationKind, group: PGSlot, isGranted: Bool)] = []
+    var recoveries = 0
+    var starved: [PGSlot] = []
+
+    init(osd: OSDID, cluster: PGCluster) {
+        self.osd = osd
+        self.cluster = cluster
+    }
+
+    var nowMilliseconds: UInt64 { cluster.now }
+    var wallNanoseconds: UInt64 { (1_700_000_000 + cluster.clockError) * 1_000_000_000 + cluster.now * 1_000_000 }
+    var classes = ObjectClasses.builtIn
+    /// The client instances that this OSD's map blocklists.
+    var blocklist: Set<UInt64> { cluster.epochs[Int(epoch.rawValue)].blocklist }
+    var hasBlocklist: Bool { !blocklist.isEmpty }
+    func isBlocklisted(_ client: UInt64) -> Bool { blocklist.contains(client) }
+    func sendEvent(_ event: WatchEvent, to client: SessionID) { cluster.events.append((event, client)) }
+    var scrubSteps: [PGSlot] = []
+    func requestScrubStep(for group: PGSlot, isUrgent: Bool) {
+        if !scrubSteps.contains(group) { scrubSteps.append(group) }
+    }
+    var leaseEnd = UInt64.max
+    var promises: [OSDID: UInt32] = [:]
+    /// The number of upcoming reads that fail.
+    var failingReads = 0
+    var isFull = false
+    /// The flags of this OSD's map.
+    var flags: MapFlags = []
+    var takesOverwrites = true
+    var hasStopped: Bool { false }
+    /// True if the OSD is full but has a reserve for log-based recovery.
+    var hasReserve = false
+    func mayRecover(withData: Bool) -> Bool { !isFull || hasReserve || !withData }
+    /// False if the remaining space is reserved for clients.
+    var takesCopies = true
+    var acceptsBackfill: Bool { takesCopies && !isFull }
+    /// The objects that the store reports as damaged at its next start.
+    var damaged: [ObjectID] = []
+    func requestUpThru(_ epoch: Epoch) { cluster.upThruWanted.append((osd, incarnation, epoch)) }
+    func requestActing(_ osds: [OSDID]?, for group: PGID) {
+        if let osds { cluster.actingWanted.append((osd, incarnation, group, osds)) }
+    }
+    func requestReservation(_ kind: ReservationKind, for group: PGSlot) {
+        if let turn = turns.first(where: { $0.kind == kind && $0.group == group }) {
+            if turn.isGranted { groups[Int(group.index)].reservationGranted(kind) }
+        } else {
+            turns.append((kind, group, false))
+        }
+    }
+    func releaseReservation(_ kind: ReservationKind, for group: PGSlot) {
+        turns.removeAll { $0.kind == kind && $0.group == group }
+    }
+    func beginRecovery(for group: PGSlot) -> Bool {
+        if recoveries >= 3 {
+            if !starved.contains(group) { starved.append(group) }
+            return false
+        }
+        recoveries += 1
+        return true
+    }
+    func endRecovery() { recoveries -= 1 }
+    func reportSoon() {}
+    var recoveredObjects = 0
+    func recovered(bytes: UInt64) { recoveredObjects += 1 }
+    var areClientsIdle: Bool { cluster.random.chance(50) }
+    /// Pauses that have not ended yet.
+    var paused: [(number: UInt32, group: PGSlot)] = []
+    func pause(_ number: UInt32, after work: SharedWork, for group: PGSlot, took: UInt64) -> Bool {
+        guard cluster.random.chance(30) else { return false }
+        paused.append((number, group))
+        return true
+    }
+    var isTimeForScrubs = true
+    var repairsAutomatically = false
+
+    var tuning: PGTuning {
+        var tuning = PGTuning()
+        (tuning.logCut, tuning.logKept, tuning.requestsKept, tuning.scan) = (16, 8, 24, 2)
+        tuning.scrubObjects = 3
+        if cluster.sendsParts { tuning.part = 3 } else { tuning.scan = 1 }
+        if cluster.pool.erasure != nil { (tuning.erasure, tuning.part) = (.small, 4096) }
+        return tuning
+    }
+    func foundDamage(in object: ObjectID) {}
+    func occurred(_ branch: RareBranch) { cluster.branches[branch, default: 0] += 1 }
+    func leaseEnd(from members: [OSDID]) -> UInt64 { members.isEmpty ? .max : leaseEnd }
+    func promise(to primary: OSDID) -> UInt32 { promises[primary] ?? 0 }
+    func isKnownDead(_ osd: OSDID, afterServingUntil epoch: Epoch) -> Bool { !cluster.possiblyAlive.contains(osd) }
+    func name(of client: SessionID) -> String? { "client" }
+    var unread: Set<SessionID> = []
+    func isUnread(_ client: SessionID?) -> Bool { client.map { unread.contains($0) } ?? !unread.isEmpty }
+    func isUp(_ osd: OSDID) -> Bool { cluster.epochs[Int(epoch.rawValue)].up.contains(osd) }
+
+    func send(_ message: PGMessage, to osd: OSDID) {
+        // Through the codec, as on a network.
+        guard let copy = try? Message(decoding: Message.group(message).encoded.joined), case .group(let decoded) = copy
+        else {
+            preconditionFailure("message does not decode: \(message)")
+        }
+        cluster.send(decoded, from: self.osd, to: osd)
+    }
+    func send(_ message: PGMessage, to osds: [OSDID]) { for osd in osds { send(message, to: osd) } }
+    func reply(_ reply: OperationReply, to client: SessionID) { cluster.replies.append(reply) }
+    func commit(_ transaction: Transaction, for group: PGSlot) { store.submit(transaction, for: group) }
+    func commit(_ change: Overwrite, for group: PGSlot) { store.submit(change.transaction, for: group) }
+    func read(_ object: ObjectID, offset: UInt64, length: Int, number: UInt32, for group: PGSlot) {
+        reads.append((object, offset, length, number, group))
+    }
+    func load(_ need: StoreNeed, number: UInt32, for group: PGSlot) -> Bool {
+        guard mustLoad(need) else { return true }
+        loads.append((number, group))
+        return false
+    }
+    /// Selects the needs that are not in memory. `loads` has the pending loads.
+    var mustLoad: (StoreNeed) -> Bool = { _ in false }
+    var loads: [(number: UInt32, group: PGSlot)] = []
+    func completeLoad() {
+        let (number, group) = loads.removeFirst()
+        group == .keeper ? keeper.loadCompleted(number) : groups[Int(group.index)].loadCompleted(number)
+    }
+    /// Makes the oldest transaction durable.
+    func completeCommit() {
+        let slot = store.completeOldest()
+        slot == .keeper ? keeper.committed() : groups[Int(slot.index)].committed()
+    }
+    func widened(_ object: ObjectID, offset: UInt64, data: Bytes) -> (offset: UInt64, data: Bytes)? { nil }
+    func size(of object: ObjectID) -> UInt64? { store.current.objects[object].map { UInt64($0.data.count) } }
+    func extents(of object: ObjectID, offset: UInt64, length: UInt64) -> [Range<UInt64>] {
+        let data = store.current.objects[object]?.data ?? []
+        let end = min(UInt64(data.count), offset + length)
+        return stride(from: offset / 4096 * 4096, to: max(offset, end), by: 4096).compactMap { start in
+            let part = max(start, offset)..<min(start + 4096, end)
+            return data[Int(start)..<min(Int(start) + 4096, data.count)].allSatisfy { $0 == 0 } ? nil : part
+        }
+    }
+    func attribute(_ name: Name, of object: ObjectID) -> Bytes? {
+        store.current.objects[object]?.attributes[name]
+    }
+    func attributes(of object: ObjectID) -> [Attribute] {
+        (store.current.objects[object]?.attributes ?? [:]).sorted { $0.key < $1.key }.map {
+            Attribute($0.key, $0.value)
+        }
+    }
+    func omapValue(of object: ObjectID, _ key: Bytes) -> Bytes? { store.current.objects[object]?.omap[key] }
+    func omapSize(of object: ObjectID, limit: Int) -> Int {
+        (store.current.objects[object]?.omap ?? [:]).reduce(0) { $0 + $1.key.count + $1.value.count }
+    }
+    func omap(of object: ObjectID, after: Bytes, prefix: Bytes, limit: Int) -> OmapPage {
+        let entries = (store.current.objects[object]?.omap ?? [:]).filter {
+            $0.key > after && $0.key.array.starts(with: prefix.array)
+        }
+        return OmapPage(entries.sorted { $0.key < $1.key }.map { KeyValue($0.key, $0.value) }, limit: limit)
+    }
+    func objects(in range: ObjectRange, after: ObjectID?, limit: Int) -> [ObjectID] {
+        let within = store.current.objects.keys.filter { id in range.contains(id) && (after.map { id > $0 } ?? true) }
+        return Array(within.sorted().prefix(limit))
+    }
+    func count(in range: ObjectRange, after: ObjectID?, limit: Int) -> ObjectCount {
+        let found = objects(in: range, after: after, limit: limit)
+        var count = ObjectCount()
+        count.objects = found.count
+        count.bytes = found.reduce(0) { $0 + (size(of: $1) ?? 0) }
+        count.last = found.count == limit ? found.last : nil
+        return count
+    }
+    func groupKeys(_ group: PGID, from: Bytes, to: Bytes, limit: Int) -> [KeyValue] {
+        let keys = (store.current.groups[group] ?? [:]).filter { $0.key >= from && $0.key < to }
+        return keys.sorted { $0.key < $1.key }.prefix(limit).map { KeyValue($0.key, $0.value) }
+    }
+
+    /// Creates the PGs from the store and goes through the maps up to the newest.
+    func start() {
+        epoch = Epoch(1)
+        turns.removeAll()
+        scrubSteps.removeAll()
+        starved.removeAll()
+        paused.removeAll()
+        recoveries = 0
+        keeper = ShardKeeper(host: self)
+        let first = cluster.epochs[1]
+        groups = cluster.groups.enumerated().map { index, id in
+            PlacementGroup(
+                id: id, slot: PGSlot(index: UInt32(index)), pool: cluster.pool(first),
+                intervals: IntervalHistory(
+                    group: id, pool: cluster.pool, placement: first.placement(id), upThru: first.upThru(of: id)),
+                host: self)
+        }
+        isServing = false
+        if first.incarnations[osd] == incarnation, first.up.contains(osd) { serve() }
+        while Int(epoch.rawValue) + 1 < cluster.epochs.count { advance() }
+    }
+
+    private func serve() {
+        isServing = true
+        let count = cluster.epochs[Int(epoch.rawValue)].groupCount
+        for group in groups where group.id.seed < count { group.begin(damaged: damaged) }
+        damaged = []
+    }
+
+    func advance() {
+        epoch = epoch.next
+        let record = cluster.epochs[Int(epoch.rawValue)]
+        if let merge = record.merge, merge.epoch == epoch {
+            groups[0].merge(Array(groups[1...]), cluster.pool(record), merge)
+        }
+        for group in groups where group.id.seed < record.groupCount {
+            group.advance(
+                to: epoch, pool: cluster.pool(record), placement: record.placement(group.id),
+                upThru: record.upThru(of: group.id))
+        }
+        if !isServing, record.up.contains(osd), record.incarnations[osd] == incarnation { serve() }
+        let held = early
+        early.removeAll()
+        for (from, message) in held { receive(message, from: from) }
+        let requests = earlyRequests
+        earlyRequests.removeAll()
+        for (request, client) in requests { receive(request, from: client) }
+    }
+
+    func receive(_ message: PGMessage, from: OSDID) {
+        guard isServing, message.interval <= epoch else { return early.append((from, message)) }
+        if case .shards(.request(let number, let request)) = message.body {
+            return keeper.received(request, number: number, in: message.group, interval: message.interval, from: from)
+        }
+        groups[Int(message.group.seed)].received(message, from: from)
+    }
+
+    func receive(_ request: OperationRequest, from client: SessionID) {
+        guard isServing, request.epoch <= epoch else { return earlyRequests.append((request, client)) }
+        let group = groups[Int(request.group.seed)]
+        if request.isForReplica {
+            group.readAsReplica(request, from: client)
+        } else if group.isPrimary {
+            group.request(request, from: client)
+        }
+    }
+
+    func completeRead(at index: Int) {
+        let (object, offset, length, number, slot) = reads.remove(at: index)
+        let outcome = outcome(ofReading: object, offset: offset, length: length)
+        slot == .keeper ? keeper.readCompleted(number, outcome) : groups[Int(slot.index)].readCompleted(number, outcome)
+    }
+
+    private func outcome(ofReading object: ObjectID, offset: UInt64, length: Int) -> ReadOutcome {
+        if store.badRanges[object]?.overlaps(offset..<offset + UInt64(length)) == true {
+            return .failed("bad checksum")
+        }
+        if store.rotten.contains(object), offset + UInt64(length) > store.soundBytes {
+            return .failed("bad checksum")
+        }
+        if failingReads > 0 {
+            failingReads -= 1
+            return .failed("bad checksum")
+        }
+        let data = store.current.objects[object]?.data ?? []
+        let slice = data.dropFirst(Int(offset)).prefix(length)
+        return .data(Bytes(Array(slice)))
+    }
+
+    // MARK: The keeper
+
+    func range(of group: PGID, in interval: Epoch) -> ObjectRange? {
+        let current = groups[Int(group.seed)].intervals.current
+        guard current.first == interval else { return nil }
+        return ObjectRange(pool: group.pool, seed: group.seed, bits: Int(current.bits))
+    }
+    func canStore(_ transaction: Transaction, for purpose: ShardPut.Purpose) -> Bool {
+        switch purpose {
+        case .write: !isFull
+        case .move: acceptsBackfill
+        case .reclaim, .rebuild: !isFull || hasReserve
+        }
+    }
+    func send(_ message: PGMessage, toPrimary osd: OSDID) { send(message, to: osd) }
+}
