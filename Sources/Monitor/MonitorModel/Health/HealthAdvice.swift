@@ -44,7 +44,9 @@ package enum HealthAdvice {
             "SLOW_OPS": "check the disks that the writes wait for: `nacre osd perf` compares them",
             "PG_AVAILABILITY": "requests for this data wait: start the OSDs that are down, or add OSDs",
             "PG_DEGRADED": "the missing copies are restored automatically while enough hosts and OSDs are up",
-            "PG_FOLDS_STOPPED": "start the OSDs that are down, or free space: the data is then encoded automatically",
+            "PG_FOLDS_STOPPED":
+                "start the OSDs that are down, or remove images or snapshots; until then, discards of less than an object "
+                + "may free nothing",
             "POOL_SHARDS_SHARE_HOST":
                 "run `nacre osd crush rule create-erasure RULE PROFILE` and `nacre osd pool set POOL crush_rule RULE`",
             "PG_DAMAGED": "repair the copies, and check their disks with `nacre disk ls`",
