@@ -90,6 +90,7 @@ public final class PlacementGroup<Host: PGHost> {
     var shardCalls = ShardCalls()
     var bases = BaseLedger()
     var folds = Folds()
+    var spaceWait = SpaceWait()
     var audit = Audit()
 
     /// Loads the PG from the store; everything else begins with the first call of `begin`.

@@ -164,6 +164,11 @@ enum PoolCommands {
         case "min_size":
             pool.minSize = try CommandArguments.number(
                 value, "min_size", in: UInt8(pool.erasure?.dataShards ?? 1)...pool.size)
+            if let erasure = pool.erasure {
+                also =
+                    "; a PG needs \(erasure.minCopies(minSize: pool.minSize)) of its \(erasure.copies) copies to serve, and "
+                    + "gets new ones when OSDs that are down are marked out"
+            }
         case _ where ErasurePools.variables.contains(variable):
             return try ErasurePools.set(variable, to: value, of: pool)
         case "crush_rule":

@@ -168,6 +168,7 @@ extension PlacementGroup {
             if old != nil, new == nil || old?.base != new?.base || operations.contains(where: { $0.replaces(object) }) {
                 folds.cancel(object)
             }
+            if old?.base != new?.base, damage.objects[object]?.isOfShards == true { recheckShards(of: object) }
             // A plain object's holes are free slots now, and reads in progress must not see what is written there.
             if old == nil, new != nil, object.snap == .head { invalidateReads(of: object) }
             if let new, object.snap == .head { noteWrite(to: object, from: old, to: new) }

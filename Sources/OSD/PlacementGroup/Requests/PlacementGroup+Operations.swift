@@ -89,7 +89,10 @@ extension PlacementGroup {
     }
 
     /// False while this OSD or a member is full, or the pool is at its quota.
-    public var hasSpace: Bool { !(host.isFull || hasFullMember || host.isAtQuota(id.pool)) }
+    public var hasSpace: Bool { !(isFull || host.isAtQuota(id.pool)) }
+
+    /// True while this OSD or a member is full.
+    var isFull: Bool { host.isFull || hasFullMember }
 
     /// Submits the result of the steps as a write.
     func finish(
@@ -148,7 +151,7 @@ extension PlacementGroup {
             !(step.needsLittleSpace && (execution.draft.exists || step.isCreation) && execution.request.triesWhenFull)
         {
             if execution.request.dialect?.waitsForSpace == true { return .failed(errno: Errno.awaitsSpace) }
-            return .failed(errno: host.isFull || hasFullMember ? Errno.noSpace : Errno.quota)
+            return .failed(errno: isFull ? Errno.noSpace : Errno.quota)
         }
         switch step {
         case .create(let exclusive):
@@ -198,7 +201,8 @@ extension PlacementGroup {
     }
 
     /// True for a write over data that no snapshot shares. Every member has already allocated that space, so the write
-    /// succeeds however full the member is. Also true for creating an object that exists.
+    /// succeeds however full the member is. Also true for creating an object that exists. An object with a layout may need slots, so only a quota
+    /// lets its overwrites pass.
     private func overwrites(_ step: ObjectOperation, in execution: Execution) -> Bool {
         let draft = execution.draft
         if case .create = step { return draft.exists }
@@ -209,11 +213,11 @@ extension PlacementGroup {
         case .writeFull(let data) where size(in: draft) == UInt64(data.count): range = 0..<UInt64(data.count)
         default: return false
         }
-        guard !range.isEmpty, summary(of: draft.object) == nil, draft.keepsBlocks,
+        guard !range.isEmpty, summary(of: draft.object) == nil || !isFull, draft.keepsBlocks,
             execution.request.context.snaps.isEmpty, host.takesOverwrites,
             !draft.flags.contains(.hasSnapshots) || snapSet(of: draft.object).clones.isEmpty
         else { return false }
-        return host.extents(of: draft.object, offset: range.lowerBound, length: UInt64(range.count)) == [range]
+        return extents(of: draft.object, offset: range.lowerBound, length: UInt64(range.count)) == [range]
     }
 
     /// Writes whose offset or content has to be computed.

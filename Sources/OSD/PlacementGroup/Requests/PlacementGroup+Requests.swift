@@ -86,11 +86,10 @@ extension PlacementGroup {
         return true
     }
 
-    /// True unless the request needs an object that is missing, being compared or overdue for its fold, or a lease that has
-    /// expired.
+    /// True unless the request needs an object that is missing or being compared, a fold, or a lease that has expired.
     private func mayProceed(_ request: OperationRequest) -> Bool {
         if mayBlock, isBlocked(request) { return false }
-        if isErasureCoded, folds.blocksWrites(to: request.object), request.isWrite { return false }
+        if isErasureCoded, awaitsFolds(request) { return false }
         if request.isWrite || mayRead() { return true }
         requests.waitForLease(request.object)
         return false

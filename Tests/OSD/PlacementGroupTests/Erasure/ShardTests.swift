@@ -45,6 +45,11 @@ import Wire
         script.store("x")
         (script.host(3).isFull, script.host(3).hasReserve) = (true, true)
         script.beat()
+        let delayed = script.beginStoring("y", at: 1)
+        script.drain()
+        #expect(script.answers[delayed] == nil)
+        script.tick(seconds: 6)
+        #expect(script.answers[delayed]?.outcome == .done(errno: Errno.noSpace))
         for letters in ["y", "wxyz"] {
             #expect(script.errno([.write(offset: 4096, data: Bytes(blocks: letters))]) == Errno.noSpace)
         }
@@ -59,7 +64,29 @@ import Wire
         script.expectShardsInPlace()
     }
 
+    @Test func writeSucceedsIfAShortageOfSpaceEndsSoon() {
+        let script = Script.erasureCoded(with: "abcd")
+        script.host(3).isFull = true
+        script.beat()
+        let write = script.beginStoring("x")
+        script.tick()
+        #expect(script.answers[write] == nil)
+        script.host(3).isFull = false
+        script.beat()
+        script.tick()
+        #expect(script.answers[write]?.outcome == .done(errno: 0) && script.letters() == "xbcd")
+    }
+
     // MARK: Damage
+
+    @Test func objectWithABadShardIsConsistentOnceItIsRewritten() {
+        let script = Script.erasureCoded(with: "abcd")
+        script.host(1).store.badRanges[script.storedShard(at: 1)] = 0..<4096
+        script.administer(.deepScrub)
+        #expect(script.inconsistent.count == 1)
+        script.store("wxyz")
+        #expect(script.inconsistent.isEmpty)
+    }
 
     @Test(arguments: 0..<4) func deepScrubListsAWrongShardAndRepairRebuildsIt(position: Int) throws {
         let script = Script.erasureCoded(with: "abcdefgh")
@@ -119,6 +146,14 @@ import Wire
         script.expectShardsInPlace()
         script.administer(.deepScrub)
         #expect(script.inconsistent.isEmpty)
+    }
+
+    @Test func baseWithTooFewShardsIsUnfoundWhileRecoveryIsStopped() {
+        let script = Script.erasureCoded(with: "abcd")
+        script.host(0).flags = .noRecover
+        for osd in 1...3 { script.host(Int32(osd)).store.rot(script.storedShard(at: osd), .missing) }
+        script.administer(.scrub)
+        #expect(script.unfound.map(\.object) == [script.objects[0]], script.summary)
     }
 
     @Test func baseIsNotGivenUpBeforeAReturnedKeeperWasAsked() {

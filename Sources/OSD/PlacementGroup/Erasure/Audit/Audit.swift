@@ -35,6 +35,8 @@ struct Audit {
         var misplaced: [(osd: OSDID, shard: ShardID)] = []
         /// The shards that the job has to store, as far as known.
         var shortfall = Shortfall()
+        /// True if fewer than k shards were listed.
+        var isUnavailable = false
         /// False for the repair of a single base, outside any pass.
         var isPartOfPass = false
         /// The OSDs that have told which shards of the base they have.

@@ -96,13 +96,13 @@ extension PlacementGroup {
         for position in keepers.indices where keepers[position] != .none && !inPlace.contains(position) {
             if available.contains(position) { job.shortfall.misplaced += 1 } else { job.shortfall.missing += 1 }
         }
+        job.isUnavailable = available.count < coding.scheme.dataShards
         if let scrub = audit.pass?.scrub, scrub.kind.isDeep {
             job.readsData = true
             job.replacesBadShards = scrub.kind == .repair || scrub.isScheduled && host.repairsAutomatically
             return job
         }
-        let isAvailable = available.count >= coding.scheme.dataShards
-        guard isAvailable, job.shortfall.missing + job.shortfall.misplaced == 0 else { return job }
+        guard !job.isUnavailable, job.shortfall.missing + job.shortfall.misplaced == 0 else { return job }
         audit.forgetUnfound(base)
         dropMisplaced(job.misplaced, inPlace: inPlace)
         return nil

@@ -38,6 +38,8 @@ extension PlacementGroup {
     }
 
     private func isStopped(_ job: Audit.Job) -> Bool {
+        // Such a job rebuilds nothing, and reports its base as unfound.
+        if job.isUnavailable { return false }
         let flags = host.flags
         if job.shortfall.missing > 0 { return flags.contains(.noRecover) }
         return job.shortfall.misplaced > 0 && !flags.isDisjoint(with: [.noRecover, .noBackfill, .noRebalance])

@@ -28,6 +28,12 @@ extension PlacementGroup {
         shareDamage()
     }
 
+    /// A version with bad shards has another base now. That may share the damaged chunks, so it is checked.
+    func recheckShards(of version: ObjectID) {
+        guard let base = summary(of: version)?.base else { return forgetShardDamage { $0 == version } }
+        repairShards(of: base, version.head, readsData: true)
+    }
+
     /// The versions that still name a base with too few shards.
     var versionsWithoutBase: [ObjectID] {
         audit.unfound.filter { summary(of: $0.key)?.base == $0.value.base }.keys.sorted()

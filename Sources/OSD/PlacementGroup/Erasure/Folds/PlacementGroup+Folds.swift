@@ -20,6 +20,17 @@ extension PlacementGroup {
         if new.overlayBlocks >= 2 * limit { folds.blockWrites(to: head) }
     }
 
+    /// True if a write must wait for the fold of its object, or for space that folds may free.
+    func awaitsFolds(_ request: OperationRequest) -> Bool {
+        guard request.isWrite else { return false }
+        if folds.blocksWrites(to: request.object) { return true }
+        // Most of Ceph's clients wait for space anyway.
+        guard request.dialect == nil, request.steps.contains(where: \.writesData), hasEnoughKeepers else {
+            return false
+        }
+        return spaceWait.delays(request.object, isFull: isFull, now: host.nowMilliseconds)
+    }
+
     func foldTick() {
         guard phase == .active, hasEnoughKeepers else { return }
         for head in folds.overflowing.sorted() { fold(head, on: .overflow) }
@@ -139,5 +150,14 @@ extension PlacementGroup {
         if let base = fold.base { releaseUnlessNamed(base, by: head) }
         wake(head)
         for completion in fold.completions { completion(isDone) }
+    }
+}
+
+extension ObjectOperation {
+    fileprivate var writesData: Bool {
+        switch self {
+        case .write, .append, .writeSame: true
+        default: false
+        }
     }
 }

@@ -102,13 +102,14 @@ extension PlacementGroup {
         stalled.forEach(restartRead)
         auditTick()
         foldTick()
+        spaceWait.tick(isFull: isFull).forEach(wake)
     }
 
     /// Ends all work with shards, because the interval ends.
     func cancelShardWork() {
         for _ in 0..<audit.running.count { host.endRecovery() }
         for _ in 0..<folds.count { host.endFold() }
-        (audit, folds, keeperState) = (Audit(), Folds(), KeeperState())
+        (audit, folds, spaceWait, keeperState) = (Audit(), Folds(), SpaceWait(), KeeperState())
         shardCalls.cancel()
         bases.cancel()
     }
