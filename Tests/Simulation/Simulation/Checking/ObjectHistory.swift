@@ -101,6 +101,30 @@ private struct Search {
         var settled: UInt64
     }
 
+    /// A set without needless candidates. A request without an answer need never take effect. So of two candidates with equal
+    /// states, the one that has settled only some of the other's unanswered requests explains all that the other does.
+    private struct Candidates {
+        let unanswered: UInt64
+        /// By state and answered requests, the settled unanswered ones.
+        private var masks: [Candidate: [UInt64]] = [:]
+
+        init(unanswered: UInt64) { self.unanswered = unanswered }
+
+        /// False if the candidate adds nothing.
+        mutating func insert(_ candidate: Candidate) -> Bool {
+            let key = Candidate(state: candidate.state, settled: candidate.settled & ~unanswered)
+            let mask = candidate.settled & unanswered
+            let known = masks[key] ?? []
+            guard !known.contains(where: { $0 & ~mask == 0 }) else { return false }
+            masks[key] = known.filter { mask & ~$0 != 0 } + [mask]
+            return true
+        }
+
+        var all: Set<Candidate> {
+            Set(masks.flatMap { key, masks in masks.map { Candidate(state: key.state, settled: key.settled | $0) } })
+        }
+    }
+
     private let operations: [ObjectHistory.Operation]
     private(set) var possible: Set<Candidate> = [Candidate(state: VersionedObject(), settled: 0)]
     /// Snapshots whose removal has begun.
@@ -127,27 +151,32 @@ private struct Search {
     mutating func end(_ number: Int) -> Bool {
         guard let target = slotOfRequest[number] else { preconditionFailure("\(number) was not begun") }
         let bit: UInt64 = 1 << UInt64(target)
-        var found: Set<Candidate> = []
-        var seen = possible
-        var open = Array(possible)
-        while var next = open.popLast() {
+        let unanswered = slots.enumerated().reduce(UInt64(0)) { mask, slot in
+            slot.element.map { operations[$0].outcome == nil } == true ? mask | 1 << UInt64(slot.offset) : mask
+        }
+        var (found, seen) = (Candidates(unanswered: unanswered), Candidates(unanswered: unanswered))
+        // Breadth first, so that a candidate comes before those that it makes unnecessary.
+        var open = possible.sorted { $0.settled.nonzeroBitCount < $1.settled.nonzeroBitCount }.filter {
+            seen.insert($0)
+        }[...]
+        while var next = open.popFirst() {
             if next.settled & bit != 0 {
                 next.settled &= ~bit
-                found.insert(next)
+                _ = found.insert(next)
                 continue
             }
             for index in slots.indices where next.settled & (1 << UInt64(index)) == 0 {
                 guard let other = slots[index] else { continue }
-                if let after = step(next, other, at: index), seen.insert(after).inserted { open.append(after) }
+                if let after = step(next, other, at: index), seen.insert(after) { open.append(after) }
                 guard next.state.isTrimmable(removed) else { continue }
                 let bare = Candidate(state: VersionedObject(), settled: next.settled)
-                if let after = step(bare, other, at: index), seen.insert(after).inserted { open.append(after) }
+                if let after = step(bare, other, at: index), seen.insert(after) { open.append(after) }
             }
         }
         slotOfRequest[number] = nil
         slots[target] = nil
-        possible = found
-        return !found.isEmpty
+        possible = found.all
+        return !possible.isEmpty
     }
 
     private func isAboutRemoved(_ operation: ObjectHistory.Operation) -> Bool {
