@@ -46,16 +46,23 @@ same "$second" /tmp/second
 rbd flatten --no-progress second
 change "$second" /tmp/second 7
 same "$second" /tmp/second
-for image in gold ours ours@t theirs theirs@t second; do echo "guest: content $image $(md5sum </tmp/$image)"; done
+coded=$(rbd map coded)
+same "$coded" /gold
+cp /gold /tmp/coded
+change "$coded" /tmp/coded 1023
+same "$coded" /tmp/coded
+for image in gold ours ours@t theirs theirs@t second coded; do echo "guest: content $image $(md5sum </tmp/$image)"; done
 
 load=$(rbd map load)
+coded_load=$(rbd map coded-load)
 signal=$(rbd map signal)
 echo "guest: writes"
 while [ "$(cat "/sys/block/${signal#/dev/}/size")" = 2048 ]; do
   fio --direct=1 --ioengine=libaio --iodepth=8 --rw=randwrite --bs=4k --time_based --runtime=15 \
     --verify=crc32c --verify_backlog=64 --verify_fatal=1 --name=file --filename=/mnt/load --size=32m \
-    --name=clone --filename="$load" >/fio.log 2>&1 || { cat /fio.log; exit 1; }
+    --name=clone --filename="$load" --name=coded --filename="$coded_load" >/fio.log 2>&1 || { cat /fio.log; exit 1; }
 done
+same "$coded" /tmp/coded
 echo 3 >/proc/sys/vm/drop_caches
 (cd /mnt/tree && sha256sum -c /manifest >/dev/null)
 umount /mnt

@@ -1,5 +1,7 @@
 """The kernel's rbd driver maps images, snapshots and clones while replicas stop and start.
 
+One image has its data in an erasure-coded pool.
+
 KERNEL=trixie chooses the kernel of that Debian release.
 """
 
@@ -10,6 +12,7 @@ from pathlib import Path
 import pytest
 from harness.commands import Command
 from harness.disks import MIB, random_bytes
+from harness.erasure import ErasurePool
 from harness.guest import GuestSystem
 from harness.processes import Process, wait_until
 
@@ -30,6 +33,9 @@ def test_mapped_images_keep_their_data_while_hosts_fail(hosts, workspace):
     rbd("snap", "create", "gold@s")
     for clone in ("ours", "load"):
         rbd("clone", "gold@s", clone)
+    ErasurePool(nacre, "shards", domain="host")
+    rbd("import", "--data-pool", "shards", system.files / "gold", "coded")
+    rbd("create", "--size", "16M", "--data-pool", "shards", "coded-load")
 
     settings = system.files / "etc/ceph"
     settings.mkdir(parents=True)
@@ -54,7 +60,7 @@ def test_mapped_images_keep_their_data_while_hosts_fail(hosts, workspace):
         assert "has not sent a request again" not in log.read_text(), "the kernel stalled until an OSD disconnected it"
 
     digests = dict(guest.messages(r"content (\S+) (\w+)"))
-    for image in ("gold", "ours", "ours@t", "theirs", "theirs@t", "second"):
+    for image in ("gold", "ours", "ours@t", "theirs", "theirs@t", "second", "coded"):
         assert hashlib.md5(rbd("export", "--no-progress", image, "-", text=False)).hexdigest() == digests[image], image
     rbd("export", "disk", "disk")
     Command(workspace, "e2fsck")("-f", "-n", "disk")

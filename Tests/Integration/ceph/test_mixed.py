@@ -2,6 +2,7 @@
 
 import pytest
 from harness.ceph import admit
+from harness.erasure import ErasurePool
 from harness.mixed.session import Session
 from harness.mixed.walk import Walk
 
@@ -13,12 +14,12 @@ pytestmark = pytest.mark.timeout(0)
 
 @pytest.fixture
 def walk(workspace, pytestconfig):
-    def walk(ceph, cluster, pool):
+    def walk(ceph, cluster, pool, folds=False):
         seed, left_out = pytestconfig.getoption("seed"), pytestconfig.getoption("leave_out")
         steps = pytestconfig.getoption("steps") or SHORT_WALK
         options = f"--seed {seed} --steps {steps}" + (f" --leave-out {left_out}" if left_out else "")
         session = Session(workspace, ceph, cluster, pool, seed, filter(None, left_out.split(",")))
-        Walk(session).run(steps, options)
+        Walk(session, folds).run(steps, options)
 
     return walk
 
@@ -27,6 +28,14 @@ def test_all_clients_agree_with_the_model(own_cluster, workspace, walk):
     cluster = own_cluster()
     cluster.create_pool("mixed")
     walk(admit(cluster, workspace), cluster, "mixed")
+
+
+def test_all_clients_agree_in_an_erasure_coded_pool(own_cluster, workspace, walk):
+    cluster = own_cluster()
+    pool = ErasurePool(cluster.nacre, "mixed")
+    cluster.rbd("pool", "init", "mixed")
+    walk(admit(cluster, workspace), cluster, "mixed", folds=True)
+    assert pool.deep_scrub() == []
 
 
 @pytest.mark.real_ceph

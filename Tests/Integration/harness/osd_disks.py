@@ -1,7 +1,11 @@
-"""Loop devices as the disks of OSDs."""
+"""The disks of OSDs: loop devices, and damage to them."""
+
+import mmap
 
 from .commands import Command
 from .loop_devices import LoopDevice, mount
+
+BLOCK = 4096
 
 
 def new_disk(workspace, name, size):
@@ -16,3 +20,14 @@ def mount_new_disk(workspace, directory, size):
     Command(workspace, "mkfs.ext4")("-q", "-F", disk.path)
     mount(workspace, disk.path, directory)
     (directory / "lost+found").rmdir()
+
+
+def corrupt(cluster, osd, data, offset):
+    """Inverts each copy of a block of the image in the store of a stopped OSD."""
+    block = data[offset : offset + BLOCK]
+    with open(cluster.path / f"osd.{osd}/block", "r+b") as file, mmap.mmap(file.fileno(), 0) as store:
+        position = store.find(block)
+        assert position >= 0, f"osd.{osd} does not have the block at {offset}"
+        while position >= 0:
+            store[position : position + BLOCK] = bytes(255 - byte for byte in block)
+            position = store.find(block, position + BLOCK)

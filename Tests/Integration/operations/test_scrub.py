@@ -1,6 +1,5 @@
 """Data in the store of a stopped OSD is corrupted. Scrubs, reads and recovery detect and repair it."""
 
-import mmap
 import os
 import re
 import struct
@@ -9,6 +8,7 @@ from dataclasses import dataclass
 
 import pytest
 from harness.disks import MIB, assert_same, random_bytes
+from harness.osd_disks import corrupt
 from harness.processes import wait_until
 
 IMAGE = "rbd/kept"
@@ -35,17 +35,6 @@ def locate(cluster, offset):
     found = cluster.nacre.json("osd", "map", "rbd", name)
     primary = found["acting_primary"]
     return Location(offset, name, found["pgid"], primary, next(osd for osd in found["acting"] if osd != primary))
-
-
-def corrupt(cluster, osd, data, offset):
-    """Inverts each copy of a block of the image in the store of a stopped OSD."""
-    block = data[offset : offset + BLOCK]
-    with open(cluster.path / f"osd.{osd}/block", "r+b") as file, mmap.mmap(file.fileno(), 0) as store:
-        position = store.find(block)
-        assert position >= 0, f"osd.{osd} does not have the block at {offset}"
-        while position >= 0:
-            store[position : position + BLOCK] = bytes(255 - byte for byte in block)
-            position = store.find(block, position + BLOCK)
 
 
 def restart_corrupted(cluster, osd, data, offset):

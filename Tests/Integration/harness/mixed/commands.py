@@ -21,7 +21,7 @@ def any_size(s, layout):
 
 
 def new_image(s):
-    order = s.pick((12, 13, 14, 14, 15, 16))
+    order = s.pick(s.orders)
     layout = Layout(order, 1 << order, 1)
     if order > 12 and s.chance(0.3, "striping"):
         layout = Layout(order, 1 << s.random.randrange(12, order), s.random.randint(2, 4))

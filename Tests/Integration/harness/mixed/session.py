@@ -29,6 +29,8 @@ class Session:
         self.workspace, self.cluster, self.pool = workspace, cluster, pool
         self.random = random.Random(seed)
         self.left_out = set(left_out) | (set() if cluster else {"nacre", "nbd", "kill", "by-blocks", "groups"})
+        # The sizes of objects, as powers of two.
+        self.orders = (12, 13, 14, 14, 15, 16)
         self.model = Model()
         self.handles = []
         self.numbers = itertools.count(1)

@@ -10,13 +10,19 @@ from . import commands, requests
 STEPS_PER_COMMAND = 12
 # An OSD is killed once in so many steps, and stays down for a quarter of them.
 STEPS_PER_KILL = 1000
+# An erasure-coded pool is folded so often. Otherwise these small images would mostly stay replicated.
+STEPS_PER_FOLD = 30
+# Objects that stay replicated there, that fill a part of a stripe, and that have several stripes.
+ENCODED_ORDERS = (14, 16, 17, 18, 18, 19)
 # What can be left out beside the steps themselves. Without "busy", commands meet no open handles.
 TRAITS = {"nacre", "nbd", "kill", "striping", "no-lock", "deep-flatten", "by-blocks", "groups", "busy"}
 
 
 class Walk:
-    def __init__(self, session):
-        self.s = session
+    def __init__(self, session, folds=False):
+        self.s, self.folds = session, folds
+        if folds:
+            session.orders = ENCODED_ORDERS
         unknown = session.left_out - TRAITS - {step.__name__ for step in requests.WEIGHTS | commands.WEIGHTS}
         assert not unknown, f"{unknown} cannot be left out"
         self.requests, self.commands = (
@@ -61,6 +67,12 @@ class Walk:
             self.s.cluster.start_osd(self.killed)
             self.killed = None
 
+    def start_fold(self):
+        """The next steps run while the OSDs fold."""
+        self.s.note("fold")
+        self.s.cluster.nacre("osd", "pool", "scrub", self.s.pool)
+        self.s.counts["fold"] += 1
+
     def run(self, steps, how_to_repeat):
         s, call = self.s, Caller()
         # If librbd aborts the process, only this is left.
@@ -71,6 +83,8 @@ class Walk:
                     self.kill_osd()
                 elif s.step % STEPS_PER_KILL == STEPS_PER_KILL // 2:
                     self.start_osd()
+                elif self.folds and s.step % STEPS_PER_FOLD == 0 and self.killed is None:
+                    self.start_fold()
                 call(self.take_step)
             self.start_osd()
             call(lambda: commands.remove_everything(s))
