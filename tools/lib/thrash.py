@@ -5,6 +5,7 @@ import argparse
 import json
 import os
 import random
+import re
 import shutil
 import signal
 import subprocess
@@ -29,9 +30,9 @@ class Run:
         self.lines = []
         base = os.environ.get("TMPDIR", "/var/tmp")
         self.directory = tempfile.mkdtemp(prefix="nacre-thrash.", dir=base)
-        self.cluster = Cluster(self.directory, args.nacre, OSDS)
+        self.cluster = Cluster(self.directory, args.nacre, max(OSDS, sum(args.erasure or ()) + 1))
         self.clients = Clients(self.cluster, args.seed, self.note)
-        self.thrasher = Thrasher(self.cluster, self.clients, random.Random(args.seed), self.note, args.only)
+        self.thrasher = Thrasher(self.cluster, self.clients, random.Random(args.seed), self.note, args.only, args.erasure)
 
     def note(self, text):
         line = f"{time.monotonic() - self.began:7.1f} s  {text}"
@@ -47,10 +48,21 @@ class Run:
         if self.args.convert:
             # Two delays pass before the level of the new format.
             self.cluster.must("config", "set", "mon", "mon_level_delay", int(self.args.seconds / 8))
-        self.cluster.must("rbd", "create", "--size", "96M", "rbd/model")
-        self.cluster.must("rbd", "create", "--size", f"{FIO_JOBS * FIO_SIZE >> 20}M", "rbd/fio")
+        if self.args.erasure:
+            self.create_erasure_pool(*self.args.erasure)
+        self.cluster.must("rbd", "create", "--size", "96M", f"{self.cluster.pool}/model")
+        self.cluster.must("rbd", "create", "--size", f"{FIO_JOBS * FIO_SIZE >> 20}M", f"{self.cluster.pool}/fio")
         self.clients.start()
-        self.note(f"{OSDS} OSDs, fio with {FIO_JOBS} jobs, and the model client")
+        self.note(f"{len(self.cluster.osds)} OSDs, fio with {FIO_JOBS} jobs, and the model client")
+
+    def create_erasure_pool(self, k, m):
+        """It becomes the only pool, because three copies do not survive every m."""
+        must = self.cluster.must
+        must("osd", "pool", "delete", "rbd", "rbd", "--yes-i-really-really-mean-it")
+        self.cluster.pool = pool = "coded"
+        must("osd", "erasure-code-profile", "set", pool, f"k={k}", f"m={m}", "crush-failure-domain=osd")
+        must("osd", "pool", "create", pool, 32, 32, "erasure", pool)
+        must("rbd", "pool", "init", pool)
 
     def thrash(self):
         end = time.monotonic() + self.args.seconds
@@ -58,6 +70,8 @@ class Run:
             self.thrasher.spend(self.thrasher.dice.choice((0, 0.2, 1, 2, 4)))
             if time.monotonic() < end:
                 self.thrasher.step()
+        if self.args.erasure and "wipe" in self.args.only and "wipe" not in self.thrasher.counts:
+            self.thrasher.do("wipe")
         self.thrasher.undo_all()
         self.thrasher.await_clean(SETTLE, "the end")
 
@@ -227,17 +241,27 @@ class Run:
         print(f"logs are in {self.cluster.logs}", file=sys.stderr)
 
 
+def erasure_code(text):
+    if not re.fullmatch(r"\d+\+\d+", text):
+        raise argparse.ArgumentTypeError(f"'{text}': give data and parity shards, such as 4+2")
+    return tuple(map(int, text.split("+")))
+
+
 def main():
     parser = argparse.ArgumentParser()
     parser.add_argument("--nacre", required=True)
     parser.add_argument("--seconds", type=float, default=600)
     parser.add_argument("--seed", type=int)
-    parser.add_argument("--only", type=lambda text: text.split(","), default=list(ACTIONS))
+    parser.add_argument("--only", type=lambda text: text.split(","))
     parser.add_argument("--convert", action="store_true")
+    parser.add_argument("--erasure", type=erasure_code, nargs="?", const=(2, 2))
     parser.add_argument("--negative", action="store_true")
     parser.add_argument("--keep", action="store_true")
     parser.add_argument("--verbose", action="store_true")
     args = parser.parse_args()
+    if args.erasure and args.convert:
+        parser.error("the stores of --convert are too old for --erasure: give one of them")
+    args.only = args.only or [name for name in ACTIONS if args.erasure or name != "fold"]
     if unknown := set(args.only) - set(ACTIONS):
         parser.error(f"--only: no {', '.join(sorted(unknown))}; there are {', '.join(ACTIONS)}")
     if args.seed is None:

@@ -15,7 +15,7 @@ SETTLE = 180  # seconds until everything is clean after the last disturbance
 class Thrasher:
     """Chooses what to do to whom, asks the cluster first where data could be lost, and undoes it later."""
 
-    def __init__(self, cluster, clients, dice, note, names):
+    def __init__(self, cluster, clients, dice, note, names, erasure=None):
         self.cluster = cluster
         self.clients = clients
         self.dice = dice
@@ -27,6 +27,7 @@ class Thrasher:
         self.storming = set()
         self.counts = {}
         self.names = names
+        self.erasure = erasure  # k and m
 
     # Who
 
@@ -59,8 +60,9 @@ class Thrasher:
         return osd if self.may_stop(osd) else None
 
     def may_be_missed(self, osd):
-        """Three that are in with their whole weight are left, or there are groups that CRUSH finds no three OSDs for."""
-        return sum(1 for other in self.osds if other is not osd and not other.out and other.weight == 1) >= 3
+        """Enough OSDs are left that are in with their whole weight. Otherwise CRUSH finds too few for some groups."""
+        size = sum(self.erasure) if self.erasure else 3
+        return sum(1 for other in self.osds if other is not osd and not other.out and other.weight == 1) >= size
 
     # When
 
@@ -95,7 +97,9 @@ class Thrasher:
             time.sleep(0.05)
 
     def step(self):
-        name = self.dice.choices(self.names, [ACTIONS[name][0] for name in self.names])[0]
+        self.do(self.dice.choices(self.names, [ACTIONS[name][0] for name in self.names])[0])
+
+    def do(self, name):
         if ACTIONS[name][1](self):
             self.counts[name] = self.counts.get(name, 0) + 1
 
@@ -175,7 +179,7 @@ class Thrasher:
 
     def mark_out(self):
         chosen = [osd for osd in self.osds if not osd.out and osd.number is not None]
-        if len(chosen) < 5 or not self.cluster.monitor.running:
+        if len(chosen) < len(self.osds) or not self.cluster.monitor.running:
             return False
         osd = self.dice.choice(chosen)
         if not self.may_be_missed(osd):
@@ -210,6 +214,8 @@ class Thrasher:
 
     def wipe(self):
         """Its disk breaks: the others have everything, and have to make it whole without it."""
+        if self.erasure:
+            return self.wipe_several(self.erasure[1])
         if not self.cluster.monitor.running:
             return False
         # A group that is not active, or still looks for objects, may need what this disk alone has, though it be no member.
@@ -222,6 +228,27 @@ class Thrasher:
         self.note(f"kill -9 {osd}, and its disk is gone")
         self.replace(osd, self.dice.choice((0, 1, 4)))
         return True
+
+    def wipe_several(self, count):
+        """Disks break at the same moment. An earlier failure counts until all groups are clean, so this waits for that."""
+        while self.later or len(self.well()) < len(self.osds):
+            self.spend(0.2)
+        self.await_clean(SETTLE, "before disks are wiped")
+        chosen = self.dice.sample(self.osds, count)
+        self.note(f"kill -9 {', '.join(map(str, chosen))} at once, and their disks are gone")
+        for osd in chosen:
+            osd.process.kill()
+        for osd in chosen:
+            self.replace(osd, self.dice.choice((0, 1, 4)))
+        return True
+
+    def fold(self):
+        """A scrub encodes all objects, while the next disturbances begin."""
+        if not self.cluster.monitor.running:
+            return False
+        status, text = self.cluster.ask("osd", "pool", "scrub", self.cluster.pool)
+        self.note(f"scrub of the pool: {text}")
+        return status == 0
 
     def destroy(self):
         """The way of an administrator: out, wait until it is safe, and away with it."""
@@ -369,5 +396,5 @@ ACTIONS = {
     "kill": (26, Thrasher.kill), "twice": (10, Thrasher.kill_twice), "storm": (8, Thrasher.storm),
     "stop": (16, Thrasher.stop), "out": (9, Thrasher.mark_out), "down": (8, Thrasher.mark_down),
     "wipe": (16, Thrasher.wipe), "destroy": (5, Thrasher.destroy), "monitor": (6, Thrasher.restart_monitor),
-    "weights": (6, Thrasher.change_weights), "rest": (4, Thrasher.rest),
+    "weights": (6, Thrasher.change_weights), "rest": (4, Thrasher.rest), "fold": (8, Thrasher.fold),
 }

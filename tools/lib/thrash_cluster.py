@@ -162,6 +162,7 @@ class Cluster:
         os.makedirs(self.logs, exist_ok=True)
         self.nacre = nacre
         self.capacity = capacity
+        self.pool = "rbd"
         self.environment = dict(os.environ)
         self.ports = set()
         self.monitor_address = f"127.0.0.1:{self.pick_port()}"
@@ -202,7 +203,7 @@ class Cluster:
         self.gateway.await_ready()
 
     def uri(self, image):
-        return f"nbd://{self.gateway_address}/rbd/{image}"
+        return f"nbd://{self.gateway_address}/{self.pool}/{image}"
 
     def end(self):
         """Ends everything that was started, at once."""
