@@ -393,8 +393,8 @@ class Filler:
 
 
 def test_full_pool_with_an_osd_down_takes_writes_again_when_space_is_freed(own_pool):
-    cluster, pool, images = own_pool(osd_options=("--capacity", "256M"))
-    discarded, kept = (Disk.create(images, name, 64 * MIB) for name in ("discarded", "kept"))
+    cluster, pool, images = own_pool(osd_options=("--capacity", "128M"))
+    discarded, kept = (Disk.create(images, name, 24 * MIB) for name in ("discarded", "kept"))
     kept.snapshot("s")
     kept.content = random_bytes(len(kept.content), "new")
     cluster.write_image("coded/kept", kept.content)
