@@ -219,7 +219,10 @@ extension PlacementGroup {
 
     /// A copy that was activated in an interval without writes has keys, but nothing that a primary would have it remove.
     private func removeKeysOfEmptyStray() {
-        guard isEmptyStray, !host.groupKeys(id, from: PGKeys.info, to: PGKeys.logStart, limit: 1).isEmpty else {
+        // The keys under the ID of a PG that was merged away belong to a newer PG.
+        guard isEmptyStray, !intervals.isOver,
+            !host.groupKeys(id, from: PGKeys.info, to: PGKeys.logStart, limit: 1).isEmpty
+        else {
             return
         }
         commit(Transaction([.removeGroup(id)]), .note)
