@@ -88,6 +88,22 @@ import Wire
         }
     }
 
+    /// An OSD that catches up on a merge and a later split hosts both PGs of that number for a moment.
+    @Test func sourceLeavesTheKeysOfANewerPGWithItsNumber() throws {
+        let setup = Setup(), host = setup.script.host(0), source = host.groups[1]
+        setup.writeAll()
+        let keys = try #require(host.store.durable.groups[source.id])
+        setup.makeQuiet()
+        setup.script.drain()
+        setup.merge(try #require(setup.versions))
+        setup.script.drain()
+        let newer = Transaction([.setGroupKeys(source.id, entries: keys.map { KeyValue($0.key, $0.value) })])
+        host.store.submit(newer, for: source.slot)
+        host.store.crash(keeping: host.store.pending.count)
+        source.tick()
+        #expect(source.isEmptyStray && host.store.pending.isEmpty)
+    }
+
     @Test func quiescedPGsWriteNothing() throws {
         let setup = Setup()
         setup.writeAll()
