@@ -48,11 +48,15 @@ import Testing
             try typed("osd pool create p \(words)").arguments.filter { $0.key != "pool" }
         }
         #expect(try asked("").isEmpty)
-        for words in ["32", "32 32", "32 replicated", "32 32 replicated"] {
-            #expect(try asked(words) == ["pg_num": "32"])
+        for words in ["32", "32 32"] { #expect(try asked(words) == ["pg_num": "32"]) }
+        // The monitor needs the type to refuse it for an existing pool of the other kind.
+        for words in ["32 replicated", "32 32 replicated"] {
+            #expect(try asked(words) == ["pg_num": "32", "pool_type": "replicated"])
         }
-        for words in ["fast", "replicated fast", "--rule fast"] { #expect(try asked(words) == ["rule": "fast"]) }
-        for words in ["32 32 replicated fast", "32 fast", "32 --rule fast", "fast --pg-num 32"] {
+        #expect(try asked("replicated fast") == ["rule": "fast", "pool_type": "replicated"])
+        #expect(try asked("32 32 replicated fast") == ["pg_num": "32", "rule": "fast", "pool_type": "replicated"])
+        for words in ["fast", "--rule fast"] { #expect(try asked(words) == ["rule": "fast"]) }
+        for words in ["32 fast", "32 --rule fast", "fast --pg-num 32"] {
             #expect(try asked(words) == ["pg_num": "32", "rule": "fast"])
         }
     }
