@@ -134,7 +134,7 @@ extension PlacementGroup {
             try edit.write(data, at: offset)
             return nil
         }
-        // The ends come last, because they may overwrite the last coded blocks of the plan's source.
+        // The first run has no base yet. It only finds the blocks that the ends of the range must fetch.
         var base = BaseID.none
         if case .stored(let stored)? = direct { base = stored }
         let inner = Int(stripes.lowerBound) - start..<Int(stripes.upperBound) - start

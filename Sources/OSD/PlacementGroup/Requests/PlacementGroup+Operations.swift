@@ -201,8 +201,8 @@ extension PlacementGroup {
     }
 
     /// True for a write over data that no snapshot shares. Every member has already allocated that space, so the write
-    /// succeeds however full the member is. Also true for creating an object that exists. An object with a layout may need slots, so only a quota
-    /// lets its overwrites pass.
+    /// succeeds however full the member is. Also true for creating an object that exists. An overwrite of an object with
+    /// a layout may need slots. So it passes a quota, but not a full OSD.
     private func overwrites(_ step: ObjectOperation, in execution: Execution) -> Bool {
         let draft = execution.draft
         if case .create = step { return draft.exists }

@@ -29,7 +29,7 @@ struct Folds {
     private struct Candidate {
         /// When the version was last written, in milliseconds.
         var since: UInt64
-        /// The most urgent occasion on which the version was considered since.
+        /// Set once the version was found not worth an idle fold.
         var considered: EncodingPolicy.Occasion?
     }
 

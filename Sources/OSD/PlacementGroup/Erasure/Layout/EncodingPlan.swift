@@ -35,7 +35,7 @@ package struct EncodingPlan: Sendable {
 /// Decides what is encoded, and when.
 package struct EncodingPolicy {
     /// Why an object is considered for a fold.
-    package enum Occasion: Comparable {
+    package enum Occasion {
         /// The object was not written for a short time. Only stripes that have changed much are worth encoding.
         case idle
         /// The object was not written for long, space is short, or an administrator asks.

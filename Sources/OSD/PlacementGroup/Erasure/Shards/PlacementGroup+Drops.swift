@@ -23,11 +23,6 @@ extension PlacementGroup {
     /// The head, and the clones that it lists.
     func listedVersions(of head: ObjectID) -> [ObjectID] { [head] + snapSet(of: head).clones.reversed().map(head.at) }
 
-    /// A version of the object that names the base.
-    func version(naming base: BaseID, of head: ObjectID) -> ObjectID? {
-        listedVersions(of: head).first { summary(of: $0)?.base == base }
-    }
-
     // MARK: Releases
 
     /// The base is dropped once the writes so far are committed, if no version of the object names it then.
