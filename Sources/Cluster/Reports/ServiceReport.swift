@@ -6,6 +6,8 @@ import Wire
 /// shows the problems as health checks, where equal lines of several instances count once, and exports the samples.
 package struct ServiceReport: Report, Hashable, Sendable {
     package static let words = ["service", "report"]
+    /// The monitor command that lists the services that have work.
+    package static let neededCommand = "service needed"
     /// The time between two reports.
     package static let period: Duration = .seconds(10)
     /// The most problems and samples of one report. The monitors drop the rest.
