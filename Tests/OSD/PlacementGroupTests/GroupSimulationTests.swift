@@ -18,14 +18,15 @@ import Wire
         return Array(first...last)
     }
 
-    /// Branches that need a clock, a failing disk, a cache, snapshots, another pg_num or the fifth level, which these
-    /// runs do not have. The simulation of the whole cluster must take them.
+    /// Branches that need a clock, a failing disk, a cache, snapshots, another pg_num, the fifth level or an
+    /// erasure code, which these runs do not have. The simulation of the whole cluster must take them.
     static let elsewhere: Set<RareBranch> = [
         .waitedForLease, .readRepaired, .scrubbedClean, .scrubFoundDamage, .scrubPreempted, .scrubResumed,
         .waitedForScrub, .copyReplaced, .nothingToRepairFrom,
         .recoveryTooFull, .cloned, .whiteout, .cloneTrimmed, .cloneRecovered, .rolledBack, .split,
         .splitWhileRecovering, .merged, .mergedOutOfStep, .waitedForLoad, .flatWrite, .readFromReplica,
-        .refusedByReplica,
+        .refusedByReplica, .directWrite, .folded, .foldedPastWrite, .foldCancelled, .shardRefused, .decodedRead,
+        .readFromFormerKeeper, .shardRebuilt, .orphanDropped,
     ]
 
     @Test func acknowledgedWritesSurviveCrashesMapsAndLostSessions() {
