@@ -140,13 +140,16 @@ public struct PoolRights: Hashable, Sendable {
         self.grants = grants.filter { !$0.isForWholePool }
     }
 
+    /// The grants to write only some objects, apart from the reports of a mirror's other site.
+    private var writeGrants: [OSDGrant] { grants.filter { $0.rights.contains(.write) && $0.allowsSnapshots } }
+
     /// Whether the client may change any object at all.
-    public var mayWriteAnyObject: Bool { poolWide.contains(.write) || grants.contains { $0.rights.contains(.write) } }
+    public var mayWriteAnyObject: Bool { poolWide.contains(.write) || !writeGrants.isEmpty }
 
     /// Whether the client may change any object in this namespace.
     public func mayWrite(somewhereIn namespace: Name) -> Bool {
         poolWide.contains(.write)
-            || grants.contains { $0.rights.contains(.write) && $0.covers(namespace: Array(namespace.utf8)[...]) }
+            || writeGrants.contains { $0.covers(namespace: Array(namespace.utf8)[...]) }
     }
 
     /// Which of `rights` the client lacks on an object; empty if access is allowed. `object` is the name in storage,

@@ -11,6 +11,8 @@ struct OSDGrant: Hashable, Sendable {
     var prefix: Name = ""
     /// True if the grant comes from an RBD profile.
     var isRBDProfile = false
+    /// False if the right to write does not include taking and removing snapshots, which affects the whole pool.
+    var allowsSnapshots = true
 
     /// Whether the grant can apply to objects of a pool. An RBD profile that names no pool excludes the S3 pools,
     /// because they hold the secrets of all S3 users.
@@ -52,15 +54,20 @@ struct OSDGrant: Hashable, Sendable {
             let children = OSDGrant(rights: .classRead, prefix: "rbd_children")
             return [all([.read, .write, .classRead, .classWrite, .register]), children] + shared
         case "rbd-read-only": return [all([.read, .classRead, .register])]
+        // The other site of a mirror reads images, and writes only its own reports.
+        case "rbd-mirror-peer":
+            var reports = all(.write)
+            (reports.prefix, reports.allowsSnapshots) = ("nacre_mirror.", false)
+            return [all([.read, .classRead]), reports]
         // These profiles matter only to monitors.
-        case "osd", "mon": return []
+        case "osd", "mon", "backup", "rbd-mirror": return []
         default: return unsupportedProfiles.contains(name) ? [] : nil
         }
     }
 
     /// Ceph's profiles for features that Nacre does not have. Keyrings may contain them, but they allow nothing.
     static let unsupportedProfiles: Set<String> = [
-        "crash", "mgr", "mds", "fs-client", "rbd-mirror", "rbd-mirror-peer", "cephfs-mirror", "bootstrap-mds",
+        "crash", "mgr", "mds", "fs-client", "cephfs-mirror", "bootstrap-mds",
         "bootstrap-mgr", "bootstrap-rgw", "bootstrap-rbd", "bootstrap-rbd-mirror",
     ]
 }
@@ -117,7 +124,14 @@ struct MonitorGrant: Hashable, Sendable {
                 read, MonitorGrant(command: "osd blocklist add", needsNonce: true),
                 MonitorGrant(command: "osd blocklist range add"),
             ]
-        case "rbd-read-only", "simple-rados-client", "read-only": return [read]
+        case "backup":
+            return profile("rbd").map {
+                $0 + [MonitorGrant(family: "backup service"), MonitorGrant(command: "service report")]
+            }
+        case "rbd-mirror":
+            let commands = ["mirror link", "mirror fence", "mirror resume", "service report"]
+            return profile("rbd").map { $0 + commands.map { MonitorGrant(command: $0) } }
+        case "rbd-read-only", "rbd-mirror-peer", "simple-rados-client", "read-only": return [read]
         case "read-write": return [MonitorGrant(rights: [.read, .write])]
         case "role-definer": return [read, MonitorGrant(family: "auth")]
         default: return OSDGrant.unsupportedProfiles.contains(name) ? [] : nil

@@ -26,8 +26,10 @@ public struct FormatLevel: RawRepresentable, Hashable, Comparable, Sendable, Cus
     public static let sixth = FormatLevel(rawValue: 6)
     /// Adds erasure-coded pools.
     public static let seventh = FormatLevel(rawValue: 7)
+    /// Adds backups and the mirror.
+    public static let eighth = FormatLevel(rawValue: 8)
     /// The newest level that this program reads.
-    public static let newest = seventh
+    public static let newest = eighth
 
     /// The first release that reads the level, for messages.
     public var release: String { "nacre 0.\(rawValue)" }

@@ -43,12 +43,17 @@ public enum ImageFeature: UInt64, CaseIterable, Sendable {
     package static let withoutLock: UInt64 = 1 << 61
     /// A bit that RBD does not have: librbd is filling the image from outside the cluster, and only it finds the data.
     package static let importing: UInt64 = 1 << 60
+    /// A bit that RBD does not have: the header has an `ImageMirror`, which earlier releases would ignore.
+    package static let mirrored: UInt64 = 1 << 59
+    /// A bit that RBD does not have: every writer must ask a witness.
+    package static let witnessed: UInt64 = 1 << 58
     /// The format level from which headers may have `withoutLock`, `importing` and `deepFlatten`.
     package static let level = FormatLevel.third
 
     /// All bits that this release knows. Any other bit means that a later release wrote the header.
     package static let known =
-        cloneBits | withoutLock | importing | bits(of: [.striping, .deepFlatten, .dataPool, .migrating, .operations])
+        cloneBits | withoutLock | importing | mirrored | witnessed
+        | bits(of: [.striping, .deepFlatten, .dataPool, .migrating, .operations])
 
     /// Features that a new image accepts but does not get. They are only optimisations.
     package static let acceptedButIgnored = bits(of: [.objectMap, .fastDiff])
@@ -67,7 +72,8 @@ public enum ImageFeature: UInt64, CaseIterable, Sendable {
     /// The features that users see for the bits of a header. Every image can be cloned.
     package static func shown(for stored: UInt64) -> UInt64 {
         let implied = layering.rawValue | (stored & withoutLock == 0 ? exclusiveLock.rawValue : 0)
-        return stored & ~(withoutLock | importing) | implied | (stored & importing == 0 ? 0 : migrating.rawValue)
+        return stored & ~(withoutLock | importing | mirrored) | implied
+            | (stored & importing == 0 ? 0 : migrating.rawValue)
     }
 
     /// The features whose bits are set.

@@ -27,6 +27,22 @@ public struct ImageSnapshot: Hashable, Sendable {
     public var isOfGroup: Bool { Self.isOfGroup(name) }
     package static func isOfGroup(_ name: Name) -> Bool { name.utf8.starts(with: groupPrefix.utf8) }
 
+    /// The services that keep snapshots, from which they compute the next difference.
+    package enum Service: String, CaseIterable, Sendable { case backup, mirror }
+
+    /// The name of a service's snapshot. The token has 32 hexadecimal digits.
+    package static func name(for service: Service, token: String) -> Name { Name(".\(service.rawValue).\(token)") }
+
+    /// The service whose snapshots have such names; nil for any other name.
+    package static func service(named name: Name) -> Service? {
+        guard name.utf8.count == 40, name.utf8.first == UInt8(ascii: "."), name.text.suffix(32).allSatisfy(\.isHexDigit)
+        else { return nil }
+        return Service.allCases.first { name.text.hasPrefix(".\($0.rawValue).") }
+    }
+
+    /// The service that keeps this snapshot. Users neither see it nor have to remove it.
+    package var service: Service? { Self.service(named: name) }
+
     /// Frees the snapshot's name by replacing it with one that users cannot specify.
     package mutating func hide() {
         formerName = name

@@ -37,7 +37,7 @@ struct FoundImage: Sendable {
     /// Throws the client's error message when no image has this name.
     init(_ name: String, in cluster: Cluster, defaultPool: Name, _ policy: ExportPolicy) async throws {
         let alias = try policy.alias(name)
-        isReadOnly = alias?.isReadOnly ?? false
+
         let known = alias == nil && name.hasPrefix(Self.identityPrefix) ? Self.key(name) : nil
         if let alias {
             spec = alias.spec
@@ -53,6 +53,7 @@ struct FoundImage: Sendable {
         self.name = isFormer ? led.name : spec.image
         pool = isFormer ? try await place.sibling(images.poolID, namespace: images.namespace) : place
         (info, snapshot) = try await images.info(led.name, at: spec.snapshot)
+        isReadOnly = alias?.isReadOnly == true || info.header.mirror.map { $0.role != .primary } == true
         let identity = try await ImageIdentity(info, at: snapshot?.id, of: images.poolID, in: cluster)
         key = known?.key ?? Key(identity: identity, client: nil)
         guard key.identity == identity else { throw Self.isRenamed(spec) }

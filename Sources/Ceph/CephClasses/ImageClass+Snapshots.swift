@@ -56,7 +56,7 @@ extension ImageClass {
                 try context.remove([ImageNaming.snapshotLimit])
                 return .empty
             }
-            guard try context.entries(prefix: ImageNaming.snapshotPrefix).count <= limit else {
+            guard try context.snapshots().count(where: { $0.service == nil }) <= limit else {
                 throw .errno(Errno.range)
             }
             try context.set(ImageNaming.snapshotLimit, ImageNaming.number(limit))
@@ -67,10 +67,11 @@ extension ImageClass {
     /// The namespaces of snapshots, by RBD's numbers.
     private enum SnapshotNamespace: UInt32 { case user, group, trash }
 
-    /// Encodes a snapshot's namespace: user, group, or trash once its removal has begun.
+    /// Encodes a snapshot's namespace: user, group, or trash once its removal has begun. The snapshots of services
+    /// count as trash, because Ceph's clients do not list those, and remove them with their image.
     private static func encodeNamespace(of snapshot: ImageSnapshot, into writer: inout ByteWriter) {
         writer.versioned(1) { w in
-            if snapshot.isHidden || snapshot.isBeingRemoved {
+            if snapshot.isHidden || snapshot.isBeingRemoved || snapshot.service != nil {
                 let former = snapshot.formerName ?? snapshot.name
                 w.writeU32(SnapshotNamespace.trash.rawValue)
                 w.writeName(former)
@@ -88,9 +89,10 @@ extension ImageClass {
         }
     }
 
-    /// False for reserved names: those of group snapshots and of removed snapshots.
+    /// False for reserved names: those of groups, of services, and of removed snapshots.
     private static func isUserName(_ name: Name) -> Bool {
         !name.isEmpty && !ImageSnapshot.isOfGroup(name) && !name.text.hasPrefix("@")
+            && ImageSnapshot.service(named: name) == nil
     }
 
     // MARK: Changes
@@ -115,7 +117,9 @@ extension ImageClass {
             let most = try limit.map { value throws(ClassFailure) in
                 try stored(value) { r throws(WireError) in try r.readU64() }
             }
-            guard all.count < min(most ?? .max, UInt64(SnapLimits.contextSnaps)) else { throw .errno(Errno.quota) }
+            guard all.count(where: { $0.service == nil }) < most ?? .max, all.count < SnapLimits.contextSnaps else {
+                throw .errno(Errno.quota)
+            }
             let now = context.wallNanoseconds
             let created = Timestamp(
                 seconds: UInt32(truncatingIfNeeded: now / 1_000_000_000), nanoseconds: UInt32(now % 1_000_000_000))
@@ -131,7 +135,10 @@ extension ImageClass {
             let snapshot = try context.snapshot(try Self.snap(input))
             let children = try context.entries(prefix: ImageNaming.children(of: snapshot.id), limit: 1)
             guard !snapshot.isProtected, children.isEmpty else { throw .errno(Errno.busy) }
-            try context.remove([ImageNaming.snapshotKey(snapshot.id), ImageNaming.scheduledKey(snapshot.id)])
+            try context.remove([
+                ImageNaming.snapshotKey(snapshot.id), ImageNaming.scheduledKey(snapshot.id),
+                ImageNaming.noteKey(snapshot.id),
+            ])
             return .empty
         }
         changes("snapshot_trash_add") { context, input throws(ClassFailure) in

@@ -11,7 +11,7 @@ struct StoredHeader {
     private static let keys = [
         ImageNaming.size, ImageNaming.order, ImageNaming.features, ImageNaming.objectPrefix, ImageNaming.parent,
         ImageNaming.snapshotSequence, ImageNaming.move, ImageNaming.group, ImageNaming.removing, ImageNaming.trashed,
-        ImageNaming.rollingBack, ImageNaming.hold, ImageNaming.changing, ImageNaming.owner,
+        ImageNaming.rollingBack, ImageNaming.hold, ImageNaming.changing, ImageNaming.owner, ImageNaming.mirror,
     ]
 
     /// ENOENT where there is no header.
@@ -67,7 +67,7 @@ struct StoredHeader {
             let snapshot = try stored(entry.value) { r throws(WireError) in
                 try ImageSnapshot(decoding: try r.readRaw(r.remaining))
             }
-            if snapshot.isHidden { features |= HeaderFeatures.hasRemovedSnapshots }
+            if snapshot.isHidden || snapshot.service != nil { features |= HeaderFeatures.hasRemovedSnapshots }
             // A flattened clone with older snapshots. This bit shows clients that the parent still lists it.
             if snapshot.parent != nil { features |= HeaderFeatures.isClone }
         }
@@ -99,9 +99,17 @@ struct StoredHeader {
 
     // MARK: Guards
 
+    /// Refuses a mirrored image unless it is the primary. Ceph's clients could not tell a copy from a usable disk.
+    func refuseNonPrimary() throws(ClassFailure) {
+        guard let value = values[ImageNaming.mirror] else { return }
+        guard (try? ImageMirror(decoding: value))?.role == .primary else { throw .errno(Errno.readOnly) }
+    }
+
     /// Refuses an image that is being removed, or whose content is being replaced. The error is not ENOENT, because
     /// `rbd rm` would then remove the header and leave the data.
     func refuseUnopenable() throws(ClassFailure) {
+        try refuseNonPrimary()
+        guard try features & ImageFeature.witnessed == 0 else { throw .errno(Errno.notImplemented) }
         let marks = [ImageNaming.removing, ImageNaming.rollingBack, ImageNaming.move]
         guard marks.allSatisfy({ values[$0] == nil }),
             values[ImageNaming.trashed] == nil || values[ImageNaming.changing] == nil
@@ -135,10 +143,11 @@ struct StoredHeader {
 enum HeaderFeatures {
     /// The features that new images can have.
     static let creatable = ImageFeature.bits(of: [.layering, .exclusiveLock, .deepFlatten, .striping, .dataPool])
-    /// The features that a client must support to read the image.
-    static let neededToRead = ImageFeature.bits(of: [.layering, .striping, .dataPool, .migrating])
+    /// The features that a client must support to read the image. No Ceph client can ask a witness.
+    static let neededToRead =
+        ImageFeature.bits(of: [.layering, .striping, .dataPool, .migrating]) | ImageFeature.witnessed
     /// The features that a client must support to write to the image.
-    static let neededToWrite = UInt64(0xfff) | ImageFeature.ownBlocks
+    static let neededToWrite = UInt64(0xfff) | ImageFeature.ownBlocks | ImageFeature.witnessed
 
     /// The features that clients pick from their defaults when the user names none.
     static func offered(at level: FormatLevel) -> UInt64 {

@@ -73,6 +73,7 @@ extension ImageAccess {
         let reason =
             switch errno {
             case Errno.noEntry: "it was removed or rolled back meanwhile"
+            case Errno.readOnly: "it is not the primary of its mirror"
             case Errno.stale: "the snapshot was removed meanwhile"
             case Errno.invalid, Errno.noSpace: "its size has changed: repeat the command"
             default: String(cString: strerror(errno))

@@ -27,7 +27,10 @@ extension Image {
             let news = changeOwnership { $0.followOwner(in: header) }
             let context = header.context
             let showsOther = followParent(header)
-            if context != scope.context || header.size.rawValue < size || showsOther || news?.isLoss ?? false {
+            let hasOtherRole = permit.follow(header)
+            if context != scope.context || header.size.rawValue < size || showsOther || news?.isLoss ?? false
+                || hasOtherRole
+            {
                 startNewGeneration()
             }
             let before = scope
@@ -40,6 +43,7 @@ extension Image {
             }
             // Apply the hold before resuming the changes that waited for the takeover.
             follow(hold: header.hold, before: before)
+            if hasOtherRole { permitChanged() }
             handleOwnerChange(news)
         } else if followParent(header) {
             startNewGeneration()

@@ -10,6 +10,7 @@ extension Image {
     /// `ImageLimits.renewalMilliseconds`.
     public func keepWatch() {
         slow.forgetOld(at: objects.now)
+        if permit.isChecked { renewPermit() }
         guard follower.beginRenewal(now: objects.now) else { return renew() }
         submit(.keep, [.assertExists, Self.watchStep(cookie), .stat])
     }

@@ -35,6 +35,8 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
     var scope: SnapshotScope
     /// The state derived from the header. Changes need no ownership unless `requireOwnership(as:)` is called.
     var follower: HeaderFollower<HeldChange>
+    /// Whether the image's mirror allows changes, and what waits for that.
+    var permit: WritePermit<HeldChange, Reply>
     /// The layers of a clone; nil for an image that shows only its own data.
     let layering: Layering?
     /// The parent overlap of each snapshot.
@@ -64,6 +66,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
     public init(_ info: ImageInfo, cookie: UInt64, snapshot: ImageSnapshot? = nil, objects: Objects) {
         self.snapshot = snapshot
         follower = HeaderFollower(info.header, client: cookie, isWritable: snapshot == nil)
+        permit = WritePermit(snapshot == nil ? info.header : nil, worker: info.mirrorWorker)
         scope = snapshot.map { SnapshotScope(snap: $0.id) } ?? SnapshotScope(context: info.header.context)
         self.objects = objects
         id = info.id
@@ -189,6 +192,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         guard follower.handover == nil else { return keep(kind, offset, length, reply, beyondEnd: beyondEnd) }
         precondition(!follower.watch.isClosing, "an operation on an image that is being closed")
         guard !follower.watch.isRemoved else { return reply.finish(.failed(errno: Errno.noEntry)) }
+        if permit.isChecked, kind.isChange, !admit(kind, offset, length, reply, beyondEnd: beyondEnd) { return }
         if !follower.mayChange, kind.isChange { return hold(kind, offset, length, reply, beyondEnd: beyondEnd) }
         guard offset <= size, length <= size - offset else { return reply.finish(.failed(errno: beyondEnd)) }
         guard length > 0 else { return reply.finish(.done) }
@@ -484,7 +488,11 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         }
         count(request, slot)
         forget(slot)
-        reply.finish(outcome(of: request))
+        if permit.isChecked, request.kind.isChange, request.errno == 0 {
+            acknowledgeIfPermitted(reply)
+        } else {
+            reply.finish(outcome(of: request))
+        }
         if request.generation != follower.headerReads.generation { outdatedRequestEnded() }
     }
 

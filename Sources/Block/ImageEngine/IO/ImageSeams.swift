@@ -31,11 +31,15 @@ public protocol ImageObjects: AnyObject {
     func moved(to place: ImagePlace)
     /// The image starts no changes for now. `Image.endHold` must be called after `ImageLimits.holdMilliseconds`.
     func held(by holder: Bytes)
+    /// Asks whether this site is still the primary of a mirrored image. Ends in `Image.voted`, but not before this
+    /// returns. False if nobody can be asked, so that changes fail.
+    func askVoters() -> Bool
 }
 
 extension ImageObjects {
     public var now: UInt64 { 0 }
     public func held(by holder: Bytes) {}
+    public func askVoters() -> Bool { false }
 }
 
 /// The result of an operation on an image.

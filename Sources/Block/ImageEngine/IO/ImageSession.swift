@@ -67,6 +67,8 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
     package var onCommand: ((DelegatedCommand) -> Void)?
     /// The Ceph client that most recently announced that it took the image.
     private var announcedOwner: UInt64?
+    /// Set once a mirrored image has needed a vote.
+    private var poll: SharedPoll?
 
     /// Opens an image of `pool`, or a snapshot of it, and watches it. Throws ENOENT when it does not exist or is being
     /// removed. Throws EBUSY while it is being rolled back, or if it belongs to another client and `user` does not take
@@ -367,6 +369,13 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
                     on: header)
             }
         }
+    }
+
+    public func askVoters() -> Bool {
+        guard let term = image.termInQuestion else { return false }
+        poll = poll ?? SharedPoll.of(connection)
+        poll?.ask(term) { [weak self, loop] vote in loop.execute { [weak self] in self?.image.voted(vote) } }
+        return true
     }
 
     public func closed() {

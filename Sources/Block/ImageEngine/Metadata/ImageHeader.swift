@@ -41,6 +41,8 @@ public struct ImageHeader: Hashable, Sendable {
     public internal(set) var move: ImageMove?
     /// The pool and id of the original image in a chain of migrations. To its users, this is still the same image.
     public internal(set) var origin: String?
+    /// Set if the image is mirrored.
+    package var mirror: ImageMirror?
     /// The image's snapshot limit; nil for the general limit.
     public internal(set) var snapshotLimit: UInt64?
     /// The snapshots, the oldest first, including those whose removal has started.
@@ -68,6 +70,8 @@ public struct ImageHeader: Hashable, Sendable {
     /// True while librbd fills it from outside the cluster.
     package var isImporting: Bool { features & ImageFeature.importing != 0 }
 
+    /// True if every writer must ask a witness.
+    package var isWitnessed: Bool { features & ImageFeature.witnessed != 0 }
     /// The owner, or the paused owner if there is none.
     var knownOwner: UInt64? { (owner ?? pausedOwner)?.client }
 
@@ -111,6 +115,7 @@ public struct ImageHeader: Hashable, Sendable {
         ImageNaming.lastRollback, ImageNaming.shrinking, ImageNaming.owner, ImageNaming.parent, ImageNaming.flattened,
         ImageNaming.snapshotLimit, ImageNaming.group, ImageNaming.hold, ImageNaming.stripeUnit, ImageNaming.stripeCount,
         ImageNaming.move, ImageNaming.origin, ImageNaming.dataPool, ImageNaming.pausedOwner, ImageNaming.trashed,
+        ImageNaming.mirror,
     ]
 
     /// The requests that read the header, for `init(decoding:)`.
@@ -186,6 +191,9 @@ public struct ImageHeader: Hashable, Sendable {
         hold = entries.first { $0.key == ImageNaming.hold }?.value
         move = try entries.first { $0.key == ImageNaming.move }.map { entry throws(WireError) in
             try ImageMove(decoding: entry.value)
+        }
+        mirror = try entries.first { $0.key == ImageNaming.mirror }.map { entry throws(WireError) in
+            try ImageMirror(decoding: entry.value)
         }
         if var field = value(ImageNaming.origin) { origin = try field.readString(atMost: 128) }
         if var field = value(ImageNaming.snapshotLimit) { snapshotLimit = try field.readU64() }

@@ -97,6 +97,7 @@ extension Images {
         _ lease: ChangeLease, on info: ImageInfo, pausing: Bool = false
     ) async throws(RBDError) {
         try refuseMoving(info.header, info.name)
+        try await confirmPrimary(info)
         var (waited, attempts) = (0, 0)
         while attempts < ImageLimits.attempts {
             let (holder, watcher) = try await holder(of: info)
@@ -114,6 +115,7 @@ extension Images {
                 .assertExists, .compareOmap(key: ImageNaming.removing, expected: nil),
                 .compareOmap(key: ImageNaming.changing, expected: holder),
                 .compareOmap(key: ImageNaming.move, expected: info.header.move?.encoded),
+                .compareOmap(key: ImageNaming.mirror, expected: info.header.mirror?.encoded),
                 .setOmap(entries: [KeyValue(ImageNaming.changing, lease.value)]),
                 // The trash mark is outdated, unless the command that set it has died.
                 .removeOmap(keys: holder == nil ? [ImageNaming.trashed] : []), lease.watchStep,

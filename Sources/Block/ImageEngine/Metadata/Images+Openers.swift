@@ -7,13 +7,13 @@ import Wire
 /// requests in transit. So the header names the client instance of each session that was not closed, whether its watch
 /// is still valid or not.
 extension Images {
-    package struct Opener {
+    package struct Opener: Sendable {
         var key: Bytes
         package var client: UInt64
         /// True if the client may have sent changes, see `OpenerRecord`.
         package var mayHaveWritten: Bool
         /// See `OpenerRecord.isOfCeph`.
-        var isOfCeph = false
+        package var isOfCeph = false
         /// The users of the image through this session.
         var peers: [String] = []
         /// The watch with which the client opened the image; nil once it has expired.

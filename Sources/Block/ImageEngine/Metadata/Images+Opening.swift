@@ -6,7 +6,7 @@ import Wire
 /// How a client registers in the header of an image that it opens.
 extension Images {
     /// The image that can be opened under this name now, and its snapshot if one is named. Throws ENOENT when either
-    /// does not exist, EBUSY while the image is being rolled back or imported.
+    /// does not exist, EBUSY while the image is being rolled back or imported, and EROFS for the copy of a mirror.
     public func info(_ name: Name, at snapshot: Name?) async throws(RBDError) -> (ImageInfo, ImageSnapshot?) {
         let info = try await info(name)
         try refuseImporting(info.header, name)
@@ -18,7 +18,10 @@ extension Images {
                 interrupted
                 """)
         }
-        guard let snapshot else { return (info, nil) }
+        guard let snapshot else {
+            if info.header.mirror?.isCopy == true { try refuseNonPrimary(info) }
+            return (info, nil)
+        }
         let there = info.header.snapshots.first { $0.name == snapshot && !$0.isBeingRemoved }
         if let there { return (info, there) }
         throw RBDError(errno: Errno.noEntry, "snapshot '\(shown(name))@\(ImageSpec.shown(snapshot))' does not exist")
@@ -55,6 +58,7 @@ extension Images {
             // changes.
             var (info, there) = try await info(name, at: snapshot)
             info.layers = try await layers(from: there == nil ? info.header.parent : there?.parent, name)
+            if case .worker(let worker) = Self.mirrorTask { info.mirrorWorker = worker }
             // If this fails, the next client that opens the image does it.
             if snapshot == nil { try? await evictExcessStaleOpeners(of: info, by: client) }
             return (info, there)

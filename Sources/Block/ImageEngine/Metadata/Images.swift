@@ -14,6 +14,8 @@ public struct ImageInfo: Hashable, Sendable {
     public var header: ImageHeader
     /// The image's ancestors, the nearest first. Set only for an image that is being opened.
     public internal(set) var layers: [ImageLayer] = []
+    /// The job of the mirror for which the image is being opened, if any.
+    var mirrorWorker: UInt64?
 
     /// The object that clients watch while they have the image open.
     public var headerObject: ObjectName { ImageNaming.header(id) }

@@ -138,7 +138,7 @@ extension Image {
     func release(recording opener: OpenerRecord) {
         let mine = follower.ownership.ownEntry
         guard follower.ownership.state == .owner, !mine.isShared, follower.handover == nil, !follower.watch.isClosing,
-            !requests.contains(where: { $0.reply != nil && $0.kind.isChange })
+            !requests.contains(where: { $0.reply != nil && $0.kind.isChange }), !permit.isAwaited
         else { return }
         changeOwnership { $0.release() }
         submit(

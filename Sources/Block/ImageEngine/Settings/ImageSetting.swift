@@ -18,6 +18,8 @@ public struct ImageSetting: Hashable, Sendable {
 
     /// Whether clones copy whole objects, as Ceph's `rbd` does, so that Ceph clients can write to them. Only for pools.
     package static let clonesWholeObjects = ImageSetting(name: "rbd_clone_whole_objects", standard: "false")
+    /// The bytes per second that the mirror receives for one image; 0 for no limit.
+    package static let mirrorRate = ImageSetting(name: "rbd_mirror_bps_limit", standard: "0")
     private static let flags = [moveToTrashOnRemove, clonesWholeObjects]
 
     /// The settings that have an effect in Nacre.
@@ -26,7 +28,7 @@ public struct ImageSetting: Hashable, Sendable {
             [("limit", "0"), ("burst", "0"), ("burst_seconds", "1")].map {
                 ImageSetting(name: "\(meter.name)_\($0.0)", standard: $0.1)
             }
-        } + flags + [trashSeconds]).sorted { $0.name < $1.name }
+        } + flags + [trashSeconds, mirrorRate]).sorted { $0.name < $1.name }
 
     /// Parses a boolean value; nil if it is not one.
     package static func isOn(_ value: String) -> Bool? {

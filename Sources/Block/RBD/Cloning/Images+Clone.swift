@@ -214,7 +214,7 @@ extension Images {
     }
 
     /// Throws ENOTEMPTY while an image has snapshots, and names the clones that need them. With `exceptScheduled`,
-    /// scheduled snapshots without clones or protection are allowed.
+    /// the snapshots of schedules and services are allowed unless they have clones or protection.
     func refuseSnapshots(of info: ImageInfo, exceptScheduled: Bool = false) async throws(RBDError) {
         guard !info.header.snapshots.isEmpty else { return }
         try await removeUnusedHiddenSnapshots(info.id, info.name)
@@ -225,7 +225,7 @@ extension Images {
             let scheduled = try await scheduledSnapshots(of: ImageInfo(name: info.name, id: info.id, header: header))
             let cloned = Set(try await clones(of: info.id, info.name, at: nil).children.map(\.snap))
             let free = Set(scheduled.map(\.snapshot).filter { !$0.isProtected }.map(\.id)).subtracting(cloned)
-            left.removeAll { free.contains($0.id) }
+            left.removeAll { free.contains($0.id) || $0.service != nil && !cloned.contains($0.id) }
         }
         guard !left.isEmpty else { return }
         // A client that is copying the image will finish soon, so report the image as busy.

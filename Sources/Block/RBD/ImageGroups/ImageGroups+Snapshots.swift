@@ -141,7 +141,8 @@ extension ImageGroups {
             throw alreadyExists(snapshotName, name)
         }
         do throws(RBDError) {
-            try await images.snapshotAtomically(try await infos(members), as: imageSnapshot(snapshot, ofID: id))
+            let own = imageSnapshot(snapshot, ofID: id)
+            try await images.snapshotAtomically(try await infos(members), named: { _ in own })
             snapshot.isComplete = true
             let end: [ObjectOperation] = [
                 .compareOmap(key: begun.key, expected: begun.value),

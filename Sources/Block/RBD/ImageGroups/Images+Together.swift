@@ -4,24 +4,45 @@ import Storage
 import Wire
 
 extension Images {
-    /// Makes a snapshot of several images at the same moment, see `ImageGroups.createSnapshot`. All of them get it, or none.
-    func snapshotAtomically(_ infos: [ImageInfo], as snapshotName: Name) async throws(RBDError) {
+    /// A snapshot that all live clients of its image know, while the command still has the lease.
+    struct TakenSnapshot: Sendable {
+        var info: ImageInfo
+        var lease: ChangeLease
+        var snapshot: ImageSnapshot
+        /// The clients that may have missed it.
+        var silent: [Opener] = []
+    }
+
+    /// Makes a snapshot of several images at the same moment, see `ImageGroups.createSnapshot`. All of them get it, or
+    /// none. `holding` delays their writers meanwhile, which a single image does not need. For `pausing`, see
+    /// `takeLease`.
+    func snapshotAtomically(
+        _ infos: [ImageInfo], pausing: Bool = false, holding: Bool = true, named name: (ChangeLease) -> Name,
+        finish: (TakenSnapshot) async throws(RBDError) -> Void = { _ in }
+    ) async throws(RBDError) {
         var leases: [(info: ImageInfo, lease: ChangeLease)] = []
-        var made: [(info: ImageInfo, snapshot: ImageSnapshot)] = []
+        var made: [TakenSnapshot] = []
         var failure: RBDError?
         do throws(RBDError) {
-            for info in infos { leases.append((info, try await takeLease(on: info))) }
+            for info in infos { leases.append((info, try await takeLease(on: info, pausing: pausing))) }
             let began = now()
             for (info, lease) in leases {
                 let hold = ObjectOperation.setOmap(entries: [KeyValue(ImageNaming.hold, lease.value)])
-                made.append((info, try await addSnapshotToHeader(snapshotName, info, lease, with: [hold])))
+                let snapshot = try await addSnapshotToHeader(name(lease), info, lease, with: holding ? [hold] : [])
+                made.append(TakenSnapshot(info: info, lease: lease, snapshot: snapshot))
             }
-            _ = try await concurrently(leases) { image async throws(RBDError) in
-                _ = try await notifyOpeners(
-                    of: image.info, for: image.lease, nil, undone: "the snapshot of the group was not made")
+            made = try await concurrently(made) { taken async throws(RBDError) in
+                var taken = taken
+                taken.silent = try await notifyOpeners(
+                    of: taken.info, for: taken.lease, nil,
+                    undone: holding
+                        ? "the snapshot of the group was not made"
+                        : "no snapshot of '\(shown(taken.info.name))' was made")
+                return taken
             }
             // The wrapping subtraction also fails the check if the clock was set back.
-            guard now().seconds &- began.seconds < UInt32(ImageLimits.groupSnapshotMilliseconds / 1000) else {
+            guard !holding || now().seconds &- began.seconds < UInt32(ImageLimits.groupSnapshotMilliseconds / 1000)
+            else {
                 throw RBDError(
                     errno: Errno.timedOut,
                     """
@@ -30,6 +51,7 @@ extension Images {
                     """
                 )
             }
+            for taken in made { try await finish(taken) }
         } catch { failure = error }
         // End the leases first, so that writers can continue.
         for (info, lease) in leases {
@@ -39,7 +61,7 @@ extension Images {
             _ = try? await notifyHeaderChanged(of: info)
         }
         guard let failure else { return }
-        for (info, snapshot) in made { try? await deleteSnapshot(snapshot, info) }
+        for taken in made { try? await deleteSnapshot(taken.snapshot, taken.info) }
         throw failure
     }
 }

@@ -37,6 +37,7 @@ extension Images {
             let info = ImageInfo(name: name, id: claim.id, header: header)
             try await refuseGrouped(info)
             if !claim.isCreating { try refuseMoving(header, name) }
+            if !claim.isCreating, !header.isBeingRemoved { try refuseNonPrimary(info) }
             // The snapshots of an incomplete image were never visible.
             if !claim.isCreating { try await refuseSnapshots(of: info, exceptScheduled: true) }
             if !claim.isCreating { try await waitForReconnect(to: info) }

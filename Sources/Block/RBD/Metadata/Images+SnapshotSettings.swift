@@ -38,6 +38,9 @@ extension Images {
         guard !snapshot.isOfGroup, !ImageSnapshot.isOfGroup(other) else {
             throw .invalid("snapshots that belong to groups keep their names: see 'group snap rename'")
         }
+        guard snapshot.service == nil, ImageSnapshot.service(named: other) == nil else {
+            throw .invalid("snapshots that belong to backups and mirrors keep their names: choose another")
+        }
         guard !info.header.snapshots.contains(where: { $0.name == other }) else {
             throw RBDError(
                 errno: Errno.exists,
@@ -48,10 +51,11 @@ extension Images {
     /// Limits how many snapshots an image may have; nil removes the limit. Throws ERANGE when it has more already.
     public func limitSnapshots(of name: Name, to limit: UInt64?) async throws(RBDError) {
         let info = try await info(name)
-        if let limit, limit < info.header.snapshots.count {
+        let count = info.header.snapshots.count { $0.service == nil }
+        if let limit, limit < count {
             throw RBDError(
                 errno: Errno.range,
-                "image '\(shown(name))' has \(info.header.snapshots.count) snapshots, more than \(limit): remove some first"
+                "image '\(shown(name))' has \(count) snapshots, more than \(limit): remove some first"
             )
         }
         let change: ObjectOperation =
@@ -65,6 +69,7 @@ extension Images {
 
     /// Changes entries of an image's header other than size and snapshots. Throws when the image is being removed.
     func changeHeader(of info: ImageInfo, _ steps: [ObjectOperation]) async throws(RBDError) {
+        try refuseNonPrimary(info)
         var guards: [ObjectOperation] = [.assertExists, .compareOmap(key: ImageNaming.removing, expected: nil)]
         if let move = info.header.move {
             // A migration copies the old image's entries to the new one under a hold, just before the switch. Entries

@@ -24,7 +24,9 @@ extension Images {
         _ snapshotName: Name, of name: Name, progress: Progress? = nil
     ) async throws(RBDError) -> ImageSnapshot {
         try ImageSpec.checkSnapshotName(snapshotName)
-        guard !ImageSnapshot.isOfGroup(snapshotName), ImageSnapshot.creatorCookie(snapshotName) == nil else {
+        guard !ImageSnapshot.isOfGroup(snapshotName), ImageSnapshot.creatorCookie(snapshotName) == nil,
+            ImageSnapshot.service(named: snapshotName) == nil
+        else {
             throw .invalid("snapshot name '\(snapshotName)' is reserved for groups and copies: choose another")
         }
         try await removeStaleCopySnapshots(of: try await info(name))
@@ -141,6 +143,11 @@ extension Images {
 
     /// Removes a snapshot of an image that was already looked up, perhaps in the trash.
     public func removeSnapshot(_ snapshot: ImageSnapshot, of info: ImageInfo) async throws(RBDError) {
+        guard snapshot.service != .mirror || info.header.mirror == nil || Self.mirrorTask != nil else {
+            throw RBDError(
+                errno: Errno.busy,
+                "snapshot '\(shown(info.name))@\(snapshot.name)' belongs to the mirror: see 'rbd mirror image disable'")
+        }
         try await deleteSnapshot(snapshot, info)
         // A client that misses the notification sees the change at its next watch renewal.
         _ = try? await notifyHeaderChanged(of: info)
@@ -190,7 +197,7 @@ extension Images {
         _ = try await performGuarded(
             [
                 .compareOmap(key: key, expected: marked.encoded),
-                .removeOmap(keys: [key, ImageNaming.scheduledKey(snapshot.id)]),
+                .removeOmap(keys: [key, ImageNaming.scheduledKey(snapshot.id), ImageNaming.noteKey(snapshot.id)]),
             ], on: header, info.name)
         if let parent = snapshot.parent { try await detachFromParent([parent], info.id, info.name) }
     }
@@ -232,6 +239,9 @@ extension Images {
         _ snapshot: ImageSnapshot, of info: ImageInfo, _ isProtected: Bool
     ) async throws(RBDError) {
         let spec = "\(shown(info.name))@\(ImageSpec.shown(snapshot.name))"
+        guard snapshot.service == nil || !isProtected else {
+            throw .invalid("snapshot '\(spec)' belongs to a backup or a mirror: take a snapshot of your own")
+        }
         guard snapshot.isProtected != isProtected else {
             throw RBDError(
                 errno: isProtected ? Errno.busy : Errno.invalid,
@@ -290,6 +300,7 @@ extension Images {
                 throw .contended(shown(name))
             }
             try await detachFromParent(info.header.parents, info.id, name)
+            try await confirmPrimary(info)
             progress?(1, 1)
             return (info.header.size, snapshot.size)
         } catch {

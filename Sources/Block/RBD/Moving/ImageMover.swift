@@ -110,6 +110,11 @@ public struct ImageMover: Sendable {
         let info = try await images.info(seen.name)
         guard info.id == seen.id else { throw .contended(images.shown(seen.name)) }
         try await images.refuseGrouped(info)
+        guard info.header.mirror == nil else {
+            throw RBDError(
+                errno: Errno.busy,
+                "image '\(images.shown(info.name))' is mirrored: run 'rbd mirror image disable' before it is moved")
+        }
         guard !info.header.snapshots.contains(where: \.isOfGroup) else {
             throw RBDError(
                 errno: Errno.busy,
@@ -247,7 +252,9 @@ public struct ImageMover: Sendable {
     private func catchUp(_ old: Side, _ new: Side, _ progress: Progress? = nil) async throws(RBDError) -> UInt64 {
         let (old, new) = (try await reload(old), try await reload(new))
         let there = Set(new.info.header.snapshots.filter { !$0.isBeingRemoved }.map(\.name))
-        let snapshots = old.info.header.snapshots.filter { !$0.isBeingRemoved && !$0.isHidden && !$0.isOfCopy }
+        let snapshots = old.info.header.snapshots.filter {
+            !$0.isBeingRemoved && !$0.isHidden && !$0.isOfCopy && $0.service == nil
+        }
         var from = snapshots.last { there.contains($0.name) }
         var copied: UInt64 = 0
         let missing = snapshots.filter { $0.id > from?.id ?? .none }

@@ -107,12 +107,13 @@ extension Images {
         }
     }
 
-    /// Removes the scheduled snapshots of an image that is being removed. Throws ENOTEMPTY if it still has snapshots
-    /// then.
+    /// Removes the snapshots of schedules and services from an image that is being removed. Throws ENOTEMPTY if it
+    /// still has snapshots then.
     func removeScheduledSnapshots(ofID id: String, _ name: Name) async throws(RBDError) {
         guard let header = try await header(of: id, name) else { return }
         let info = ImageInfo(name: name, id: id, header: header)
-        for (snapshot, _) in try await scheduledSnapshots(of: info) {
+        let scheduled = try await scheduledSnapshots(of: info).map(\.snapshot)
+        for snapshot in scheduled + header.snapshots.filter({ $0.service != nil }) {
             try await deleteSnapshot(snapshot, info, evenIfCloned: false)
         }
         try await refuseSnapshots(of: info)

@@ -21,8 +21,9 @@ extension ImageSnapshot {
 
     var isOfCopy: Bool { Self.creatorCookie(name) != nil }
 
-    /// True if the snapshot exists only while a command copies or migrates the image. Users need not see it.
-    public var isTemporary: Bool { isOfCopy || isOfMove }
+    /// True if the snapshot exists only while a command copies or migrates the image, or until the next backup or
+    /// round of the mirror. Users need not see it.
+    public var isTemporary: Bool { isOfCopy || isOfMove || service != nil }
 }
 
 extension Images {
@@ -46,6 +47,10 @@ extension Images {
     ) async throws -> Result {
         let images = Images(pool: pool)
         let info = try await images.info(name)
+        // Only the mirror writes to such an image, and a copy is consistent only in its base.
+        if let mirror = info.header.mirror, mirror.role != .primary {
+            return try await body(mirror.isCopy ? mirror.base : nil)
+        }
         let watch: ObjectWatch
         do { watch = try await pool.watch(info.headerObject) { $0.nonOwnerReply } } catch {
             guard images.mayCopyWithoutSnapshot(error.errno) else { throw RBDError(error, images.shown(name)) }

@@ -259,18 +259,20 @@ public final class RADOSPool: ObjectPool {
         }
     }
 
-    /// Asks the monitors for a change of the pool.
-    func command(_ words: [String], _ more: [String: String]) async throws(RADOSError) -> CommandReply {
+    /// Sends a command about the pool to the monitors.
+    package func command(
+        _ words: [String], _ more: [String: String], input: Bytes = .empty,
+        seconds: Int = Int(ClientLimits.administrativeSeconds)
+    ) async throws(RADOSError) -> CommandReply {
         let state = state
         // The ID identifies the pool, since another pool may have its name by now. Only monitors of earlier releases
         // use the name.
         let arguments = more.merging(["pool": poolName.text, "poolid": "\(id)"]) { $1 }
-        let milliseconds = Int(ClientLimits.administrativeSeconds) * 1000
         let reply: CommandReply
         do {
             reply = try await loop.flatSubmit {
                 state.value.command(
-                    words: words, arguments: arguments, input: .empty, timeoutMilliseconds: milliseconds)
+                    words: words, arguments: arguments, input: input, timeoutMilliseconds: seconds * 1000)
             }.get()
         } catch let error as RADOSError {
             throw error

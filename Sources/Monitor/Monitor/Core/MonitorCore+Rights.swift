@@ -2,6 +2,7 @@ import Authentication
 import ClusterMap
 import Glibc
 import Protocol
+import Sites
 import Wire
 
 /// Permission checks. A peer that was admitted without authentication may do everything. `Gatekeeper` decides whom to
@@ -26,8 +27,11 @@ extension MonitorCore {
         if ["auth ", "config-key ", "disk key "].contains(where: words.hasPrefix) || HostKeys.commands.contains(words) {
             rights.insert(.execute)
         }
+        let mirrorCommand = MirrorRequest.Command(rawValue: words)
+        if mirrorCommand?.isPrivileged == true { rights.insert(.execute) }
         let capabilities = records.capabilities(of: authenticatedPeer)
-        if request.words == ScheduleReport.words, let pool = try? CommandArguments(request).pool(in: map),
+        if request.words == ScheduleReport.words || mirrorCommand == .voters,
+            let pool = try? CommandArguments(request).pool(in: map),
             !capabilities.rights(in: pool.name, for: pool.application).mayWriteAnyObject
         {
             return CommandFailure(EACCES, "\(authenticatedPeer.entity) may not write to pool '\(pool.name)'")

@@ -52,7 +52,7 @@ package enum CommandTable {
     }
 
     private static let functions: [String: Function] = {
-        var functions = ClusterCommands.others
+        var functions = ClusterCommands.others.merging(MirrorCommands.functions) { $1 }
         for entry in (ClusterCommands.all + ClusterCommands.ofPeers).map({ $0.entry }) {
             for words in entry.forms { functions[words] = entry.function }
         }

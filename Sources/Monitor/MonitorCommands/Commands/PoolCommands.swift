@@ -278,6 +278,7 @@ enum PoolCommands {
         try PoolOptions.guardAllowed("nodelete", "it can be deleted", pool, draft.records)
         draft.forgetOptions(of: pool.id)
         draft.setHasSchedules(false, pool.id)
+        MirrorCommands.forget(pool.id, in: &draft)
         draft.remove(pool.id)
         return CommandResult("pool '\(name)' removed")
     }

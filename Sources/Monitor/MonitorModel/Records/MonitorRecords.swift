@@ -23,6 +23,7 @@ import Wire
 /// | `osd-class/` + OSD | its device class, while that is the detected one; from level 6 on |
 /// | `osd-drive/` + OSD | `DriveReport` as JSON; from level 6 on |
 /// | `disk-key/` + id of a disk | `DiskKey` as JSON; from level 6 on |
+/// | `mirror-link/`, `mirror-fence/`, `mirror-witness/` | see `Voter`; from level 8 on |
 /// | `balancer` | `on` or `off`; from level 6 on |
 /// | `usage/hour/` or `usage/day/` + index | samples of `UsageHistory`; from level 6 on |
 /// | `osd-journal/` + OSD | the newest record that its journal had |

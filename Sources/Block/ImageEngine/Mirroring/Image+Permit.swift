@@ -1,0 +1,79 @@
+import Protocol
+import Wire
+
+/// How changes of a mirrored image wait for a vote, before they are sent and before they are acknowledged. The rule
+/// itself is `WritePermit`.
+extension Image {
+    /// The image and the term that `ImageObjects.askVoters` is about.
+    package var termInQuestion: (image: UniqueID, number: UInt64)? { permit.term }
+
+    /// True if the mirror lets a change go on. Otherwise, the change waits or has failed.
+    func admit(_ kind: Kind, _ offset: UInt64, _ length: UInt64, _ reply: Reply, beyondEnd: Int32) -> Bool {
+        switch permit.verdict(now: objects.now) {
+        case .allowed: return true
+        case .refused: reply.finish(.failed(errno: Errno.readOnly))
+        case .waits:
+            // Changes wait for the takeover first, so that they keep their order.
+            guard follower.mayChange else { return true }
+            let isFirst = !permit.isAwaited
+            permit.wait(
+                HeldChange(
+                    kind: kind, offset: offset, length: length, reply: reply, beyondEnd: beyondEnd, since: objects.now))
+            if isFirst { askVoters() }
+        }
+        return false
+    }
+
+    /// Acknowledges a durable change as soon as this site is known to be the primary.
+    func acknowledgeIfPermitted(_ reply: Reply) {
+        switch permit.verdict(now: objects.now) {
+        case .allowed: reply.finish(.done)
+        case .refused: reply.finish(.failed(errno: Errno.readOnly))
+        case .waits:
+            let isFirst = !permit.isAwaited
+            permit.withhold(reply)
+            if isFirst { askVoters() }
+        }
+    }
+
+    /// Handles the answer to `ImageObjects.askVoters`.
+    package func voted(_ vote: Vote) {
+        guard permit.answer(vote) else { return permitChanged() }
+        if vote != .unanswered { permitChanged() }
+    }
+
+    /// Asks for the next vote. Changes that nobody waits for fail, so that the image can be closed.
+    func renewPermit() {
+        let (changes, replies) = permit.takeWaiting()
+        let isOver = follower.watch.isRemoved || isShutOut
+        var abandoned: [Reply] = []
+        for change in changes {
+            if change.reply.isAwaited, !isOver { permit.wait(change) } else { abandoned.append(change.reply) }
+        }
+        for reply in replies {
+            if reply.isAwaited, !isOver { permit.withhold(reply) } else { abandoned.append(reply) }
+        }
+        if !isOver { askVoters() }
+        for reply in abandoned { reply.finish(.failed(errno: isShutOut ? Errno.blocklisted : Errno.inputOutput)) }
+    }
+
+    /// Decides again about everything that waits.
+    func permitChanged() {
+        let (changes, replies) = permit.takeWaiting()
+        for change in changes {
+            guard change.reply.isAwaited else {
+                change.reply.finish(.failed(errno: Errno.inputOutput))
+                continue
+            }
+            late(gateway: objects.now &- change.since) {
+                begin(change.kind, change.offset, change.length, change.reply, beyondEnd: change.beyondEnd)
+            }
+        }
+        for reply in replies { acknowledgeIfPermitted(reply) }
+    }
+
+    private func askVoters() {
+        guard !follower.watch.isClosing, permit.ask(now: objects.now), !objects.askVoters() else { return }
+        voted(.refused)
+    }
+}

@@ -1,0 +1,72 @@
+import RADOS
+import Synchronization
+import Wire
+
+/// Asks for the votes on all images that one connection has open in a pool or namespace, in one request.
+final class SharedPoll: Sendable {
+    private struct Place: Hashable {
+        var connection: UInt64
+        var pool: PoolID
+        var namespace: Name
+    }
+
+    private struct Reference { weak var poll: SharedPoll? }
+
+    private struct Question {
+        var term: VotePoll.Term
+        var answer: @Sendable (Vote) -> Void
+    }
+
+    private struct State {
+        /// Nil while a task has it, and asks.
+        var poll: VotePoll?
+        var questions: [Question] = []
+    }
+
+    private static let shared = Mutex<[Place: Reference]>([:])
+    private let network: SiteConnections
+    private let state: Mutex<State>
+
+    /// The poll for a pool, which lasts while any image holds it. Must be called on the pool's loop.
+    static func of(_ pool: RADOSPool) -> SharedPoll {
+        let place = Place(connection: pool.connection, pool: pool.id, namespace: pool.namespace)
+        return shared.withLock { shared in
+            if let poll = shared[place]?.poll { return poll }
+            let poll = SharedPoll(pool)
+            shared = shared.filter { $0.value.poll != nil }
+            shared[place] = Reference(poll: poll)
+            return poll
+        }
+    }
+
+    private init(_ pool: RADOSPool) {
+        network = SiteConnections(pool)
+        state = Mutex(State(poll: VotePoll(Images(pool: pool), network)))
+    }
+
+    deinit { Task { [network] in await network.close() } }
+
+    /// Calls `answer` on any thread. A poll in progress began before the question, so the question waits for the next.
+    func ask(_ term: VotePoll.Term, _ answer: @escaping @Sendable (Vote) -> Void) {
+        let idle = state.withLock { state in
+            state.questions.append(Question(term: term, answer: answer))
+            return state.poll.take()
+        }
+        if let idle { Task { await run(idle) } }
+    }
+
+    private func run(_ idle: VotePoll) async {
+        var poll = idle
+        while true {
+            let questions = state.withLock { [poll] state in
+                if state.questions.isEmpty { state.poll = poll }
+                defer { state.questions = [] }
+                return state.questions
+            }
+            guard !questions.isEmpty else { return }
+            for (question, vote) in zip(questions, await poll.votes(on: questions.map(\.term))) {
+                question.answer(vote)
+            }
+        }
+    }
+}

@@ -1,0 +1,135 @@
+import Wire
+
+/// The answer of a voter to the question whether a site is still the primary of an image.
+package enum Vote: Hashable, Sendable {
+    case granted
+    /// The other site was promoted by force.
+    case refused
+    case unanswered
+}
+
+/// Whether a mirror lets an open image change, and the changes and acknowledgements that wait for a vote.
+///
+/// With a witness, a vote counts for `MirrorTimes.leaseSeconds` from the question. Without one, the first vote counts
+/// until the header names another role. A state machine without I/O.
+struct WritePermit<Change, Reply> {
+    enum Verdict { case allowed, waits, refused }
+
+    private enum State: Equatable {
+        case free
+        /// Changes are allowed until this time, on the clock `ImageObjects.now`.
+        case leased(until: UInt64)
+        case refused
+    }
+
+    /// The facts in the header that the state depends on.
+    private enum Standing: Equatable {
+        case unrestricted, readOnly
+        case primary(image: UniqueID, term: UInt64, isWitnessed: Bool)
+    }
+
+    private var state = State.free { didSet { isChecked = state != .free } }
+    /// False if changes need no check. Every change reads this.
+    private(set) var isChecked = false
+    private var standing = Standing.unrestricted
+    private let worker: UInt64?
+    /// The question that has no answer yet.
+    private var question: (standing: Standing, askedAt: UInt64)?
+    /// True once a change was wanted. Readers ask for no votes.
+    private var isWanted = false
+    private var changes: [Change] = []
+    private var replies: [Reply] = []
+
+    /// `header` is nil for a snapshot. `worker` is the job of the mirror that has opened the image, if any.
+    init(_ header: ImageHeader?, worker: UInt64?) {
+        self.worker = worker
+        if let header { _ = follow(header) }
+    }
+
+    /// True while anything waits for a vote.
+    var isAwaited: Bool { !changes.isEmpty || !replies.isEmpty }
+
+    /// The image and the term that a vote is about; nil if none is needed.
+    var term: (image: UniqueID, number: UInt64)? {
+        if case .primary(let image, let term, _)? = question?.standing { (image, term) } else { nil }
+    }
+
+    /// Applies the header. True if the image's standing has changed.
+    mutating func follow(_ header: ImageHeader) -> Bool {
+        let next: Standing =
+            if let worker {
+                header.mirror?.role == .secondary && header.mirror?.worker == worker ? .unrestricted : .readOnly
+            } else if let mirror = header.mirror {
+                mirror.role == .primary
+                    ? .primary(image: mirror.globalID, term: mirror.term, isWitnessed: header.isWitnessed) : .readOnly
+            } else {
+                .unrestricted
+            }
+        guard next != standing else { return false }
+        // A client that had the image open while it was no primary may have cached data from before.
+        guard standing != .readOnly else { return false }
+        standing = next
+        state =
+            switch next {
+            case .unrestricted: .free
+            case .readOnly: .refused
+            case .primary: .leased(until: 0)
+            }
+        return true
+    }
+
+    func verdict(now: UInt64) -> Verdict {
+        switch state {
+        case .free: .allowed
+        case .leased(let end): now < end ? .allowed : .waits
+        case .refused: .refused
+        }
+    }
+
+    mutating func wait(_ change: Change) {
+        isWanted = true
+        changes.append(change)
+    }
+
+    mutating func withhold(_ reply: Reply) {
+        isWanted = true
+        replies.append(reply)
+    }
+
+    /// Removes and returns everything that waits, in order.
+    mutating func takeWaiting() -> (changes: [Change], replies: [Reply]) {
+        defer { (changes, replies) = ([], []) }
+        return (changes, replies)
+    }
+
+    /// Starts a question. False if none is needed, or one is in progress.
+    mutating func ask(now: UInt64) -> Bool {
+        guard isWanted, question == nil, case .leased = state else { return false }
+        question = (standing, now)
+        return true
+    }
+
+    /// Ends the question. False if it was about an earlier standing, so that another one is needed at once.
+    mutating func answer(_ vote: Vote) -> Bool {
+        guard let (asked, askedAt) = question.take(), asked == standing, case .primary(_, _, let isWitnessed) = asked
+        else { return false }
+        switch vote {
+        case .granted: state = isWitnessed ? .leased(until: askedAt + MirrorTimes.leaseSeconds * 1_000_000_000) : .free
+        case .refused: state = .refused
+        case .unanswered: break
+        }
+        return true
+    }
+}
+
+/// The times on which the promise of one writer rests.
+package enum MirrorTimes {
+    /// How long a vote counts.
+    package static let leaseSeconds: UInt64 = 20
+    /// How long a forced promotion waits after it has fenced the other site. The margin is for the rates of clocks.
+    package static let fenceSeconds: UInt64 = 30
+    /// After a site without a witness was away for this long, it asks the other site before it writes.
+    package static let absenceSeconds: UInt64 = 60
+    /// How long a voter may take to answer.
+    package static let voteSeconds = 3
+}

@@ -1,0 +1,107 @@
+import Wire
+
+/// The part that an image plays in a mirror, as its header records it.
+package struct ImageMirror: Hashable, Sendable {
+    package enum Role: UInt8, Sendable {
+        /// Clients write to the image, and the other site copies it.
+        case primary = 1
+        /// Nobody writes, and either site may be promoted.
+        case demoted
+        /// The image is a copy, which only the mirror writes.
+        case secondary
+        /// A copy that is being promoted by force.
+        case takingOver
+        /// The other site has become the primary, and lacks writes that this image has.
+        case split
+    }
+
+    /// What the data of a copy equals. Both sites know a snapshot by the time at which it was taken.
+    package enum Content: Hashable, Sendable {
+        case unknown
+        /// A snapshot; nil for a new image.
+        case equal(Timestamp?)
+        /// Some of the difference between two snapshots has been copied.
+        case between(Timestamp?, Timestamp)
+    }
+
+    /// The id that both sites know the image by.
+    package var globalID: UniqueID
+    package var role: Role
+    /// See `SiteTerm`. A copy has the term of its source.
+    package var term: UInt64
+    /// True once all writers of the primary ask a witness.
+    package var hasWitness = false
+    /// The snapshot that a promotion begins with: the newest complete one of a copy, or the last of a demoted image.
+    package var base: Name?
+    /// The only job that may write to a copy; 0 for none.
+    package var worker: UInt64 = 0
+    package var content = Content.unknown
+
+    package init(globalID: UniqueID, role: Role, term: UInt64) {
+        (self.globalID, self.role, self.term) = (globalID, role, term)
+    }
+
+    /// True if the image itself may hold half of a difference, so that only its snapshots can be read.
+    package var isCopy: Bool { role == .secondary || role == .takingOver }
+
+    package init(decoding bytes: Bytes) throws(WireError) {
+        func time(_ r: inout ByteReader) throws(WireError) -> Timestamp {
+            Timestamp(seconds: try r.readU32(), nanoseconds: try r.readU32())
+        }
+        var reader = ByteReader(bytes)
+        self = try reader.versioned("mirror of an image", supported: 1) { r, _ throws(WireError) in
+            let (id, number) = (try UniqueID(from: &r), try r.readU8())
+            guard let role = Role(rawValue: number) else { throw WireError("role \(number) in a mirror") }
+            var mirror = ImageMirror(globalID: id, role: role, term: try r.readU64())
+            mirror.hasWitness = try r.readBool()
+            mirror.base = try r.readOptional { r throws(WireError) in
+                try r.readName(atMost: FormatLimits.snapshotNameBytes)
+            }
+            mirror.worker = try r.readU64()
+            switch try r.readU8() {
+            case 0: break
+            case 1: mirror.content = .equal(try r.readOptional(time))
+            case 2: mirror.content = .between(try r.readOptional(time), try time(&r))
+            case let other: throw WireError("content \(other) of a copy")
+            }
+            return mirror
+        }
+    }
+
+    package var encoded: Bytes {
+        .encoding { writer in
+            writer.versioned(1) { w in
+                globalID.encode(into: &w)
+                w.writeU8(role.rawValue)
+                w.writeU64(term)
+                w.writeBool(hasWitness)
+                w.writeOptional(base) { $0.writeName($1) }
+                w.writeU64(worker)
+                switch content {
+                case .unknown: w.writeU8(0)
+                case .equal(let snapshot):
+                    w.writeU8(1)
+                    w.writeOptional(snapshot) { $0.writeRaw($1.encoded) }
+                case .between(let from, let to):
+                    w.writeU8(2)
+                    w.writeOptional(from) { $0.writeRaw($1.encoded) }
+                    w.writeRaw(to.encoded)
+                }
+            }
+        }
+    }
+}
+
+extension ImageNaming {
+    /// Header: the image's `ImageMirror`.
+    package static let mirror = Bytes("nacre_mirror")
+    /// Header: the offset up to which a copy has the difference that it is receiving.
+    package static let mirrorOffset = Bytes("nacre_mirror_offset")
+    /// The mirrored images, the schedules and the services of a pool or namespace.
+    package static let mirrorDirectory = ObjectName("nacre_mirror")
+    /// In `mirrorDirectory`: when a service last knew that no image here had been taken over, in seconds since 1970.
+    package static let mirrorPresence = Bytes("present")
+
+    /// Header: what a service has noted about a snapshot. It is removed with the snapshot.
+    package static func noteKey(_ snap: SnapID) -> Bytes { Bytes("nacre_note_" + hexadecimal(snap.rawValue)) }
+}

@@ -1,0 +1,74 @@
+import Wire
+
+/// What the monitors of a site know about the mirror of one pool.
+package struct MirrorLink: Hashable, Sendable {
+    /// The name of this site.
+    package var siteName: String
+    package var peer: SiteToken?
+    package var witness = WitnessChoice()
+    /// True while this site writes without votes, because a person has said that the other site is off.
+    package var isResumed = false
+
+    init(siteName: String) { self.siteName = siteName }
+
+    /// The link with only those keys that writers need.
+    var forWriters: MirrorLink {
+        var link = self
+        (link.peer, link.witness.token) = (peer?.forWriters, witness.token?.forWriters)
+        return link
+    }
+
+    /// Nil for no bytes, which stand for a pool without a link.
+    package init?(decoding bytes: Bytes) throws(WireError) {
+        guard !bytes.isEmpty else { return nil }
+        var reader = ByteReader(bytes)
+        self = try reader.versioned("link of a mirror", supported: 1) { r, _ throws(WireError) in
+            var link = MirrorLink(siteName: try r.readString(atMost: SiteLimits.nameBytes))
+            link.peer = try r.readOptional { r throws(WireError) in try SiteToken(from: &r) }
+            link.witness = try WitnessChoice(from: &r)
+            link.isResumed = try r.readBool()
+            return link
+        }
+    }
+
+    var encoded: Bytes {
+        .encoding { writer in
+            writer.versioned(1) { w in
+                w.writeString(siteName)
+                w.writeOptional(peer) { $1.encode(into: &$0) }
+                witness.encode(into: &w)
+                w.writeBool(isResumed)
+            }
+        }
+    }
+}
+
+/// The witness that both sites have agreed on.
+///
+/// Both sites store a choice before the witness learns of it, and only a later generation replaces it. So a site that
+/// fences at its witness also fences at the one that the other site asks.
+package struct WitnessChoice: Hashable, Sendable {
+    package var generation: UInt64 = 0
+    /// The name under which the witness knows the two sites. Each choice has a new one.
+    package var enrolment = UniqueID(high: 0, low: 0)
+    /// Nil if there is no witness.
+    package var token: SiteToken?
+
+    init() {}
+
+    package init(generation: UInt64, enrolment: UniqueID, token: SiteToken?) {
+        (self.generation, self.enrolment, self.token) = (generation, enrolment, token)
+    }
+
+    init(from reader: inout ByteReader) throws(WireError) {
+        generation = try reader.readU64()
+        enrolment = try UniqueID(from: &reader)
+        token = try reader.readOptional { r throws(WireError) in try SiteToken(from: &r) }
+    }
+
+    func encode(into writer: inout ByteWriter) {
+        writer.writeU64(generation)
+        enrolment.encode(into: &writer)
+        writer.writeOptional(token) { $1.encode(into: &$0) }
+    }
+}
