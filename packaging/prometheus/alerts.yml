@@ -70,6 +70,13 @@ groups:
         annotations:
           summary: "{{ $labels.device }} of {{ $labels.ceph_daemon }} on {{ $labels.hostname }} had {{ $value }} damaged copies"
           description: They were replaced from other OSDs. Replace the disk.
+      - alert: NacreBackupsStopped
+        expr: ceph_health_detail{name=~"BACKUP_FAILED|BACKUP_LATE|BACKUP_IDLE"} == 1
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: Scheduled backups are not made
+          description: See `nacre backup schedule status` and `nacre health detail`.
       - alert: NacreScheduleStopped
         expr: ceph_health_detail{name=~"SNAP_SCHEDULE_FAILED|SNAP_SCHEDULE_LATE"} == 1
         for: 5m

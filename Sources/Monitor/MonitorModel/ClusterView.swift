@@ -31,6 +31,8 @@ package struct ClusterView {
     package let gateways: GatewayTracker
     /// The newest report of each pool's schedules.
     package let schedules: [PoolID: ScheduleReport]
+    /// The reports of backup and mirror services.
+    package let services: ServiceTracker
     package let usage: UsageHistory
     /// The monitor's monotonic clock.
     package let nowMilliseconds: UInt64
@@ -51,7 +53,8 @@ package struct ClusterView {
         connectedEntities: @escaping () -> Set<String>, quorum: [QuorumMember], firstMap: @escaping () -> Bytes,
         lines: [LogLine], gateways: GatewayTracker, duplicateOSDs: [OSDID: Endpoint], started: [String: String],
         leaderSince: UInt64,
-        lockSilence: UInt64, schedules: [PoolID: ScheduleReport], usage: UsageHistory, nowMilliseconds: UInt64
+        lockSilence: UInt64, schedules: [PoolID: ScheduleReport], services: ServiceTracker, usage: UsageHistory,
+        nowMilliseconds: UInt64
     ) {
         self.identity = identity
         self.map = map
@@ -72,6 +75,7 @@ package struct ClusterView {
         self.leaderSince = leaderSince
         self.lockSilence = lockSilence
         self.schedules = schedules
+        self.services = services
         self.usage = usage
         self.nowMilliseconds = nowMilliseconds
     }

@@ -52,6 +52,12 @@ package enum MonitorBounds {
     package static let mutes = 256
     /// The maximum number of gateways in the records.
     package static let gateways = 16384
+    /// The maximum number of backup and mirror services whose reports are kept.
+    static let services = 1024
+    /// The maximum numbers of backup targets and of backup schedules.
+    package static let (backupTargets, backupSchedules) = (64, 4096)
+    /// The maximum sizes of their records, in bytes.
+    package static let (backupTarget, backupSchedule) = (512 << 10, 2048)
     /// The number of lines stored for each channel of the cluster log.
     package static let logLines: UInt64 = 500
     /// The maximum number of log lines that wait for an epoch. Beyond that, the oldest are dropped.

@@ -114,6 +114,25 @@ import Wire
         #expect(try ask("host rm", ["host": "opal"]).errno == ENOENT)
     }
 
+    @Test func keysOfServicesAreRemovedOrFetchedByTheirGateway() throws {
+        for host in ["opal", "ruby"] {
+            let gateway = ["entity": "client.nbd.\(host)", "caps mon": HostKeys.capability(of: host)]
+            try ask("auth get-or-create", gateway)
+            try ask("auth get-or-create", ["entity": "client.backup.\(host)", "caps mon": "profile backup"])
+        }
+        let kept = world.core.records.entities.filter { $0.name.text.hasSuffix(".ruby") }
+        let gateway = world.open(.client, incarnation: 77, as: "client.nbd.ruby")
+        try drain()
+        _ = try step()
+        #expect(keys("client.backup.opal") == [nil])
+        world.monitors.remove(at: 1)
+        _ = try step()
+        let reply = try world.command(gateway, 1, "host keys", ["host": "ruby"], input: Bytes(Keyring(kept).text))
+        let new = try #require(try [EntityReport](json: reply.output).compactMap(\.entry).last)
+        #expect(new.name.text == "client.backup.ruby" && keys("client.backup.ruby") == [new.secret])
+        #expect(!kept.contains { $0.secret == new.secret })
+    }
+
     /// The OSD's connection broke before it got the new key. It reconnects with the old key, and gets the new one.
     @Test func osdThatMissedItsKeyGetsItOnReconnect() throws {
         try drain()

@@ -289,9 +289,12 @@ package final class MapLog {
         var map = try newestMap()
         var batch = KeyBatchWriter(capacity: 1 << 20)
         var move = lastMove
+        let witnessKeys = try records().witnessKeys
         while map.epoch < end {
             var draft = MapDraft(after: map)
             if draft.epoch == end {
+                // A lost epoch may have given an image to another site, so a witness must be enrolled again.
+                for key in witnessKeys { draft.setRecord(key, to: nil) }
                 draft.skipNumbers(ofEpochs: end.rawValue - last.rawValue)
                 if !isAlone, !monitors.isEmpty { draft.set(monitors.filter { $0.number == me }) }
             }

@@ -14,6 +14,7 @@ extension MonitorCore {
         } else {
             if request.words == Self.gatewayReportCommand { recordGatewayReport(request, from: session) }
             if request.words == ScheduleReport.words { recordScheduleReport(request) }
+            if request.words == ServiceReport.words { recordServiceReport(request) }
             recordLockReport(request)
             switch CommandTable.find(request.words) {
             case .change: return wantAfterInspection(request, from: session)

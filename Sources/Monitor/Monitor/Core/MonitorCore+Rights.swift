@@ -29,6 +29,10 @@ extension MonitorCore {
         }
         let mirrorCommand = MirrorRequest.Command(rawValue: words)
         if mirrorCommand?.isPrivileged == true { rights.insert(.execute) }
+        // Who can change a backup target or read its secrets can reach all data. A report can raise or hide an alarm.
+        if words.hasPrefix("backup ") && !words.hasSuffix(" ls") || request.words == ServiceReport.words {
+            rights.insert(.execute)
+        }
         let capabilities = records.capabilities(of: authenticatedPeer)
         if request.words == ScheduleReport.words || mirrorCommand == .voters,
             let pool = try? CommandArguments(request).pool(in: map),

@@ -40,6 +40,7 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
     var gateways: GatewayTracker
     /// The newest report of each pool's schedules.
     var schedules: [PoolID: ScheduleReport] = [:]
+    var services = ServiceTracker()
     var lockTracker = MaintenanceLockTracker()
     var renewal = RenewalTracker()
     var duplicateOSDs = DuplicateIncarnations()
@@ -270,6 +271,7 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
         watchLevel()
         watchConversion()
         watchGateways()
+        watchServices()
         watchLock()
         watchMonitorKeys()
         watchRebalancing()
@@ -588,7 +590,7 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
             duplicateOSDs: duplicateOSDs.endpoints(now: process.nowMilliseconds),
             started: [DaemonOption.downOutInterval.name: "\(times.downOut / 1000)"], leaderSince: leaderSince,
             lockSilence: lockTracker.timeSinceReport(of: records.maintenanceLock, now: process.nowMilliseconds),
-            schedules: schedules, usage: usage,
+            schedules: schedules, services: services, usage: usage,
             nowMilliseconds: process.nowMilliseconds)
     }
 }

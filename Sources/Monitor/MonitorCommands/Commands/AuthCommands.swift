@@ -185,6 +185,7 @@ enum AuthCommands {
         }
         var entry = try draft.records.existing(name)
         entry.capabilities = capabilities
+        try draft.guardProfiles(of: entry)
         let before = draft.records
         draft.set(entry)
         try draft.records.checkAdministrators(before)
@@ -271,6 +272,7 @@ enum AuthCommands {
             }
             try CommandArguments.check(entry.capabilities)
             try draft.guardType(of: entry.secret)
+            try draft.guardProfiles(of: entry)
             if draft.records.entity(entry.name) == nil { try draft.make(entry) } else { draft.set(entry) }
         }
         try draft.records.checkAdministrators(before)
@@ -311,7 +313,14 @@ extension MapDraft {
                 ENOSPC, "there are \(MonitorBounds.records) entities, which is the limit: remove some with `auth rm`")
         }
         try guardType(of: entry.secret)
+        try guardProfiles(of: entry)
         set(entry)
+    }
+
+    /// Refuses a profile that earlier releases cannot read.
+    func guardProfiles(of entry: Keyring.Entry) throws(CommandFailure) {
+        let words = (entry.capabilities["mon"] ?? "").split { !$0.isLetter && $0 != "-" }
+        if words.contains(["profile", "backup"]) { try require(.eighth, for: "the profile 'backup'") }
     }
 
     /// Refuses a key that earlier releases would mistake for a damaged one.

@@ -23,8 +23,9 @@ package enum HostKeys {
         guard let gateway = EntityName(HostTable.gatewayPrefix + host), let kept = try arguments.keyring() else {
             throw CommandFailure(EINVAL, "a host must use its own keyring to request its keys")
         }
-        // A host may have lost the key of its own gateway. The administrator's key is only for hosts that have had it.
-        let changed = [gateway, .administrator].filter { $0 == gateway || kept[$0] != nil }.compactMap { name in
+        // A host may have lost the key of its own gateway. The other keys are only for hosts that have had them.
+        let names = [gateway, .administrator] + ServiceReport.Service.allCases.compactMap { $0.entity(on: host) }
+        let changed = names.filter { $0 == gateway || kept[$0] != nil }.compactMap { name in
             draft.records.entity(name).flatMap { $0.secret == kept[name]?.secret ? nil : $0 }
         }
         if changed.isEmpty, kept[gateway] != nil { draft.forgetFormerKey(of: gateway) }
@@ -32,7 +33,26 @@ package enum HostKeys {
     }
 }
 
+extension ServiceReport.Service {
+    /// The entity that `nacre up` creates for this service on a host.
+    package func entity(on host: String) -> EntityName? { EntityName("client.\(rawValue).\(host)") }
+
+    /// The capabilities of that entity.
+    package var capabilities: [String: String] {
+        ["mon": self == .backup ? "profile backup" : "profile rbd-mirror", "osd": "profile rbd"]
+    }
+}
+
 extension MonitorRecords {
+    /// For the key of a service of `nacre up`, the gateway of its host, which fetches that key when it changes.
+    func gateway(renewing name: EntityName) -> EntityName? {
+        ServiceReport.Service.allCases.lazy.compactMap { service -> EntityName? in
+            let prefix = "client.\(service.rawValue)."
+            guard name.text.hasPrefix(prefix) else { return nil }
+            return EntityName(HostTable.gatewayPrefix + name.text.dropFirst(prefix.count))
+        }.first(where: takesKeys)
+    }
+
     /// True for the gateway of `nacre up` on a host, which can be given new keys.
     func takesKeys(_ gateway: EntityName) -> Bool {
         guard gateway.text.hasPrefix(HostTable.gatewayPrefix) else { return false }

@@ -61,7 +61,10 @@ extension HostCommands {
             draft.setRecord(MonitorRecords.joiningMonitor(name), to: nil)
             if let monitor = EntityName.monitor(name) { draft.remove(monitor) }
         }
-        if let gateway = host.gateway { draft.remove(gateway) }
+        if let gateway = host.gateway {
+            let services = draft.records.entities.map(\.name).filter { draft.records.gateway(renewing: $0) == gateway }
+            for name in services + [gateway] { draft.remove(name) }
+        }
         for entity in draft.records.entities where entity.name.isInvited { draft.remove(entity.name) }
         draft.setRecord(HostRemoval.key, to: HostRemoval(host.name, since: view.clocks.upperBound).record)
         return CommandResult(HostRemovalReport(host: host.name, waiting: ["its daemons to be locked out"]))
@@ -192,6 +195,9 @@ extension HostCommands {
                 entity.secret = view.newSecret(for: entity.name)
                 draft.set(entity)
                 administrator = EntityReport(entity)
+            } else if draft.records.gateway(renewing: entity.name) != nil {
+                entity.secret = view.newSecret(for: entity.name)
+                draft.set(entity)
             } else if isLeftOver(entity.name, draft, view) {
                 draft.remove(entity.name)
             } else if entity.name.isOfDaemon || draft.records.takesKeys(entity.name) {
@@ -245,7 +251,7 @@ extension HostCommands {
         if waiting.isEmpty {
             report.clients = draft.records.entities.filter { entity in
                 entity.name.text.hasPrefix("client.") && entity.name != .administrator && !entity.name.isInvited
-                    && !draft.records.takesKeys(entity.name)
+                    && !draft.records.takesKeys(entity.name) && draft.records.gateway(renewing: entity.name) == nil
                     && UInt64(entity.secret?.made.seconds ?? 0) <= removal.since
             }.map(\.name.text)
             draft.setRecord(HostRemoval.key, to: nil)

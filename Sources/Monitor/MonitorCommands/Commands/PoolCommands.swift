@@ -279,6 +279,7 @@ enum PoolCommands {
         draft.forgetOptions(of: pool.id)
         draft.setHasSchedules(false, pool.id)
         MirrorCommands.forget(pool.id, in: &draft)
+        draft.forgetBackupSchedules(of: pool.id)
         draft.remove(pool.id)
         return CommandResult("pool '\(name)' removed")
     }

@@ -28,7 +28,7 @@ struct ClusterMetric: Sendable {
         write = { figures, text in text.add([], value(figures)) }
     }
 
-    static let all = ofCluster + ofMonitors + ofOSDs + ofPools + ofGroups
+    static let all = ofCluster + ofMonitors + ofOSDs + ofPools + ofGroups + ofServices
 }
 
 /// The state of the cluster at one moment, computed once for all metrics that use it.
@@ -70,22 +70,24 @@ extension ClusterView {
 
 extension ClusterMetric {
     /// Checks that must have a value even when they find nothing. Without a value of 0, some alerts would never fire.
-    static let checks: [(name: String, severity: HealthReport.Severity)] = [
-        ("DAEMON_OLD_VERSION", .warning), ("GATEWAY_DOWN", .warning), ("GATEWAY_REFUSED", .warning),
-        ("HOST_NAME_SHARED", .warning),
-        ("MON_CLOCK_SKEW", .warning), ("MON_COPY", .warning), ("MON_DISK_LOW", .warning), ("MON_DOWN", .warning),
-        ("MON_EVEN", .warning),
-        ("OBJECT_UNFOUND", .warning), ("OSDMAP_FLAGS", .warning), ("OSD_DISK_DOWN", .warning),
-        ("OSD_DOWN", .warning), ("OSD_FLAGS", .warning),
-        ("OSD_FULL", .error), ("OSD_NEARFULL", .warning), ("OSD_SCRUB_ERRORS", .error),
-        ("OSD_SHARED_MACHINE", .warning), ("OSD_SLOW", .warning),
-        ("OSD_SLOW_PING_TIME_BACK", .warning), ("PG_AVAILABILITY", .warning), ("PG_DAMAGED", .error),
-        ("PG_DEGRADED", .warning), ("POOL_FULL", .warning), ("SLOW_OPS", .warning), ("TOO_FEW_DISKS", .warning),
-        ("TOO_FEW_HOSTS", .warning),
-        ("TOO_FEW_OSDS", .warning), ("OSD_DISK_FAILED", .warning), ("OSD_TOO_MANY_REPAIRS", .warning),
-        ("POOL_NEAR_FULL", .warning), ("SNAP_SCHEDULE_FAILED", .warning), ("SNAP_SCHEDULE_LATE", .warning),
-        ("OSD_CLASSES_DIFFER", .warning), ("PG_FOLDS_STOPPED", .warning), ("POOL_SHARDS_SHARE_HOST", .warning),
-    ]
+    static let checks: [(name: String, severity: HealthReport.Severity)] =
+        [
+            ("DAEMON_OLD_VERSION", .warning), ("GATEWAY_DOWN", .warning), ("GATEWAY_REFUSED", .warning),
+            ("HOST_NAME_SHARED", .warning),
+            ("MON_CLOCK_SKEW", .warning), ("MON_COPY", .warning), ("MON_DISK_LOW", .warning), ("MON_DOWN", .warning),
+            ("MON_EVEN", .warning),
+            ("OBJECT_UNFOUND", .warning), ("OSDMAP_FLAGS", .warning), ("OSD_DISK_DOWN", .warning),
+            ("OSD_DOWN", .warning), ("OSD_FLAGS", .warning),
+            ("OSD_FULL", .error), ("OSD_NEARFULL", .warning), ("OSD_SCRUB_ERRORS", .error),
+            ("OSD_SHARED_MACHINE", .warning), ("OSD_SLOW", .warning),
+            ("OSD_SLOW_PING_TIME_BACK", .warning), ("PG_AVAILABILITY", .warning), ("PG_DAMAGED", .error),
+            ("PG_DEGRADED", .warning), ("POOL_FULL", .warning), ("SLOW_OPS", .warning), ("TOO_FEW_DISKS", .warning),
+            ("TOO_FEW_HOSTS", .warning),
+            ("TOO_FEW_OSDS", .warning), ("OSD_DISK_FAILED", .warning), ("OSD_TOO_MANY_REPAIRS", .warning),
+            ("POOL_NEAR_FULL", .warning), ("SNAP_SCHEDULE_FAILED", .warning), ("SNAP_SCHEDULE_LATE", .warning),
+            ("OSD_CLASSES_DIFFER", .warning), ("PG_FOLDS_STOPPED", .warning), ("POOL_SHARDS_SHARE_HOST", .warning),
+            ("BACKUP_IDLE", .warning), ("MIRROR_IDLE", .warning),
+        ] + ServiceReport.Check.allCases.map { ($0.rawValue, $0.severity) }
 
     private static func number(_ severity: HealthReport.Severity) -> Double {
         switch severity {

@@ -24,6 +24,8 @@ import Wire
 /// | `osd-drive/` + OSD | `DriveReport` as JSON; from level 6 on |
 /// | `disk-key/` + id of a disk | `DiskKey` as JSON; from level 6 on |
 /// | `mirror-link/`, `mirror-fence/`, `mirror-witness/` | see `Voter`; from level 8 on |
+/// | `backup-target/` + name | `BackupTargetRecord` as JSON; from level 8 on |
+/// | `backup-schedule/` + id | `BackupScheduleRecord` as JSON; from level 8 on |
 /// | `balancer` | `on` or `off`; from level 6 on |
 /// | `usage/hour/` or `usage/day/` + index | samples of `UsageHistory`; from level 6 on |
 /// | `osd-journal/` + OSD | the newest record that its journal had |

@@ -1,0 +1,60 @@
+import ClusterMap
+import Glibc
+import Wire
+
+/// `backup schedule …`. The monitors keep what is to be done. The services keep their progress in the pools.
+enum BackupScheduleCommands {
+    /// Returns the schedule as it is stored.
+    static func add(
+        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
+    ) throws(CommandFailure) -> CommandResult {
+        try draft.require(.eighth, for: "a backup schedule")
+        var schedule = try arguments.record(BackupScheduleRecord.self)
+        guard arguments.input.count <= MonitorBounds.backupSchedule else {
+            throw CommandFailure(EINVAL, "a schedule with its names has at most \(MonitorBounds.backupSchedule) bytes")
+        }
+        guard try !draft.records.existingTarget(schedule.target).isReadOnly else {
+            throw CommandFailure(EROFS, "the backup target '\(schedule.target)' is read-only: choose another")
+        }
+        guard draft.map.pools[PoolID(schedule.poolId)] != nil else {
+            throw CommandFailure(ENOENT, "pool '\(Text.short(schedule.pool))' does not exist")
+        }
+        let all = draft.records.backupSchedules
+        if let known = all.first(where: schedule.competes) {
+            guard
+                (known.interval, known.startTime, known.keep) == (schedule.interval, schedule.startTime, schedule.keep)
+            else {
+                throw CommandFailure(
+                    EEXIST,
+                    "'\(Text.short(arguments.optional("for") ?? ""))' has a schedule to '\(known.target)', every "
+                        + "\(known.interval) keeping \(known.keep): remove that first")
+            }
+            return CommandResult(known)
+        }
+        guard all.count < MonitorBounds.backupSchedules else {
+            throw CommandFailure(ENOSPC, "there are \(all.count) backup schedules, which is the limit: give pools one")
+        }
+        schedule.id = view.unguessable(8).array.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+        schedule.since = view.wallSeconds
+        try draft.guardCapacity(for: MonitorRecords.backupScheduleKey(schedule.id), "")
+        draft.setRecord(MonitorRecords.backupScheduleKey(schedule.id), to: schedule.json())
+        return CommandResult(schedule)
+    }
+
+    static func remove(
+        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
+    ) throws(CommandFailure) -> CommandResult {
+        let key = MonitorRecords.backupScheduleKey(try arguments.required("id"))
+        if draft.records[key] != nil { draft.setRecord(key, to: nil) }
+        return CommandResult("")
+    }
+
+    static func list(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        CommandResult(
+            view.records.backupSchedules.map { stored in
+                var schedule = stored
+                schedule.pool = view.map.pools[PoolID(stored.poolId)]?.name ?? stored.pool
+                return schedule
+            })
+    }
+}

@@ -1,0 +1,115 @@
+import ClusterMap
+import Glibc
+import Wire
+
+/// `backup target …`. Secrets arrive in the input file, because the audit log shows arguments.
+enum BackupTargetCommands {
+    /// With `dry-run`, only checks that the target could be added.
+    static func add(
+        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
+    ) throws(CommandFailure) -> CommandResult {
+        try draft.require(.eighth, for: "a backup target")
+        let target = try validTarget(arguments)
+        if let known = draft.records.backupTarget(target.name) {
+            guard known == target || arguments.flag("dry-run") && known.isRepeated(by: target) else {
+                throw CommandFailure(
+                    EEXIST, "the backup target '\(target.name)' exists: change it with `nacre backup target set`")
+            }
+            return CommandResult("")
+        }
+        let all = draft.records.backupTargets
+        if let same = all.first(where: { ($0.location, $0.endpoint) == (target.location, target.endpoint) }) {
+            throw CommandFailure(EEXIST, "\(Text.short(target.location)) is the backup target '\(same.name)' already")
+        }
+        guard all.count < MonitorBounds.backupTargets else {
+            throw CommandFailure(ENOSPC, "there are \(all.count) backup targets, which is the limit: remove one")
+        }
+        try draft.guardCapacity(for: MonitorRecords.backupTargetKey(target.name), "")
+        if !arguments.flag("dry-run") {
+            draft.setRecord(MonitorRecords.backupTargetKey(target.name), to: target.json())
+        }
+        return CommandResult("")
+    }
+
+    static func change(
+        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
+    ) throws(CommandFailure) -> CommandResult {
+        let target = try validTarget(arguments), known = try draft.records.existingTarget(target.name)
+        guard (known.location, known.encryptionKey) == (target.location, target.encryptionKey) else {
+            throw CommandFailure(
+                EINVAL, "the location and the key of '\(target.name)' cannot change: add another target")
+        }
+        if target.isReadOnly { try guardUnused(target, draft) }
+        if known != target { draft.setRecord(MonitorRecords.backupTargetKey(target.name), to: target.json()) }
+        return CommandResult("")
+    }
+
+    /// With `dry-run`, only checks that the target could be removed.
+    static func remove(
+        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
+    ) throws(CommandFailure) -> CommandResult {
+        let target = try draft.records.existingTarget(try arguments.required("name"))
+        try guardUnused(target, draft)
+        guard target.encryptionKey == nil || arguments.flag("yes-i-really-mean-it") else {
+            throw CommandFailure(
+                EPERM,
+                "without its key, nobody can restore from '\(target.name)': if you have a copy of the key, add "
+                    + "--yes-i-really-mean-it")
+        }
+        if !arguments.flag("dry-run") { draft.setRecord(MonitorRecords.backupTargetKey(target.name), to: nil) }
+        return CommandResult("removed the target '\(target.name)'; its backups stay in \(target.location)")
+    }
+
+    static func list(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        CommandResult(view.records.backupTargets.map(BackupTargetReport.init))
+    }
+
+    /// Returns a target with its secrets.
+    static func fetch(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        CommandResult(try view.records.existingTarget(try arguments.required("name")))
+    }
+
+    private static func guardUnused(_ target: BackupTargetRecord, _ draft: MapDraft) throws(CommandFailure) {
+        let count = draft.records.backupSchedules.count { $0.target == target.name }
+        guard count > 0 else { return }
+        throw CommandFailure(
+            EBUSY, "\(count) schedule(s) write to '\(target.name)': remove them first, see `nacre backup schedule ls`")
+    }
+
+    private static func validTarget(_ arguments: CommandArguments) throws(CommandFailure) -> BackupTargetRecord {
+        guard arguments.input.count <= MonitorBounds.backupTarget else {
+            throw CommandFailure(
+                EFBIG, "a target with its certificates has at most \(MonitorBounds.backupTarget >> 10) KiB")
+        }
+        let target = try arguments.record(BackupTargetRecord.self)
+        // Commands take a name, a URL or a path in the same position.
+        guard (1...64).contains(target.name.utf8.count), target.name.first.map({ $0.isLetter || $0.isNumber }) == true,
+            target.name.allSatisfy({ $0.isLetter || $0.isNumber || "-_.".contains($0) })
+        else {
+            throw CommandFailure(
+                EINVAL,
+                "'\(Text.short(target.name))' is not a name for a target: give up to 64 letters and digits, with - _ or . "
+                    + "between them")
+        }
+        return target
+    }
+}
+
+extension BackupTargetRecord {
+    /// True if `other` is this target as the command sends it before it has looked at the bucket.
+    fileprivate func isRepeated(by other: Self) -> Bool {
+        var other = other
+        (other.isVersioned, other.retentionSeconds) = (isVersioned, retentionSeconds)
+        return self == other
+    }
+}
+
+extension MonitorRecords {
+    func existingTarget(_ name: String) throws(CommandFailure) -> BackupTargetRecord {
+        guard let target = backupTarget(name) else {
+            throw CommandFailure(
+                ENOENT, "there is no backup target '\(Text.short(name))': see `nacre backup target ls`")
+        }
+        return target
+    }
+}

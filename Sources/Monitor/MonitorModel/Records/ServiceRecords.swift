@@ -1,0 +1,42 @@
+import ClusterMap
+import Wire
+
+/// The records that give the backup and mirror services their work.
+extension MonitorRecords {
+    private static let (targetPrefix, schedulePrefix) = ("backup-target/", "backup-schedule/")
+    package static func backupTargetKey(_ name: String) -> Bytes { Bytes(targetPrefix + name) }
+    package static func backupScheduleKey(_ id: String) -> Bytes { Bytes(schedulePrefix + id) }
+
+    package func backupTarget(_ name: String) -> BackupTargetRecord? {
+        self[Self.backupTargetKey(name)].flatMap { try? BackupTargetRecord(json: $0) }
+    }
+
+    package var backupTargets: [BackupTargetRecord] {
+        under(Bytes(Self.targetPrefix)).compactMap { try? BackupTargetRecord(json: $0.value) }
+    }
+
+    package var backupSchedules: [BackupScheduleRecord] {
+        under(Bytes(Self.schedulePrefix)).compactMap { try? BackupScheduleRecord(json: $0.value) }
+    }
+
+    /// The services that have work in this cluster.
+    package var neededServices: [ServiceReport.Service] {
+        ServiceReport.Service.allCases.filter {
+            !under(Bytes($0 == .backup ? Self.schedulePrefix : "mirror-link/")).isEmpty
+        }
+    }
+
+    /// The keys of what this cluster knows as the witness of others.
+    package var witnessKeys: [Bytes] {
+        let prefix = "mirror-witness/"
+        return under(Bytes(prefix)).map { Bytes(Array(prefix.utf8) + $0.key.array) }
+    }
+}
+
+extension MapDraft {
+    package mutating func forgetBackupSchedules(of pool: PoolID) {
+        for schedule in records.backupSchedules where schedule.poolId == pool.rawValue {
+            setRecord(MonitorRecords.backupScheduleKey(schedule.id), to: nil)
+        }
+    }
+}

@@ -1,0 +1,43 @@
+import CommandSupport
+import Glibc
+import Testing
+import Wire
+
+@Suite struct CredentialsFileTests {
+    private func read(_ text: String) throws -> CredentialsFile {
+        try CredentialsFile(text: String(saved: Bytes(text)), of: "keys")
+    }
+
+    @Test(arguments: [
+        "[other]\naws_access_key_id = X\naws_secret_access_key = Y\n[default]\naws_access_key_id=AK\naws_secret_access_key = s/K+=\n",
+        "\u{feff}[only]\r\n; a comment\r\naws_access_key_id = AK # mine\r\naws_secret_access_key = s/K+=\r\n",
+        "AWS_ACCESS_KEY_ID=AK\nAWS_SECRET_ACCESS_KEY=\"s/K+=\"",
+        "  export AWS_ACCESS_KEY_ID='AK' AWS_SECRET_ACCESS_KEY='s/K+='\n",
+        "[default]\naccess_key = AK\naccess_token = \nsecret_key = s/K+=\n",
+        "[nacre]\ntype = s3\naccess_key_id = AK\nsecret_access_key = s/K+=\n",
+        #"{"access_key":"AK","secret_key":"s\/K+=","user":"access_key"}"#,
+        "{\n \"keys\": [\n  {\"user\": \"a\", \"access_key\": \"AK\",\n \"secret_key\": \"s/K+=\"}]}",
+        #"{"AccessKey": {"AccessKeyId": "AK", "SecretAccessKey": "s/K+="}}"#,
+        "access key  AK\nsecret key  s/K+=\n", "AK:s/K+=\n",
+    ])
+    func keysAreFound(text: String) throws {
+        let file = try read(text)
+        #expect(file.accessKey == "AK" && file.secretKey == "s/K+=")
+    }
+
+    @Test func serverIsFound() throws {
+        let file = try read("access_key = A\nsecret_key = B\nhost_base = nas:7480\nuse_https = False\nregion = eu\n")
+        #expect(file.endpoint == "http://nas:7480" && file.region == "eu")
+    }
+
+    @Test(arguments: [
+        "", "hunter2", "access_key = hunter2\n", "{\"secret_key\": \"hunter2", "access_key = A\nsecret_key = hunter2 x",
+        "[a]\naccess_key=A\nsecret_key=hunter2\n[b]\naccess_key=B\nsecret_key=C\n",
+        "access_key=A\nsecret_key=hunter2\naws_session_token=T",
+    ])
+    func errorNamesTheFileAndNoKey(text: String) {
+        let error = #expect(throws: CommandError.self) { try read(text) }
+        #expect(error?.errno == EINVAL)
+        #expect(error?.description.contains("keys") == true && error?.description.contains("hunter2") == false)
+    }
+}
