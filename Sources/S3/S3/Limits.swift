@@ -37,9 +37,6 @@ public enum S3Limits {
     static let minPartBytes: UInt64 = 5 << 20
     /// The maximum size of a request's XML document, in bytes. The longest one lists 10,000 parts with their checksums.
     static let maxDocumentBytes = 4 << 20
-    /// The maximum nesting depth of a document, and its maximum number of elements.
-    static let documentDepth = 16
-    static let documentElements = 100_000
     /// The maximum size of a chunk header, and of the trailers, in bytes.
     static let maxChunkHeaderBytes = 1024
     static let maxTrailerBytes = 4096

@@ -25,7 +25,8 @@ import Testing
 
     /// The modules outside the libraries and off the data path, in addition to the area Monitor.
     private static let packageModules: Set<String> = [
-        "BuiltInClasses", "CephClasses", "ClassLoader", "CommandSupport", "Commands", "Console", "Daemons",
+        "BackupCommands", "BackupFormat", "Backups", "BuiltInClasses", "CephClasses", "ClassLoader", "CommandSupport",
+        "Commands", "Console", "Daemons",
         "ImageCommands", "KernelMapping", "Reports", "S3Commands", "StoreCheck",
     ]
 
@@ -73,7 +74,7 @@ import Testing
 
     /// Deriving a command's name from its type takes 0.1 ms. For all commands, that would be a third of the program's start.
     @Test func everyCommandDeclaresItsName() {
-        let modules: Set<String?> = ["Commands", "Console", "ImageCommands", "S3Commands"]
+        let modules: Set<String?> = ["BackupCommands", "Commands", "Console", "ImageCommands", "S3Commands"]
         for file in tree.files where modules.contains(file.module) {
             for match in file.lines.joined(separator: " ").matches(of: #/CommandConfiguration\(\s*(\w+)/#) {
                 #expect(match.1 == "commandName", "\(file.path): a command begins with '\(match.1)', not with its name")

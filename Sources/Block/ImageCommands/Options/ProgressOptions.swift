@@ -3,7 +3,9 @@ import CommandSupport
 import RBD
 
 /// Shows the progress of long operations on images.
-struct ProgressOptions: ParsableArguments {
+package struct ProgressOptions: ParsableArguments {
+    package init() {}
+
     @Flag(help: "Show no progress.") var noProgress = false
 
     /// No progress output, for a step of another command.
@@ -28,7 +30,7 @@ struct ProgressOptions: ParsableArguments {
     }
 
     /// Like `run`, for work on images and files that is undone if the user interrupts it.
-    func runInterruptible(
+    package func runInterruptible(
         _ name: String, _ body: @escaping @Sendable (Progress?) async throws -> Void
     ) async throws {
         try await run(name) { report in

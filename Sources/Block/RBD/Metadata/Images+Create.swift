@@ -52,6 +52,12 @@ extension Images {
         try await perform(
             [.create(exclusive: true), .setOmap(entries: header.entries)], on: ImageNaming.header(id), name)
         try await enter(id)
+        try await finishCreation(id, name)
+        return ImageInfo(name: name, id: id, header: header)
+    }
+
+    /// Step 4.
+    func finishCreation(_ id: String, _ name: Name) async throws(RBDError) {
         let isOurs = try await performGuarded(
             [
                 .compareOmap(key: ImageNaming.claimedID, expected: Bytes(id)),
@@ -59,10 +65,11 @@ extension Images {
                 .removeOmap(keys: [ImageNaming.creating]),
             ], on: ImageNaming.idObject(name), name)
         guard isOurs else {
-            try await discard(id, name)
+            // A command that has resumed this creation may have finished it. The image may even have another name by now.
+            let isFinished = try await note(Self.filledNote, ofID: id, name) != nil
+            if !isFinished { try await discard(id, name) }
             throw .exists(shown(name))
         }
-        return ImageInfo(name: name, id: id, header: header)
     }
 
     /// The pool for the data of a new image, if that is not its own pool. Throws ENOENT when there is no such pool.

@@ -13,7 +13,7 @@ struct RequestSignature: Sendable {
     /// The lifetime of a presigned URL in seconds; nil for a signature in a header.
     var lifetime: Int64?
 
-    static let algorithm = "AWS4-HMAC-SHA256"
+    static let algorithm = SignatureV4.algorithm
 
     /// Parses a request's signature; nil if it has no version 4 signature.
     init?(of request: S3Request, _ address: Address) throws(S3Error) {

@@ -1,5 +1,5 @@
 /// The percent-encoding of URLs.
-enum PercentCoding {
+package enum PercentCoding {
     private static func digit(_ character: UInt8) -> UInt8? {
         switch character {
         case UInt8(ascii: "0")...UInt8(ascii: "9"): character - UInt8(ascii: "0")
@@ -10,7 +10,7 @@ enum PercentCoding {
     }
 
     /// Returns nil for an incomplete escape or invalid UTF-8. In a query, `+` may stand for a space.
-    static func decode(_ text: some StringProtocol, plusIsSpace: Bool = false) -> String? {
+    package static func decode(_ text: some StringProtocol, plusIsSpace: Bool = false) -> String? {
         guard text.utf8.contains(where: { $0 == UInt8(ascii: "%") || $0 == UInt8(ascii: "+") || $0 > 127 }) else {
             return String(text)
         }
@@ -29,7 +29,7 @@ enum PercentCoding {
     }
 
     /// Encodes only the characters that XML cannot carry, for text that repeats a part of the request.
-    static func encodeForXML(_ text: String) -> String {
+    package static func encodeForXML(_ text: String) -> String {
         text.unicodeScalars.map { scalar in
             let isControl = scalar.value < 0x20 && !"\t\n\r".unicodeScalars.contains(scalar)
             return isControl || (0xfffe...0xffff).contains(scalar.value) ? encode(String(scalar)) : String(scalar)
@@ -37,7 +37,7 @@ enum PercentCoding {
     }
 
     /// The canonical form for signatures: only unreserved characters stay unescaped.
-    static func encode(_ text: String, keepsSlashes: Bool = false) -> String {
+    package static func encode(_ text: String, keepsSlashes: Bool = false) -> String {
         func isPlain(_ byte: UInt8) -> Bool {
             switch byte {
             case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"),

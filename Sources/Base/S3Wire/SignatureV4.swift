@@ -1,4 +1,3 @@
-import Authentication
 import SecureTransport
 import Wire
 
@@ -7,6 +6,8 @@ package struct SignatureV4: Sendable {
     private let key: Bytes
     private let date: String
     private let scope: String
+
+    package static let algorithm = "AWS4-HMAC-SHA256"
 
     package init(secret: String, date: String, scope: String) {
         (self.date, self.scope) = (date, scope)
@@ -18,21 +19,25 @@ package struct SignatureV4: Sendable {
         Digest.hmac(Bytes(lines.joined(separator: "\n")), key: key).hexadecimal
     }
 
-    /// The signature of a request. `content` is the declared payload hash.
-    package func signature(of request: S3Request, _ address: Address, names: [String], content: String) -> String {
+    /// The signature of a request. The path and the query are not encoded yet. `names` are the signed headers, in
+    /// order, and `content` is the declared payload hash.
+    package func signature(
+        method: String, path: String, query: [(name: String, value: String)], names: [String], content: String,
+        values: (_ name: String) -> [String]
+    ) -> String {
         var items: [(name: String, value: String)] = []
-        for (name, value) in address.query where name != "X-Amz-Signature" {
+        for (name, value) in query where name != "X-Amz-Signature" {
             items.append((PercentCoding.encode(name), PercentCoding.encode(value)))
         }
         items.sort { $0.name == $1.name ? $0.value < $1.value : $0.name < $1.name }
-        let query = items.map { "\($0.name)=\($0.value)" }.joined(separator: "&")
-        var lines = "\(request.method)\n\(PercentCoding.encode(address.path, keepsSlashes: true))\n\(query)\n"
+        let sorted = items.map { "\($0.name)=\($0.value)" }.joined(separator: "&")
+        var lines = "\(method)\n\(PercentCoding.encode(path, keepsSlashes: true))\n\(sorted)\n"
         for name in names {
-            let value = request.fields.values(name).map(Self.trimmed).joined(separator: ",")
+            let value = values(name).map(Self.trimmed).joined(separator: ",")
             lines += "\(name):\(value)\n"
         }
         lines += "\n\(names.joined(separator: ";"))\n\(content)"
-        return sign(RequestSignature.algorithm, date, scope, Digest.of(Bytes(lines)).hexadecimal)
+        return sign(Self.algorithm, date, scope, Digest.of(Bytes(lines)).hexadecimal)
     }
 
     /// Trims whitespace, and collapses each sequence of it into one space.
@@ -44,17 +49,12 @@ package struct SignatureV4: Sendable {
     private static let emptyDigest = Digest.of(.empty).hexadecimal
 
     /// The signature of a chunk, chained to the previous signature.
-    func signature(ofChunk digest: Bytes, after previous: String) -> String {
-        sign("\(RequestSignature.algorithm)-PAYLOAD", date, scope, previous, Self.emptyDigest, digest.hexadecimal)
+    package func signature(ofChunk digest: Bytes, after previous: String) -> String {
+        sign("\(Self.algorithm)-PAYLOAD", date, scope, previous, Self.emptyDigest, digest.hexadecimal)
     }
 
     /// The signature of the trailers, given as one line per header.
-    func signature(ofTrailers lines: String, after previous: String) -> String {
-        sign("\(RequestSignature.algorithm)-TRAILER", date, scope, previous, Digest.of(Bytes(lines)).hexadecimal)
+    package func signature(ofTrailers lines: String, after previous: String) -> String {
+        sign("\(Self.algorithm)-TRAILER", date, scope, previous, Digest.of(Bytes(lines)).hexadecimal)
     }
-}
-
-extension String {
-    /// Compares in constant time: the duration depends only on the lengths.
-    func isSameSecret(as other: String) -> Bool { Bytes(self).isSameSecret(as: Bytes(other)) }
 }

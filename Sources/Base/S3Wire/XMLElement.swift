@@ -1,6 +1,6 @@
 import Wire
 
-/// An element of a client's XML document. Only the subset of XML that S3 uses is supported: the five predefined
+/// An element of an XML document. Only the subset of XML that S3 uses is supported: the five predefined
 /// entities exist, attributes are ignored, and namespace prefixes are dropped.
 package struct XMLElement: Sendable {
     package var name: String
@@ -12,14 +12,12 @@ package struct XMLElement: Sendable {
     package subscript(name: String) -> XMLElement? { children.first { $0.name == name } }
 
     /// The children with this name.
-    func all(_ name: String) -> [XMLElement] { children.filter { $0.name == name } }
+    package func all(_ name: String) -> [XMLElement] { children.filter { $0.name == name } }
 
-    /// Parses a document. Throws MalformedXML.
-    package init(document bytes: Bytes) throws(S3Error) {
+    /// Parses a document; nil if it is not well-formed.
+    package init?(parsing bytes: Bytes) {
         var parser = XMLParser(bytes)
-        guard let element = parser.document() else {
-            throw S3Error(.malformedXML, "The XML you provided was not well-formed or did not validate")
-        }
+        guard let element = parser.document() else { return nil }
         self = element
     }
 
@@ -33,6 +31,10 @@ private struct XMLParser {
     /// The open elements, outermost first.
     private var openElements: [XMLElement] = []
     private var count = 0
+
+    /// The maximum nesting depth of a document, and its maximum number of elements.
+    private static let maxDepth = 16
+    private static let maxElements = 100_000
 
     init(_ bytes: Bytes) {
         self.bytes = bytes.array
@@ -78,7 +80,7 @@ private struct XMLParser {
         let name = Self.localName(String(decoding: bytes[start..<position], as: UTF8.self))
         count += 1
         guard let first = name.unicodeScalars.first, first.properties.isAlphabetic || first == "_",
-            openElements.count < S3Limits.documentDepth, count <= S3Limits.documentElements
+            openElements.count < Self.maxDepth, count <= Self.maxElements
         else { return nil }
         // Skip the attributes. Quoted values may contain any character except `<`.
         var quote: UInt8?

@@ -7,7 +7,7 @@ public struct S3Timestamp: Hashable, Comparable, Sendable {
     public static func < (one: S3Timestamp, other: S3Timestamp) -> Bool { one.milliseconds < other.milliseconds }
 
     /// Whole seconds since 1970.
-    var seconds: Int64 { Int64(milliseconds / 1000) }
+    package var seconds: Int64 { Int64(milliseconds / 1000) }
 
     private static let months = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"]
     private static let weekdays = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"]
@@ -59,7 +59,7 @@ public struct S3Timestamp: Hashable, Comparable, Sendable {
     }
 
     /// Truncated to seconds, like the times in headers. Clients compare the times in documents with those.
-    var inWholeSeconds: S3Timestamp { S3Timestamp(milliseconds: milliseconds - milliseconds % 1000) }
+    package var inWholeSeconds: S3Timestamp { S3Timestamp(milliseconds: milliseconds - milliseconds % 1000) }
 
     /// The format of headers: `Sun, 31 Jan 2027 12:00:00 GMT`.
     package var header: String {

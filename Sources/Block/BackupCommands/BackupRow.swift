@@ -1,0 +1,61 @@
+import Backups
+import Reports
+import Wire
+
+/// A backup in the results of commands.
+struct BackupRow: Report {
+    var image: Name
+    var name: Name
+    /// See `--image-id`.
+    var id: String
+    var cluster: String
+    /// The manifest's folder at the target, and its number there.
+    var chain: String
+    var number: UInt64
+    var time: String?
+    var size: UInt64?
+    /// The stored bytes of the blocks that it has added.
+    var addedBytes: UInt64?
+    var snapshot: Name?
+    var group: Name?
+    var schedule: String?
+    /// Until when its oldest block is locked.
+    var lockedUntil: String?
+    /// Why it cannot be restored.
+    var error: String?
+
+    init(_ backup: StoredBackup) {
+        let head = backup.head
+        (image, name, id) = (head.image.name, head.name, head.id)
+        (cluster, chain, number) = (backup.chain.clusterID, backup.chain.description, backup.attempt.number)
+        (time, size, addedBytes) = (Layout.time(head.time), head.image.size, head.addedBytes)
+        (snapshot, group, schedule) = (head.snapshot, head.group?.name, head.run?.schedule)
+        lockedUntil = head.lockedUntil.map(Layout.time)
+    }
+
+    init(_ backup: DamagedBackup, in catalog: BackupCatalog) {
+        (image, name, id) = (catalog.image(of: backup), backup.name, backup.chain.imageID)
+        (cluster, chain, number) = (backup.chain.clusterID, backup.chain.description, backup.number)
+        error = backup.error.description
+    }
+
+    /// The backups that were chosen from a catalog, by image, the oldest first.
+    static func rows(_ chosen: BackupCatalog, from catalog: BackupCatalog) -> [BackupRow] {
+        (chosen.backups.map(BackupRow.init) + chosen.damaged.map { BackupRow($0, in: catalog) }).sorted {
+            $0.image < $1.image
+        }
+    }
+
+    /// Columns that are empty in all rows are left out.
+    static func table(_ rows: [BackupRow]) -> String {
+        let all: [(String, Alignment, (BackupRow) -> String?)] = [
+            ("IMAGE", .left, { $0.image.text }), ("NAME", .left, { $0.name.text }), ("TIME", .left, { $0.time }),
+            ("SIZE", .right, { $0.size.map(Layout.bytes) }), ("ADDED", .right, { $0.addedBytes.map(Layout.bytes) }),
+            ("ID", .left, { $0.id }), ("SNAPSHOT", .left, { $0.snapshot?.text }), ("GROUP", .left, { $0.group?.text }),
+            ("LOCKED UNTIL", .left, { $0.lockedUntil }), ("ERROR", .left, { $0.error }),
+        ]
+        let columns = all.filter { column in rows.contains { column.2($0) != nil } }
+        return Layout.table(
+            columns.map { ($0.0, $0.1) }, rows.map { row in columns.map { Text.clean($0.2(row) ?? "-") } })
+    }
+}

@@ -1,0 +1,51 @@
+import ArgumentParser
+import Backups
+import CommandSupport
+import Glibc
+import ImageCommands
+import Wire
+
+struct RemoveCommand: BackupSubcommand {
+    static let configuration = CommandConfiguration(
+        commandName: "rm", abstract: "Remove a backup, and free the space that only it has used.",
+        discussion: """
+            Backups can be removed in any order. After the newest one of an image was removed, the next one sends all data \
+            again. Repeating an interrupted command frees the rest of the space.
+            """, aliases: ["remove"])
+    @Argument(help: "The target's name.") var target: String
+    @Argument(help: ArgumentHelp("The image that was backed up, as [pool/]image.", valueName: "image-spec"))
+    var spec: String
+    @OptionGroup var choice: ChoiceOptions
+    @OptionGroup var progress: ProgressOptions
+    @OptionGroup var clientOptions: ClientOptions
+
+    func perform() async throws {
+        let image = try Name(ofImage: spec)
+        guard let name = choice.at else {
+            throw CommandError(
+                errno: EINVAL, "no backup is named: give --at NAME, see 'nacre backup ls \(target) \(image)'")
+        }
+        try await clientOptions.withCluster { connection in
+            let target = try await connection.openTarget(target)
+            try await target.requireWritable()
+            let catalog = try await target.catalog()
+            let chosen: BackupCatalog
+            do { chosen = try catalog.ofOneImage(image, name: name, id: choice.imageId) } catch let error as BackupError
+                where error.errno == ENOENT
+            {
+                // An interrupted command may have removed only the manifest.
+                try await progress.runInterruptible("Collecting") { _ in
+                    try await target.collect(for: image, in: catalog)
+                }
+                throw error
+            }
+            let damaged = try await progress.result(of: "Removing backup") { _ in
+                try await Backups(connection.cluster, target).remove(chosen)
+            }
+            clientOptions.output.show(BackupRow.rows(chosen, from: catalog), as: XMLNames("backups")) { _ in
+                "removed backup '\(name)' of '\(image)'"
+            }
+            for backup in damaged { Notice.printMessage(backup.finding(of: image, at: target).message) }
+        }
+    }
+}

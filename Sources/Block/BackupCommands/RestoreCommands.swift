@@ -1,0 +1,139 @@
+import ArgumentParser
+import Backups
+import CommandSupport
+import Glibc
+import ImageCommands
+import RBD
+import Reports
+import Wire
+
+struct RestoreCommand: BackupSubcommand {
+    static let configuration = CommandConfiguration(
+        commandName: "restore", abstract: "Create an image from a backup, or all images of a group or a pool.",
+        discussion: """
+            Without --at, the newest backup is restored. No image is overwritten. The new one has the holes, the metadata \
+            and the layout of the old one, and cannot be opened before it is complete. Repeating an interrupted command \
+            continues it.
+            """)
+    @OptionGroup var source: SourceOptions
+    @Argument(help: ArgumentHelp("The image that was backed up, as [pool/]image.", valueName: "image-spec"))
+    var spec: String?
+    @OptionGroup var scope: ScopeOptions
+    @OptionGroup var choice: ChoiceOptions
+    @Option(
+        name: .customLong("as"),
+        help: ArgumentHelp(
+            """
+            The new image or group, as [pool/]name; with --pool, the pool for the images. Default: the old name. A name \
+            without a pool is in the old pool.
+            """, valueName: "name"))
+    var destination: String?
+    @Option(help: "The pool for the data. Default: the data pool that the image had.") var dataPool: Name?
+    @OptionGroup var progress: ProgressOptions
+    @OptionGroup var clientOptions: ClientOptions
+
+    func perform() async throws {
+        let scope = try scope.scope(image: spec)
+        let target = try await source.open(clientOptions)
+        let (all, group) = try plan(scope, try await target.catalog())
+        try await clientOptions.withCluster { connection in
+            try await progress.runInterruptible("Restoring") { [dataPool] report in
+                try await Backups(connection.cluster, target).restore(
+                    all, into: group, dataPool: dataPool, progress: report)
+            }
+        }
+        let rows = all.map { Restored(image: Name($0.destination.description), backup: BackupRow($0.backup)) }
+        clientOptions.output.show(rows, as: XMLNames("images")) { _ in
+            all.map { "restored \($0.backup) as '\($0.destination)'\n" }.joined()
+        }
+    }
+
+    private struct Restored: Codable {
+        var image: Name
+        var backup: BackupRow
+    }
+
+    private func plan(_ scope: BackupScope, _ catalog: BackupCatalog) throws -> ([Restoration], group: ImageSpec?) {
+        let (name, id) = (choice.at, choice.imageId)
+        func old(_ image: Name) throws -> ImageSpec { try ImageSpec(parsing: image.text) }
+        switch scope {
+        case .image(let spec):
+            let backup = try catalog.backup(of: try Name(ofImage: spec.description), name: name, id: id)
+            return ([Restoration(backup, as: try new(for: spec))], nil)
+        case .group(let spec):
+            let group = try new(for: spec)
+            let all = try catalog.backups(ofGroup: Name(spec.description), name: name, id: id).map {
+                Restoration($0, as: try ImageSpec(in: group.place, image: try old($0.head.image.name).image))
+            }
+            return (all, group)
+        case .pool(let place):
+            let home = try destination.map { try PoolSpec(parsing: $0) } ?? place
+            let found = catalog.matching(name: name, id: id)
+            let images = Set(found.backups.map(\.head.image.name)).filter { $0.dropping("\(place)/") != nil }.sorted()
+            guard !images.isEmpty else { throw catalog.missing("an image in '\(place)'", name: name, id: id) }
+            let all = try images.map { image in
+                var spec = try old(image)
+                let isInner = spec.place.namespace != place.namespace
+                guard !isInner || home.namespace.isEmpty else {
+                    throw CommandError(
+                        errno: EINVAL, "'\(image)' has a namespace of its own: give only a pool with --as")
+                }
+                spec.place = PoolSpec(pool: home.pool, namespace: isInner ? spec.place.namespace : home.namespace)
+                return Restoration(try catalog.backup(of: image, name: name, id: id), as: spec)
+            }
+            // A damaged manifest tells neither its pool nor its name, and no image may be left out silently.
+            for broken in catalog.damaged
+            where !all.contains(where: { $0.backup.chain.imageID == broken.chain.imageID }) {
+                Notice.printMessage(
+                    "backup '\(broken.name)' of '\(catalog.image(of: broken))' is not restored: \(broken.error)")
+            }
+            return (all, nil)
+        }
+    }
+
+    private func new(for old: ImageSpec) throws -> ImageSpec {
+        guard let destination else { return old }
+        let spec = try ImageSpec(parsing: destination, from: old.place)
+        guard spec.snapshot == nil else {
+            throw CommandError(errno: EINVAL, "'\(spec)' names a snapshot: give --as [pool/]name")
+        }
+        return spec
+    }
+}
+
+struct ExportCommand: BackupSubcommand {
+    static let configuration = CommandConfiguration(
+        commandName: "export",
+        abstract: "Write the disk in a backup to a file. With a URL or a path, this needs no cluster.",
+        discussion: """
+            Without --at, the newest backup is written. The file is a raw disk with the holes of the image, and gets its \
+            name when it is complete.
+            """)
+    @OptionGroup var source: SourceOptions
+    @Argument(help: ArgumentHelp("The image that was backed up, as [pool/]image.", valueName: "image-spec"))
+    var spec: String
+    @Argument(help: "A new file, or - for standard output.") var file: String
+    @OptionGroup var choice: ChoiceOptions
+    @OptionGroup var progress: ProgressOptions
+    @OptionGroup var clientOptions: ClientOptions
+
+    func perform() async throws {
+        let image = try Name(ofImage: spec)
+        let target = try await source.open(clientOptions)
+        let backup = try await target.catalog().backup(of: image, name: choice.at, id: choice.imageId)
+        try await progress.runInterruptible("Exporting backup") { [file] report in
+            let output = try OutputFile(file)
+            try await target.read(backup, progress: { report?($0 << 20, $1 << 20) }) { offset, content in
+                for (range, isZero) in content.zeroAndDataRanges(at: offset, of: ImageLimits.sparseBlock) where !isZero
+                {
+                    try output.skip(to: offset + UInt64(range.lowerBound))
+                    try output.write(content[range])
+                }
+            }
+            try output.skip(to: backup.head.image.size)
+            try output.complete()
+        }
+        guard file != "-" else { return }
+        clientOptions.output.show(BackupRow(backup), as: XMLNames("backup")) { _ in "wrote \(backup) to \(file)" }
+    }
+}

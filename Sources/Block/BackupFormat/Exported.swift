@@ -1,0 +1,2 @@
+/// Re-export hexadecimal digits and timestamps, which the names of backups use.
+@_exported import S3Wire

@@ -1,0 +1,101 @@
+import Wire
+
+/// What a backup knows of its image, apart from the data.
+package struct ImageProperties: Codable, Hashable, Sendable {
+    package struct Entry: Codable, Hashable, Sendable {
+        package var key: String
+        package var value: String
+
+        package init(key: String, value: String) { (self.key, self.value) = (key, value) }
+    }
+
+    /// `POOL/[NAMESPACE/]IMAGE` when the backup was made.
+    package var name: Name
+    package var size: UInt64
+    package var order: UInt8 = 22
+    package var stripeUnit: UInt64 = 1 << 22
+    package var stripeCount: UInt64 = 1
+    package var features: [String] = []
+    package var dataPool: Name?
+    package var metadata: [Entry] = []
+
+    package init(name: Name, size: UInt64) { (self.name, self.size) = (name, size) }
+}
+
+/// The group whose images were backed up at one moment. Their backups have the same token.
+package struct BackedUpGroup: Codable, Hashable, Sendable {
+    /// `POOL/[NAMESPACE/]GROUP`.
+    package var name: Name
+    /// The full names of its images.
+    package var images: [Name]
+
+    package init(name: Name, images: [Name]) { (self.name, self.images) = (name, images) }
+}
+
+/// The run of a schedule that has made a backup.
+package struct ScheduledRun: Codable, Hashable, Sendable {
+    /// The schedule's id.
+    package var schedule: String
+    /// When the run was due, in seconds since 1970.
+    package var time: UInt64
+
+    package init(schedule: String, time: UInt64) { (self.schedule, self.time) = (schedule, time) }
+}
+
+/// What the user and the image decide about a backup.
+package struct BackupSubject: Codable, Hashable, Sendable {
+    package var name: Name
+    /// When the backup began, in seconds since 1970.
+    package var time: UInt64
+    package var image: ImageProperties
+    /// The token of the hidden snapshot that the backup shows; nil for a user's snapshot.
+    package var token: String?
+    /// The user's snapshot that it shows.
+    package var snapshot: Name?
+    package var group: BackedUpGroup?
+    package var run: ScheduledRun?
+
+    package init(name: Name, time: UInt64, image: ImageProperties) {
+        (self.name, self.time, self.image) = (name, time, image)
+    }
+}
+
+/// The first part of a manifest: all that a listing needs.
+@dynamicMemberLookup
+package struct BackupHead: Codable, Hashable, Sendable {
+    /// Until when the objects that an attempt has written are locked.
+    struct Lock: Codable, Hashable, Sendable {
+        var number: UInt64
+        var until: UInt64
+    }
+
+    package var backup: BackupSubject
+    /// The manifest's own name at the target, so that a copy under another name is not taken for a backup.
+    var path: String
+    /// The id of the image's first chain. It tells apart images of one name, and copies of one cluster.
+    package var id: String
+    /// Orders the backups with one id, without a clock.
+    package var sequence: UInt64
+    package var blockSize: Int
+    /// How many blocks the table names.
+    package var blocks: Int
+    /// The bytes of the blocks that this backup has added.
+    package var addedBytes: UInt64
+    /// One for this attempt, and one for each other whose blocks the table names. Empty without object lock.
+    var locks: [Lock]
+    /// The SHA-256 of the table; hexadecimal.
+    var tableDigest = ""
+
+    package subscript<Value>(dynamicMember path: KeyPath<BackupSubject, Value>) -> Value { backup[keyPath: path] }
+
+    /// Until when the oldest block is locked; nil without object lock.
+    package var lockedUntil: UInt64? { locks.map(\.until).min() }
+
+    /// How many blocks the image is divided into.
+    var blockCount: UInt64 { (backup.image.size + UInt64(blockSize) - 1) / UInt64(blockSize) }
+
+    /// The bytes of the image in a block. The last one may be short.
+    package func range(ofBlock index: UInt64) -> Range<UInt64> {
+        index * UInt64(blockSize)..<min(backup.image.size, (index + 1) * UInt64(blockSize))
+    }
+}

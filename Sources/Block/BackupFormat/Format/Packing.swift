@@ -1,0 +1,105 @@
+import CZstd
+import Glibc
+import SecureTransport
+import Wire
+
+/// The secret with which the backups of a target are encrypted.
+package struct BackupKey: Sendable {
+    private let bytes: Bytes
+
+    private init(_ bytes: Bytes) { self.bytes = bytes }
+
+    package static func generate() -> BackupKey { BackupKey(.unguessable(AESGCM.keySize)) }
+
+    package init(text: String) throws {
+        guard let bytes = Bytes(hexadecimal: text), bytes.count == AESGCM.keySize else {
+            throw BackupError.invalid("this is not the key of a target: give its 64 hexadecimal digits")
+        }
+        self.bytes = bytes
+    }
+
+    package var text: String { bytes.hexadecimal }
+
+    /// The key for one purpose.
+    fileprivate func derived(_ purpose: String) -> Bytes { Digest.hmac(Bytes(purpose), key: bytes) }
+}
+
+/// Turns contents into stored bytes: a zstd frame, which is sealed if there is a key. A sealed object is a random nonce,
+/// the ciphertext and the tag. Its label, `CHAIN/NAME`, chooses the key and is authenticated.
+struct Packing: Sendable {
+    private let key: BackupKey?
+    private let digestKey: Bytes?
+    /// Tells keys apart without revealing them. Zeros without a key.
+    let keyCheck: Bytes
+
+    /// The fastest level that still uses entropy coding.
+    private static let level: Int32 = 1
+
+    init(key: BackupKey?) throws {
+        guard nacre_zstd_load() == 1 else {
+            throw BackupError(errno: ELIBACC, "libzstd is not installed: install the package libzstd1")
+        }
+        (self.key, digestKey) = (key, key?.derived("digest"))
+        keyCheck = key?.derived("check")[0..<8] ?? Bytes(repeating: 0, count: 8)
+    }
+
+    /// Throws unless something with this key check was written with our key.
+    func requireKey(_ check: Bytes, of subject: String) throws {
+        guard check != keyCheck else { return }
+        let text =
+            if key == nil {
+                "is encrypted: give its key with --key-file"
+            } else if check.isAllZero {
+                "is not encrypted: give no key"
+            } else {
+                "is encrypted with another key: give the right one with --key-file"
+            }
+        throw BackupError(errno: EACCES, "\(subject) \(text)", kind: .wrongKey)
+    }
+
+    func digest(_ content: Bytes) -> BlockDigest {
+        BlockDigest(digestKey.map { Digest.hmac(content, key: $0) } ?? Digest.of(content))
+    }
+
+    /// The most bytes that are stored for `count` bytes of content.
+    static func bound(_ count: Int) -> Int { nacre_zstd_bound(count) + AESGCM.nonceSize + AESGCM.tagSize }
+
+    func pack(_ content: Bytes, label: String) -> Bytes {
+        var count = 0
+        let room = Bytes(count: nacre_zstd_bound(content.count)) { output in
+            count = content.withUnsafeBytes {
+                nacre_zstd_compress(output.baseAddress, output.count, $0.baseAddress, $0.count, Self.level)
+            }
+        }
+        precondition(count >= 0, "libzstd does not compress \(content.count) bytes")
+        guard let key else { return room[0..<count] }
+        let nonce = Bytes.unguessable(AESGCM.nonceSize)
+        let sealed = AESGCM.seal(room[0..<count], header: Bytes(label), key: key.derived("seal \(label)"), nonce: nonce)
+        return .encoding(capacity: nonce.count + sealed.count) {
+            $0.writeRaw(nonce)
+            $0.writeRaw(sealed)
+        }
+    }
+
+    /// Nil if the bytes are damaged, belong to another name, or have more than `limit` bytes of content.
+    func unpack(_ stored: Bytes, label: String, atMost limit: Int) -> Bytes? {
+        var frame = stored
+        if let key {
+            guard stored.count >= AESGCM.nonceSize,
+                let opened = AESGCM.open(
+                    stored[AESGCM.nonceSize..<stored.count], header: Bytes(label), key: key.derived("seal \(label)"),
+                    nonce: stored[0..<AESGCM.nonceSize])
+            else { return nil }
+            frame = opened
+        }
+        return frame.withUnsafeBytes { frame -> Bytes? in
+            let size = nacre_zstd_content_size(frame.baseAddress, frame.count)
+            guard (0...limit).contains(size) else { return nil }
+            var count = 0
+            let content = Bytes(count: size) {
+                count = nacre_zstd_decompress($0.baseAddress, size, frame.baseAddress, frame.count)
+            }
+            return count == size ? content : nil
+        }
+    }
+}

@@ -1,0 +1,89 @@
+import Glibc
+import Wire
+
+/// Reading the data of backups. Every block is compared with its digest before anyone gets it.
+extension BackupTarget {
+    /// Passes the blocks of a backup that are not zeros to `body`, in order, from the one at `offset` on. `progress`
+    /// counts blocks.
+    package func read(
+        _ backup: StoredBackup, from offset: UInt64 = 0,
+        progress: (_ done: UInt64, _ total: UInt64) -> Void = { _, _ in },
+        _ body: (_ offset: UInt64, Bytes) async throws -> Void
+    ) async throws {
+        let (chain, head) = (self[backup.chain], backup.head)
+        do {
+            let blocks = try await blocks(of: backup)
+            let remaining = blocks.drop { head.range(ofBlock: $0.index).upperBound <= offset }
+            var done = UInt64(blocks.count - remaining.count)
+            try await pipeline(remaining, width: environment.width) {
+                try await chain.read($0, count: head.range(ofBlock: $0.index).count)
+            } take: { block, content in
+                try await body(head.range(ofBlock: block.index).lowerBound, content)
+                done += 1
+                progress(done, UInt64(blocks.count))
+            }
+        } catch let error as BackupError {
+            throw await explained(error, backup)
+        }
+    }
+
+    /// Reads all blocks of these backups, each only once, and returns what is wrong with each backup that cannot be
+    /// restored. `progress` counts the blocks of all backups.
+    package func verify(
+        _ backups: [StoredBackup], progress: (_ done: UInt64, _ total: UInt64) -> Void = { _, _ in }
+    ) async throws -> [StoredBackup: BackupError] {
+        let total = backups.reduce(0) { $0 + UInt64($1.head.blocks) }
+        var failures: [StoredBackup: BackupError] = [:]
+        var done: UInt64 = 0
+        // A backup shares blocks only with its neighbours, so the results for the one before are enough.
+        var known: [BlockEntry: BackupError?] = [:]
+        for backup in backups.sorted(by: { ($0.chain, $0.attempt.number) < ($1.chain, $1.attempt.number) }) {
+            let (chain, head) = (self[backup.chain], backup.head)
+            do {
+                let blocks = try await blocks(of: backup)
+                var results: [BlockEntry: BackupError?] = [:]
+                try await pipeline(blocks, width: environment.width) { [known] block -> BackupError? in
+                    if let result = known[block] { return result }
+                    do { _ = try await chain.read(block, count: head.range(ofBlock: block.index).count) } catch let error
+                        as BackupError where error.kind == .damaged
+                    { return error }
+                    return nil
+                } take: { block, result in
+                    results[block] = .some(result)
+                    done += 1
+                    progress(done, total)
+                }
+                known = results
+                let errors = blocks.compactMap { results[$0] ?? nil }
+                guard let first = errors.first else { continue }
+                throw errors.count == 1 ? first : .damaged("\(first), and \(errors.count - 1) more cannot be read")
+            } catch let error as BackupError {
+                guard error.isUnreadable else { throw error.about(backup.description) }
+                let failure = await explained(error, backup)
+                // One that was removed meanwhile is no longer a backup.
+                if failure.errno != ENOENT { failures[backup] = failure }
+            }
+        }
+        return failures
+    }
+
+    private func blocks(of backup: StoredBackup) async throws -> [BlockEntry] {
+        guard let manifest = try await self[backup.chain].manifest(backup.attempt), manifest.head == backup.head else {
+            throw BackupError.missingManifest
+        }
+        return manifest.blocks
+    }
+
+    /// Names the backup, and tells damage from a removal.
+    private func explained(_ error: BackupError, _ backup: StoredBackup) async -> BackupError {
+        let path = self[backup.chain].path(backup.attempt.manifest)
+        do {
+            if error.kind == .damaged, try await store.read(path, first: 1) == nil {
+                return BackupError(errno: ENOENT, "\(backup) was removed meanwhile", kind: .damaged)
+            }
+        } catch {
+            // The first error says more.
+        }
+        return error.about(backup.description)
+    }
+}

@@ -1,0 +1,98 @@
+import Wire
+
+/// The commits, manifests and blocks in one folder.
+struct Chain: Sendable {
+    let name: ChainName
+    let target: BackupTarget
+
+    var store: any BackupStore { target.store }
+
+    /// A name within the folder, as a name at the target.
+    func path(_ inner: String) -> String { "\(name)/\(inner)" }
+    /// See `Packing`.
+    func label(_ inner: String) -> String { "\(name.id)/\(inner)" }
+
+    // MARK: Commits
+
+    /// The highest number that has a commit; 0 if none has.
+    func highest() async throws -> UInt64 {
+        try await store.list(path("commits")).compactMap(Commit.number).max() ?? 0
+    }
+
+    /// The commit of a number that is known to have one.
+    func commit(_ number: UInt64) async throws -> Commit {
+        let bytes = try await store.read(path(Commit.name(number)), first: BackupLimits.noteBytes)
+        guard let commit = bytes.flatMap({ Commit($0, number: number) }) else {
+            throw BackupError.damaged("its commit is \(bytes == nil ? "missing" : "damaged")")
+        }
+        return commit
+    }
+
+    /// Tries to win a number, and returns the commit that has won it.
+    ///
+    /// Only reading tells that. A refusal may answer a repeated request whose first answer was lost. A success may have
+    /// added a version above a delete marker.
+    func win(_ own: Commit) async throws -> Commit {
+        let name = path(Commit.name(own.attempt.number))
+        do { _ = try await store.claim(name, with: own.encoded) } catch let failure as BackupError {
+            guard let winner = try? await commit(own.attempt.number) else { throw failure }
+            try await store.sync([path("commits"), self.name.description, "."])
+            return winner
+        }
+        return try await commit(own.attempt.number)
+    }
+
+    // MARK: Manifests
+
+    /// The attempts that have a manifest, whether they have won or not, by number.
+    func attempts() async throws -> [(number: UInt64, attempts: [Attempt])] {
+        let all = try await store.list(path("manifests")).compactMap(Attempt.init).sorted { $0.id < $1.id }
+        return Dictionary(grouping: all, by: \.number).sorted { $0.key < $1.key }.map { ($0, $1) }
+    }
+
+    /// Nil if the manifest does not exist.
+    func head(_ attempt: Attempt) async throws -> BackupHead? {
+        let name = path(attempt.manifest)
+        guard var bytes = try await store.read(name, first: BackupLimits.firstReadBytes) else { return nil }
+        if case let needed = Manifest.bytesOfHead(bytes), needed > bytes.count {
+            guard let more = try await store.read(name, first: needed) else { return nil }
+            bytes = more
+        }
+        return try Manifest.head(bytes, target.packing, label: label(attempt.manifest), path: name)
+    }
+
+    /// Nil if it does not exist.
+    func manifest(_ attempt: Attempt) async throws -> Manifest? {
+        let name = path(attempt.manifest)
+        guard let bytes = try await store.read(name, first: BackupLimits.manifestBytes) else { return nil }
+        return try Manifest(bytes, target.packing, label: label(attempt.manifest), path: name)
+    }
+
+    // MARK: Blocks
+
+    /// The contents of a block, after they were compared with its digest.
+    func read(_ block: BlockEntry, count: Int) async throws -> Bytes {
+        let name = path(block.name)
+        guard let stored = try await store.read(name, first: Packing.bound(count)) else {
+            throw BackupError.damaged("block \(name) is missing")
+        }
+        guard let content = target.packing.unpack(stored, label: label(block.name), atMost: count),
+            content.count == count, target.packing.digest(content) == block.digest
+        else { throw BackupError.damaged("block \(name) is damaged") }
+        return content
+    }
+
+    /// Deletes the blocks of an attempt, except those with these indices. Locked ones stay.
+    func deleteBlocks(of attempt: Attempt, except kept: Set<UInt64> = []) async throws {
+        let stored = try await store.list(path(attempt.blocks)).compactMap { UInt64($0) }
+        try await pipeline(stored.filter { !kept.contains($0) }.sorted(), width: target.environment.width) {
+            _ = try await store.remove(path(attempt.block($0)))
+        }
+        if kept.isEmpty { try await store.removeFolder(path(attempt.blocks)) }
+    }
+}
+
+extension BackupError {
+    /// True if a commit or a manifest was read, and cannot be used.
+    var isUnreadable: Bool { kind == .damaged || kind == .wrongKey }
+}

@@ -1,0 +1,151 @@
+import Glibc
+import Wire
+
+/// One attempt: writes the blocks that differ from the base, then the manifest, then the commit.
+struct Upload: Sendable {
+    let chain: Chain
+    let attempt: Attempt
+    let source: any BackupSource
+    /// The manifest of the number before.
+    let base: Manifest?
+
+    private var target: BackupTarget { chain.target }
+
+    /// The blocks to read.
+    private struct Plan {
+        var indices: [Range<UInt64>] = []
+        /// The base's blocks below this index stay, unless they are read.
+        var unchangedBelow: UInt64 = 0
+        /// The hidden snapshot that was compared.
+        var baseToken: String?
+
+        /// Ranges of bytes must be added in order.
+        mutating func add(_ bytes: Range<UInt64>, blockSize: UInt64) {
+            guard !bytes.isEmpty else { return }
+            let range = bytes.lowerBound / blockSize..<(bytes.upperBound + blockSize - 1) / blockSize
+            if let last = indices.last, last.upperBound >= range.lowerBound {
+                indices[indices.count - 1] = last.lowerBound..<max(last.upperBound, range.upperBound)
+            } else {
+                indices.append(range)
+            }
+        }
+    }
+
+    /// Returns the complete head; nil if another attempt has won the number.
+    func run(
+        _ head: BackupHead, _ progress: (UInt64, UInt64) -> Void, _ sent: (Int) -> Void
+    ) async throws -> BackupHead? {
+        var manifest = Manifest(head: head, blocks: [])
+        do {
+            let began = target.environment.now()
+            let plan = try await plan(head)
+            try await writeBlocks(plan, into: &manifest, progress, sent)
+            manifest.head.locks = locks(of: manifest, began: began)
+            let bytes = try manifest.encode(target.packing, label: chain.label(attempt.manifest))
+            try await chain.store.write(bytes, as: chain.path(attempt.manifest))
+            sent(bytes.count)
+            let folders = [attempt.blocks, "blocks", "manifests"].map(chain.path) + [chain.name.description, "."]
+            try await chain.store.sync(folders)
+            // What was read from a snapshot during its removal may be wrong.
+            try await source.requireSnapshots(base: plan.baseToken)
+        } catch {
+            if (error as? BackupError)?.isAway != true { await discard() }
+            throw error
+        }
+        // If this throws, the commit may still arrive, so everything stays.
+        if try await chain.win(Commit(attempt: attempt)) == Commit(attempt: attempt) { return manifest.head }
+        await discard()
+        return nil
+    }
+
+    private func plan(_ head: BackupHead) async throws -> Plan {
+        let (size, blockSize) = (head.image.size, UInt64(head.blockSize))
+        var plan = Plan()
+        if let base, let token = base.head.token, head.token != nil {
+            // After a resize, the block at the smaller size has another length.
+            let common = base.head.image.size == size ? size : min(size, base.head.image.size) / blockSize * blockSize
+            if try await source.rangesChanged(since: token, below: common, { plan.add($0, blockSize: blockSize) }) {
+                (plan.baseToken, plan.unchangedBelow) = (token, (common + blockSize - 1) / blockSize)
+            }
+        }
+        let rest = plan.unchangedBelow * blockSize
+        if rest < size { try await source.rangesWithData(from: rest) { plan.add($0, blockSize: blockSize) } }
+        return plan
+    }
+
+    private func writeBlocks(
+        _ plan: Plan, into manifest: inout Manifest, _ progress: (UInt64, UInt64) -> Void, _ sent: (Int) -> Void
+    ) async throws {
+        let head = manifest.head
+        let total = plan.indices.reduce(0) { $0 + $1.upperBound - $1.lowerBound }
+        var unchanged = (base?.blocks ?? []).prefix { $0.index < plan.unchangedBelow }
+        var done: UInt64 = 0
+        manifest.blocks.reserveCapacity(min(BackupLimits.blocks, unchanged.count + Int(min(total, 1 << 16))))
+        try await pipeline(plan.indices.joined(), width: target.environment.width) { index in
+            try await writeBlock(index, head.range(ofBlock: index))
+        } take: { index, written in
+            while let block = unchanged.first, block.index <= index {
+                if block.index < index { manifest.blocks.append(block) }
+                unchanged = unchanged.dropFirst()
+            }
+            if let (block, bytes) = written {
+                manifest.blocks.append(block)
+                manifest.head.addedBytes += UInt64(bytes)
+                sent(bytes)
+            }
+            try Self.requireRoom(for: manifest.blocks.count)
+            done += 1
+            progress(done, total)
+        }
+        manifest.blocks += unchanged
+        try Self.requireRoom(for: manifest.blocks.count)
+    }
+
+    private static func requireRoom(for blocks: Int) throws {
+        guard blocks > BackupLimits.blocks else { return }
+        let limit = (BackupLimits.blocks * BackupLimits.blockBytes) >> 40
+        throw BackupError(errno: EFBIG, "the image has more than \(limit) TiB of data, the limit of a backup")
+    }
+
+    /// Returns the block's entry and the bytes that were sent; nil for zeros.
+    private func writeBlock(_ index: UInt64, _ range: Range<UInt64>) async throws -> (BlockEntry, Int)? {
+        guard let content = try await source.read(range) else { return nil }
+        try await target.rateLimit.admit(content.count)
+        guard !content.isAllZero else { return nil }
+        let block = BlockEntry(index: index, attempt: attempt, digest: target.packing.digest(content))
+        if let former = base?.block(at: index), former.digest == block.digest { return (former, 0) }
+        let stored = target.packing.pack(content, label: chain.label(block.name))
+        try await chain.store.write(stored, as: chain.path(block.name))
+        return (block, stored.count)
+    }
+
+    private func locks(of manifest: Manifest, began: UInt64) -> [BackupHead.Lock] {
+        guard let retention = target.protection.retentionSeconds else { return [] }
+        let numbers = Set(manifest.blocks.lazy.map(\.attempt.number))
+        return (base?.head.locks ?? []).filter { numbers.contains($0.number) }
+            + [.init(number: attempt.number, until: began + retention)]
+    }
+
+    /// Deletes what an attempt has written that cannot win any more. The collector gets what this leaves.
+    private func discard() async {
+        let delete: @Sendable () async throws -> Void = {
+            _ = try await chain.store.remove(chain.path(attempt.manifest))
+            try await chain.deleteBlocks(of: attempt)
+        }
+        if !Task.isCancelled { try? await delete() }
+        // In a task of its own, which is not cancelled.
+        if Task.isCancelled { _ = try? await Task { try await within(BackupLimits.discardTime, delete) }.value }
+    }
+}
+
+extension Manifest {
+    fileprivate func block(at index: UInt64) -> BlockEntry? {
+        var range = blocks.indices
+        while !range.isEmpty {
+            let middle = (range.lowerBound + range.upperBound) / 2
+            if blocks[middle].index == index { return blocks[middle] }
+            range = blocks[middle].index < index ? middle + 1..<range.upperBound : range.lowerBound..<middle
+        }
+        return nil
+    }
+}

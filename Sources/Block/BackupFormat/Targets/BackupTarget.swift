@@ -1,0 +1,96 @@
+import Glibc
+import Wire
+
+/// An open target. Several tasks may use it at once, and share its rate limit.
+package final class BackupTarget: Sendable {
+    /// What tests replace.
+    package struct Environment: Sendable {
+        /// Seconds since 1970.
+        package var now: @Sendable () -> UInt64 = { UInt64(time(nil)) }
+        package var random: @Sendable () -> UInt64 = { UInt64.random(in: 0...UInt64.max) }
+        package var width = BackupLimits.width
+        package var blockBytes = BackupLimits.blockBytes
+
+        package init() {}
+    }
+
+    package let name: String
+    /// The target in messages.
+    package let label: String
+    package let environment: Environment
+    let store: any BackupStore
+    let packing: Packing
+    let protection: Protection
+    let rateLimit: RateLimit
+    private let isReadOnly: Bool
+
+    package init(
+        _ settings: TargetSettings, store: any BackupStore, protection: Protection,
+        environment: Environment = Environment()
+    ) throws {
+        (name, label, isReadOnly) = (settings.name, settings.label, settings.isReadOnly)
+        (self.store, self.protection, self.environment) = (store, protection, environment)
+        packing = try Packing(key: settings.key)
+        rateLimit = RateLimit(bytesPerSecond: settings.bytesPerSecond)
+    }
+
+    package static func open(_ settings: TargetSettings) async throws -> BackupTarget {
+        let (store, protection) = try await settings.openStore(create: false)
+        return try BackupTarget(settings, store: store, protection: protection)
+    }
+
+    /// Checks a target that is being added, and writes its marker. Writes nothing to a read-only one.
+    package static func probe(_ settings: TargetSettings) async throws -> Protection {
+        let (store, protection) = try await settings.openStore(create: !settings.isReadOnly)
+        try await BackupTarget(settings, store: store, protection: protection).probe()
+        return protection
+    }
+
+    package func probe() async throws {
+        let found = try await store.read(Marker.name, first: BackupLimits.noteBytes)
+        if isReadOnly {
+            // Somebody may have destroyed the marker after its lock had expired, so the backups decide.
+            if let found, (try? Marker.check(found, packing, of: label)) != nil { return }
+            guard try await catalog().backups.isEmpty, let found else { return }
+            return try Marker.check(found, packing, of: label)
+        }
+        if let found {
+            try Marker.check(found, packing, of: label)
+        } else if try await !chains().isEmpty {
+            // Checks the key.
+            _ = try await catalog()
+        }
+        // A server that ignores the condition replaces the marker with the same bytes.
+        let marker = found ?? Marker.encoded(for: packing)
+        if try await store.claim(Marker.name, with: marker), try await store.claim(Marker.name, with: marker) {
+            if found == nil { _ = try? await store.remove(Marker.name) }
+            throw BackupError(
+                errno: EOPNOTSUPP,
+                "\(label) ignores If-None-Match, so two workers could damage a backup: upgrade its server, or choose "
+                    + "another")
+        }
+        try await requireWritable()
+    }
+
+    /// Throws unless this cluster may change the target, its share is mounted, and the key is right.
+    package func requireWritable() async throws {
+        guard !isReadOnly else {
+            throw BackupError(errno: EROFS, "\(label) is read-only: add it again without --read-only to change it")
+        }
+        try Marker.check(try await marker(), packing, of: label)
+    }
+
+    func marker() async throws -> Bytes {
+        guard let bytes = try await store.read(Marker.name, first: BackupLimits.noteBytes) else {
+            throw BackupError(
+                errno: ENOENT, "\(label) lacks the file '\(Marker.name)': mount its share, or check its location",
+                kind: .away)
+        }
+        return bytes
+    }
+
+    /// The folders of all images.
+    func chains() async throws -> [ChainName] { try await store.list("").compactMap(ChainName.init).sorted() }
+
+    subscript(chain: ChainName) -> Chain { Chain(name: chain, target: self) }
+}

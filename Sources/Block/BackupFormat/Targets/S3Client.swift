@@ -1,0 +1,163 @@
+import Authentication
+import Glibc
+import SecureTransport
+import Wire
+
+/// Signs requests for one bucket, sends them, and repeats those that may succeed later.
+struct S3Client: Sendable {
+    struct Request: Sendable {
+        var method = "GET"
+        /// Nil for the bucket.
+        var key: String?
+        var query: [(name: String, value: String)] = []
+        /// With names in lower case.
+        var headers: [String: String] = [:]
+        var body: Bytes?
+        var limit = BackupLimits.documentBytes
+    }
+
+    struct Response: Sendable {
+        var status: Int
+        var body: Bytes
+
+        var isSuccess: Bool { (200..<300).contains(status) }
+        var document: XMLElement? { XMLElement(parsing: body) }
+        /// The code of an error, such as `NoSuchKey`.
+        var code: String { isSuccess ? "" : document?["Code"]?.text ?? "" }
+
+        fileprivate var isFull: Bool { status == 507 || ["QuotaExceeded", "InsufficientCapacity"].contains(code) }
+        fileprivate var isTemporary: Bool {
+            (status >= 500 && status != 501 && !isFull) || status == 408 || status == 429
+                || ["SlowDown", "RequestTimeout", "ConditionalRequestConflict", "OperationAborted"].contains(code)
+        }
+    }
+
+    /// The target in messages.
+    let label: String
+    private let endpoint: S3Endpoint
+    private let bucket: String
+    private let region: String
+    private let credentials: S3Credentials
+    private let http: HTTPClient
+    /// How often a request is sent. The pauses double, so ten tries take about a minute.
+    var tries = 10
+
+    init(_ settings: TargetSettings, bucket: String) throws {
+        label = settings.label
+        guard let endpoint = settings.endpoint else {
+            throw BackupError.invalid("\(label) has no server: give --endpoint URL")
+        }
+        guard let credentials = settings.credentials else {
+            throw BackupError.invalid("\(label) has no credentials: give --credentials FILE")
+        }
+        (self.endpoint, self.bucket, self.credentials) = (try S3Endpoint(endpoint), bucket, credentials)
+        region = settings.region ?? "us-east-1"
+        // Both become part of a header.
+        guard (region + credentials.accessKey).utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7f }) else {
+            throw BackupError.invalid("\(label): the region or the access key has spaces or special characters")
+        }
+        http = HTTPClient(certificates: settings.certificate)
+    }
+
+    /// Returns the first response that is not a temporary failure.
+    func send(_ request: Request) async throws -> Response {
+        var request = request
+        if let body = request.body {
+            request.headers["content-md5"] = Base64.encode(Digest.of(body, .md5))
+            request.headers["content-type"] = "application/octet-stream"
+        }
+        let path = "\(endpoint.path)/\(bucket)" + (request.key.map { "/\($0)" } ?? "")
+        let query = request.query.map { "\($0.name)=\(PercentCoding.encode($0.value))" }.joined(separator: "&")
+        let url = endpoint.origin + PercentCoding.encode(path, keepsSlashes: true) + (query.isEmpty ? "" : "?" + query)
+        var reason = ""
+        for round in 0..<tries {
+            if round > 0 { try await Task.sleep(for: .milliseconds(Int.random(in: 50...75) << round)) }
+            let headers = signedHeaders(request, path)
+            switch try await http.send(request.method, url, headers: headers, body: request.body, limit: request.limit) {
+            case .response(let status, let body):
+                let response = Response(status: status, body: body)
+                guard response.isTemporary else { return response }
+                reason = Self.words(response)
+            case .failure(let text, let isFinal):
+                reason = Self.clean(text)
+                if isFinal { throw BackupError(errno: EPROTO, "\(label): \(endpoint.origin) cannot be used: \(reason)") }
+            }
+        }
+        throw BackupError(errno: EHOSTUNREACH, "\(label) is not available at \(endpoint.origin): \(reason)", kind: .away)
+    }
+
+    /// The signature covers the body through `Content-MD5`, which saves a third digest of each block.
+    private func signedHeaders(_ request: Request, _ path: String) -> [String] {
+        let date = S3Timestamp(milliseconds: UInt64(time(nil)) * 1000).signed
+        let scope = "\(date.prefix(8))/\(region)/s3/aws4_request"
+        let content = request.body == nil ? Digest.of(.empty).hexadecimal : "UNSIGNED-PAYLOAD"
+        var headers = request.headers
+        headers["host"] = endpoint.host
+        headers["x-amz-date"] = date
+        headers["x-amz-content-sha256"] = content
+        let names = headers.keys.sorted()
+        let signature = SignatureV4(secret: credentials.secretKey, date: date, scope: scope).signature(
+            method: request.method, path: path, query: request.query, names: names, content: content
+        ) { [headers[$0] ?? ""] }
+        headers["authorization"] =
+            "\(SignatureV4.algorithm) Credential=\(credentials.accessKey)/\(scope), "
+            + "SignedHeaders=\(names.joined(separator: ";")), Signature=\(signature)"
+        return headers.map { "\($0): \($1)" }
+    }
+
+    /// The error for a response that refuses `action`.
+    func failure(_ response: Response, _ action: String) -> BackupError {
+        let code = response.code
+        if response.isFull { return .full(label, errno: code == "QuotaExceeded" ? EDQUOT : ENOSPC) }
+        switch code {
+        case "InvalidAccessKeyId", "SignatureDoesNotMatch":
+            return BackupError(errno: EACCES, "\(label) refuses the credentials (\(code)): check both keys")
+        case "NoSuchBucket":
+            return BackupError(errno: ENOENT, "\(label): the bucket '\(bucket)' does not exist: create it first")
+        case "RequestTimeTooSkewed":
+            return BackupError(errno: EACCES, "\(label): its clock differs too much from this host's: set the clocks")
+        case "AuthorizationHeaderMalformed", "PermanentRedirect":
+            let right = response.document?["Region"].map { " It is in '\(Self.clean($0.text))'." } ?? ""
+            return .invalid("\(label) refuses the region '\(region)' (\(code)): check --region and --endpoint.\(right)")
+        default:
+            let isDenied = response.status == 401 || response.status == 403
+            return BackupError(
+                errno: isDenied ? EACCES : EIO,
+                "\(label) refuses \(action) (\(Self.words(response)))"
+                    + (isDenied ? ": check the credentials and their permissions" : ""))
+        }
+    }
+
+    private static func words(_ response: Response) -> String {
+        let parts = ["HTTP \(response.status)", response.code, response.document?["Message"]?.text ?? ""]
+        return clean(parts.filter { !$0.isEmpty }.joined(separator: ", "))
+    }
+
+    /// A server's text, fit for one line.
+    private static func clean(_ text: String) -> String {
+        String(text.unicodeScalars.prefix(200).map { (0x20..<0x7f).contains($0.value) ? Character($0) : " " })
+    }
+}
+
+/// The URL of an S3 server. Buckets are addressed by path.
+private struct S3Endpoint: Sendable {
+    /// `SCHEME://HOST[:PORT]`.
+    let origin: String
+    let host: String
+    /// Empty, or a path without a slash at its end.
+    let path: String
+
+    /// Without a scheme, HTTPS is used.
+    init(_ text: String) throws {
+        let scheme = text.lowercased().hasPrefix("http://") ? "http://" : "https://"
+        let rest = text.lowercased().hasPrefix(scheme) ? text.dropFirst(scheme.count) : text[...]
+        let parts = rest.split(atByte: "/")
+        guard let first = parts.first, !first.hasSuffix(":"),
+            rest.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7f && !"@?#%".utf8.contains($0) })
+        else { throw BackupError.invalid("the endpoint is not the URL of a server: give https://HOST[:PORT]") }
+        let usualPort = scheme == "http://" ? ":80" : ":443"
+        host = first.hasSuffix(usualPort) ? String(first.dropLast(usualPort.count)) : first
+        origin = scheme + host
+        path = parts.dropFirst().map { "/" + $0 }.joined()
+    }
+}

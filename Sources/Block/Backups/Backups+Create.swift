@@ -1,0 +1,219 @@
+import Glibc
+import RADOS
+import RBD
+import Wire
+
+/// What became of one image's backup.
+package struct BackupResult: Sendable {
+    package var image: ImageSpec
+    /// Nil after a failure.
+    package var backup: StoredBackup?
+    /// True if the image already had a backup of this name.
+    package var wasDone = false
+    package var bytesSent: UInt64 = 0
+    package var findings: [BackupFinding] = []
+    package var failure: BackupError?
+}
+
+extension Backups {
+    /// How many hidden snapshots stay, apart from the base, for workers that may still be running.
+    private static let spareSnapshots = 3
+    /// How often a backup begins again because another has removed its snapshot.
+    private static let tries = 3
+
+    /// Makes backups. One image's failure does not stop the others. Without a name, a backup is named by its time. An
+    /// image that has a backup of this name gets no other, so an interrupted call can be repeated.
+    package func create(
+        _ scope: BackupScope, name: Name?, run: ScheduledRun? = nil, progress: Progress? = nil
+    ) async throws -> [BackupResult] {
+        if let name { try Self.check(name) }
+        try await requireLevel()
+        let found = try await Self.images(in: scope, of: cluster, for: target.name)
+        try await target.requireWritable()
+        var job = Job(name: name, run: run, time: target.environment.now(), progress: progress, count: found.count)
+        if case .group(let spec) = scope {
+            guard !found.isEmpty else { throw BackupError.invalid("group '\(spec)' has no images: add some first") }
+            return try await backUpGroup(Name(spec.description), try found.map { try $0.image.get() }, job)
+        }
+        if case .image(let spec) = scope { job.snapshot = spec.snapshot }
+        var results: [BackupResult] = []
+        for (spec, image) in found {
+            job.position = results.count
+            results.append(
+                try await result(of: spec, job, after: results.last) { try await backUp(try image.get(), job, &$0) })
+        }
+        return results
+    }
+
+    private static func check(_ name: Name) throws {
+        guard (1...BackupLimits.nameBytes).contains(name.utf8.count) else {
+            throw BackupError.invalid("a backup name of \(name.utf8.count) bytes: give 1 to \(BackupLimits.nameBytes)")
+        }
+        try ImageSpec.check(name, "backup")
+        guard name.dropping(DamagedBackup.namePrefix) != nil else { return }
+        throw BackupError.invalid("backup name '\(name)' is reserved for damaged backups: choose another")
+    }
+
+    /// One call of `create`.
+    private struct Job {
+        var name: Name?
+        var run: ScheduledRun?
+        var time: UInt64
+        var progress: Progress?
+        /// How many images it has, and which one is next.
+        var count: Int
+        var position = 0
+        var snapshot: Name?
+        var group: BackedUpGroup?
+
+        /// Whether a backup is the result of an earlier call like this. Two schedules may use the same name.
+        func hasMade(_ head: BackupHead) -> Bool { head.name == name && (run == nil || head.run == run) }
+
+        /// The given name, or one such as `2027-01-31-120000` that none of these backups has.
+        func name(besides backups: [StoredBackup]) -> Name {
+            let text = S3Timestamp(milliseconds: time * 1000).text.prefix(19)
+            let plain = text.replacing("T", with: "-").replacing(":", with: "")
+            var (chosen, number) = (Name(String(plain)), 1)
+            while backups.contains(where: { $0.head.name == chosen }) {
+                number += 1
+                chosen = Name("\(plain)-\(number)")
+            }
+            return name ?? chosen
+        }
+
+        /// Reports the progress of the present image. Each has the same share.
+        func report(_ done: UInt64, _ total: UInt64) {
+            let share: UInt64 = 1 << 20
+            progress?(
+                UInt64(position) * share + UInt64(Double(done) / Double(total) * Double(share)), UInt64(count) * share)
+        }
+    }
+
+    /// Runs `body` for one image, and keeps its failure. A target that is away is not tried again for each image.
+    private func result(
+        of spec: ImageSpec, _ job: Job, after last: BackupResult?, _ body: (inout BackupResult) async throws -> Void
+    ) async throws -> BackupResult {
+        var result = BackupResult(image: spec)
+        let subject = "backup " + (job.name.map { "'\($0)' " } ?? "") + "of '\(spec)'"
+        if last?.failure?.isAway == true {
+            result.failure = BackupError(
+                errno: EHOSTUNREACH, "\(subject): \(target.label) is not available", kind: .away)
+            return result
+        }
+        do { try await body(&result) } catch {
+            try Task.checkCancellation()
+            result.failure = BackupError(error).about(subject)
+        }
+        return result
+    }
+
+    private func backUp(_ image: ClusterImage, _ job: Job, _ result: inout BackupResult) async throws {
+        let backups = try await prepare(image)
+        if let done = backups.last(where: { job.hasMade($0.head) }) {
+            (result.backup, result.wasDone) = (done, true)
+            return
+        }
+        let name = job.name(besides: backups)
+        if let wanted = job.snapshot {
+            let snapshot = try image.images.find(wanted, image.info)
+            return try await write(name, of: image, at: snapshot, token: nil, job, &result)
+        }
+        for round in 1...Self.tries {
+            var job = job
+            job.time = target.environment.now()
+            let token = ClusterImage.newToken(for: target.name)
+            do {
+                let snapshots = try await takeSnapshots(of: [image], token)
+                return try await write(name, of: image, at: snapshots[0], token: token, job, &result)
+            } catch {
+                await image.removeSnapshot(token)
+                let failure = BackupError(error)
+                guard failure.errno == ESTALE, !failure.isAway, round < Self.tries else { throw error }
+            }
+        }
+    }
+
+    /// Returns the image's backups, and removes the hidden snapshots that killed workers have left.
+    private func prepare(_ image: ClusterImage) async throws -> [StoredBackup] {
+        let backups = try await ImageBackups(of: image, at: target).catalog().backups
+        try? await image.removeSnapshots { own in
+            Array(own.map(\.token).filter { $0 != backups.last?.head.token }.dropLast(Self.spareSnapshots))
+        }
+        return backups
+    }
+
+    private func takeSnapshots(of members: [ClusterImage], _ token: String) async throws -> [ImageSnapshot] {
+        var infos: [ImageInfo] = []
+        for member in members { infos.append(try await member.current()) }
+        return try await members[0].images.takeSealedSnapshots(
+            of: infos, as: ImageSnapshot.name(for: .backup, token: token))
+    }
+
+    private func write(
+        _ name: Name, of image: ClusterImage, at snapshot: ImageSnapshot, token: String?, _ job: Job,
+        _ result: inout BackupResult
+    ) async throws {
+        var subject = BackupSubject(
+            name: name, time: job.time, image: try await image.properties(at: snapshot, in: cluster))
+        (subject.token, subject.snapshot, subject.group, subject.run) = (token, job.snapshot, job.group, job.run)
+        let written = try await SnapshotSource.with(snapshot, of: image) { source in
+            try await ImageBackups(of: image, at: target).write(
+                subject, from: source, isDone: { job.hasMade($0) && (job.group == nil || $0.token == token) },
+                progress: job.report, sent: { result.bytesSent += UInt64($0) })
+        }
+        (result.backup, result.wasDone, result.findings) = (written.backup, written.wasDone, written.findings)
+        // Newer snapshots belong to other workers. What stays after a failure is removed by the next backup.
+        try? await image.removeSnapshots { own in
+            if written.wasDone { return own.map(\.token).filter { $0 == token && $0 != written.backup.head.token } }
+            return own.filter { token == nil ? $0.token == written.formerToken : $0.id < snapshot.id }.map(\.token)
+        }
+    }
+
+    /// The images of a group are backed up from snapshots with one token. If some were done before a failure, the
+    /// snapshots of the others stay, and a repeated call continues with them.
+    private func backUpGroup(_ group: Name, _ members: [ClusterImage], _ job: Job) async throws -> [BackupResult] {
+        var job = job
+        job.group = BackedUpGroup(name: group, images: members.map(\.name))
+        var backups: [[StoredBackup]] = []
+        for member in members { backups.append(try await prepare(member)) }
+        func made(_ index: Int, _ token: String?) -> StoredBackup? { backups[index].last { $0.head.token == token } }
+        let begun = backups.joined().map(\.head).filter { job.hasMade($0) && $0.group == job.group }
+        func remaining(_ head: BackupHead) -> [Int] { members.indices.filter { made($0, head.token) == nil } }
+        let resumed = begun.sorted { remaining($0).count < remaining($1).count }.first { head in
+            remaining(head).allSatisfy { ClusterImage.snapshot(head.token ?? "", in: members[$0].info.header) != nil }
+        }
+        let (name, token) = (
+            job.name(besides: Array(backups.joined())), resumed?.token ?? ClusterImage.newToken(for: target.name)
+        )
+        job.time = resumed?.time ?? target.environment.now()
+        var results: [BackupResult] = []
+        var failure: (any Error)?
+        do {
+            if resumed == nil {
+                _ = try await takeSnapshots(of: members, token)
+            } else {
+                // A command brings the newest map, with the writers that another process has shut out for them.
+                _ = try await cluster.command(["osd", "stat"])
+            }
+            for (index, member) in members.enumerated() {
+                job.position = index
+                if let done = made(index, token) {
+                    results.append(BackupResult(image: member.spec, backup: done, wasDone: true))
+                    continue
+                }
+                let result = try await result(of: member.spec, job, after: results.last) { result in
+                    guard let snapshot = ClusterImage.snapshot(token, in: try await member.current().header) else {
+                        throw BackupError(errno: ESTALE, "its snapshot was removed meanwhile: try again")
+                    }
+                    try await write(name, of: member, at: snapshot, token: token, job, &result)
+                }
+                results.append(result)
+            }
+        } catch { failure = error }
+        if resumed == nil, results.allSatisfy({ $0.backup == nil }) {
+            for member in members { await member.removeSnapshot(token) }
+        }
+        if let failure { throw failure }
+        return results
+    }
+}

@@ -1,0 +1,165 @@
+import Glibc
+import RADOS
+import RBD
+import Wire
+
+/// A backup, and the image that it becomes.
+package struct Restoration: Sendable {
+    package var backup: StoredBackup
+    package var destination: ImageSpec
+
+    package init(_ backup: StoredBackup, as destination: ImageSpec) {
+        (self.backup, self.destination) = (backup, destination)
+    }
+
+    /// No other backup has this.
+    fileprivate var source: String { "\(backup.chain)/\(backup.attempt)" }
+}
+
+extension Backups {
+    /// The progress is recorded after this many blocks. That waits for all writes.
+    private static let blocksPerRecord = 128
+
+    /// Creates images from backups. An image cannot be opened before it is complete, and none is overwritten. Repeating
+    /// an interrupted call continues it.
+    ///
+    /// - Parameters:
+    ///   - group: a group that is created with these images.
+    ///   - dataPool: the pool for their data, instead of the one that they had.
+    package func restore(
+        _ all: [Restoration], into group: ImageSpec? = nil, dataPool: Name? = nil, progress: Progress? = nil
+    ) async throws {
+        try await requireLevel()
+        var missing: [Restoration] = []
+        var existing: RBDError?
+        for one in all {
+            guard let info = try await info(one.destination) else {
+                try await requireDataPool(dataPool ?? one.backup.head.image.dataPool, one)
+                missing.append(one)
+                continue
+            }
+            let images = try await cluster.images(in: one.destination.place)
+            existing = RBDError(
+                errno: EEXIST,
+                "image '\(one.destination)' already exists: give another name with --as, or remove it first")
+            // An interrupted call may have completed some of the images.
+            if let existing, try await !images.isFilled(from: one.source, id: info.id, info.name) { throw existing }
+        }
+        let unjoined = try await images(all.map(\.destination.image), notIn: group)
+        if let existing, missing.isEmpty, unjoined.isEmpty { throw existing }
+        let total = missing.reduce(0) { $0 + UInt64($1.backup.head.blocks) }
+        var before: UInt64 = 0
+        for one in missing {
+            try await restore(one, dataPool: dataPool) { done, _ in progress?((before + done) << 20, total << 20) }
+            before += UInt64(one.backup.head.blocks)
+        }
+        guard let group else { return }
+        let groups = try await groups(beside: group)
+        if try await !groups.list().contains(group.image) { try await groups.create(group.image) }
+        for name in unjoined { try await groups.add(name, to: group.image) }
+    }
+
+    /// Nil if the image does not exist. Throws if its pool does not.
+    private func info(_ spec: ImageSpec) async throws -> ImageInfo? {
+        let images = Images(pool: try await cluster.pool(spec.place))
+        do { return try await images.info(spec.image) } catch {
+            guard error.errno == ENOENT else { throw error }
+            return nil
+        }
+    }
+
+    private func requireDataPool(_ name: Name?, _ one: Restoration) async throws {
+        guard let name, try await !cluster.pools().contains(where: { $0.name == name }) else { return }
+        throw BackupError(
+            errno: ENOENT,
+            "\(one.backup): its data pool '\(name)' does not exist: create it, or name another with --data-pool")
+    }
+
+    private func groups(beside group: ImageSpec) async throws -> ImageGroups {
+        let pool = try await cluster.pool(group.place)
+        return ImageGroups(Images(pool: pool), pool: pool.id)
+    }
+
+    /// The images that still have to join the group. Throws if it has others.
+    private func images(_ names: [Name], notIn group: ImageSpec?) async throws -> [Name] {
+        guard let group else { return [] }
+        let groups = try await groups(beside: group)
+        guard try await groups.list().contains(group.image) else { return names }
+        let members = try await groups.images(of: group.image)
+        guard members.allSatisfy(names.contains) else {
+            throw BackupError(
+                errno: EEXIST, "group '\(group)' already exists with other images: give another name with --as")
+        }
+        return names.filter { !members.contains($0) }
+    }
+
+    private func restore(_ one: Restoration, dataPool: Name?, _ progress: (UInt64, UInt64) -> Void) async throws {
+        let (properties, spec) = (one.backup.head.image, one.destination)
+        let pool = try await cluster.pool(spec.place)
+        if !spec.place.namespace.isEmpty {
+            let namespaces = Namespaces(pool: try await cluster.pool(named: spec.pool))
+            if try await !namespaces.list().contains(spec.place.namespace) {
+                try await namespaces.create(spec.place.namespace, inside: pool)
+            }
+        }
+        let images = Images(pool: pool)
+        let layout = try ImageLayout(
+            order: properties.order, stripeUnit: properties.stripeUnit, stripeCount: properties.stripeCount)
+        var options = ImageOptions(layout: layout, dataPool: dataPool ?? properties.dataPool)
+        // While the image is filled, its lock shuts out a paused command that another has replaced.
+        options.features =
+            properties.features.contains(ImageFeature.deepFlatten.name)
+            ? [.exclusiveLock, .deepFlatten] : [.exclusiveLock]
+        var failed: (error: BackupError, filling: Images.Filling)?
+        do {
+            try await images.createResumably(
+                spec.image, size: ByteCount(properties.size), options: options, from: one.source
+            ) {
+                filling throws(RBDError) in
+                do {
+                    try await fill(spec.image, in: pool, from: one.backup, filling, progress)
+                    try await complete(spec.image, in: images, properties)
+                } catch {
+                    failed = (BackupError(error), filling)
+                    throw RBDError(errno: EIO, "\(error)")
+                }
+            }
+        } catch {
+            guard let (failure, filling) = failed else { throw error }
+            // Repeating the command would not help.
+            if failure.kind == .damaged {
+                try? await images.abandon(filling)
+                throw failure
+            }
+            throw BackupError(
+                errno: failure.errno,
+                "\(failure); '\(spec)' is incomplete: repeat the command to continue, or remove it", kind: failure.kind)
+        }
+    }
+
+    private func fill(
+        _ name: Name, in pool: RADOSPool, from backup: StoredBackup, _ filling: Images.Filling,
+        _ progress: (UInt64, UInt64) -> Void
+    ) async throws {
+        var (filling, count) = (filling, 0)
+        try await AsyncImage.writing(to: name, in: pool) { writer in
+            try await filling.advance(to: filling.offset)
+            try await target.read(backup, from: filling.offset, progress: progress) { offset, content in
+                // An interrupted command can have written only the same bytes, so zeros need no discard.
+                try await writer.write(offset: offset, content, withoutZerosOf: ImageLimits.sparseBlock, isNew: true)
+                count += 1
+                guard count % Self.blocksPerRecord == 0 else { return }
+                try await writer.finish()
+                try await filling.advance(to: offset + UInt64(content.count))
+            }
+        }
+    }
+
+    /// The metadata comes last, because it may limit the rate of writes.
+    private func complete(_ name: Name, in images: Images, _ properties: ImageProperties) async throws {
+        try await images.setMetadata(properties.metadata.map { Metadata(key: $0.key, value: $0.value) }, of: name)
+        if !properties.features.contains(ImageFeature.exclusiveLock.name) {
+            try await images.setFeatures([.exclusiveLock], false, of: name)
+        }
+    }
+}

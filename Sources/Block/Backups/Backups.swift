@@ -1,0 +1,131 @@
+import Glibc
+import RADOS
+import RBD
+import Wire
+
+/// What is backed up.
+package enum BackupScope: Sendable {
+    /// An image, or one of its snapshots.
+    case image(ImageSpec)
+    /// The images of a group, at one moment.
+    case group(ImageSpec)
+    /// The images of a namespace, or of a pool with all its namespaces, one after another.
+    case pool(PoolSpec)
+}
+
+/// What retention has done for one image.
+package struct PruneResult: Sendable {
+    package var image: ImageSpec
+    package var removed: [Name] = []
+    /// When its newest backup began, in seconds since 1970.
+    package var newest: UInt64?
+    package var findings: [BackupFinding] = []
+    package var failure: BackupError?
+}
+
+/// The backups of a cluster's images at one target.
+package struct Backups: Sendable {
+    let cluster: Cluster
+    let target: BackupTarget
+
+    package init(_ cluster: Cluster, _ target: BackupTarget) { (self.cluster, self.target) = (cluster, target) }
+
+    /// Removes the backups of a schedule that `keep` no longer keeps, but never the newest of an image. Then frees the
+    /// space that no backup needs. One image's failure does not stop the others.
+    package func prune(_ scope: BackupScope, schedule: String, keep: Retention, now: UInt64) async throws
+        -> [PruneResult]
+    {
+        try await target.requireWritable()
+        var results: [PruneResult] = []
+        for (spec, found) in try await Self.images(in: scope, of: cluster, for: target.name) {
+            var result = PruneResult(image: spec)
+            do {
+                if let away = results.last?.failure, away.isAway { throw away }
+                let pruned = try await ImageBackups(of: try found.get(), at: target).prune { backups in
+                    let own = backups.filter { $0.head.run?.schedule == schedule }
+                    return keep.expiredIndices(own.map { $0.head.run?.time ?? 0 }, now: now).map { own[$0] }
+                }
+                (result.removed, result.findings) = (pruned.removed.map(\.head.name), pruned.findings)
+                result.newest = pruned.newest?.head.time
+            } catch {
+                try Task.checkCancellation()
+                result.failure = BackupError(error)
+            }
+            results.append(result)
+        }
+        return results
+    }
+
+    /// Removes backups, with the hidden snapshots that this cluster has kept for them. See `BackupTarget.remove`.
+    package func remove(_ chosen: BackupCatalog) async throws -> [DamagedBackup] {
+        let damaged = try await target.remove(chosen)
+        let clusterID = try await cluster.map().cluster.description
+        for backup in chosen.backups where backup.chain.clusterID == clusterID {
+            // The image or its pool may be gone.
+            guard let token = backup.head.token, var spec = try? ImageSpec(parsing: backup.head.image.name.text),
+                let name = try? await cluster.images(in: spec.place).name(of: backup.chain.imageID)
+            else { continue }
+            spec.image = name
+            for (_, image) in (try? await Self.images(in: .image(spec), of: cluster, for: target.name)) ?? [] {
+                await (try? image.get())?.removeSnapshot(token)
+            }
+        }
+        return damaged
+    }
+
+    /// Removes the hidden snapshots that all images keep for a target. The target itself is not used.
+    package static func releaseSnapshots(ofTarget name: String, in cluster: Cluster) async throws {
+        for pool in try await cluster.pools() {
+            for (_, found) in try await images(in: .pool(PoolSpec(pool: pool.name)), of: cluster, for: name) {
+                guard let image = try? found.get(), !image.info.header.snapshots.isEmpty else { continue }
+                try await image.removeSnapshots { $0.map(\.token) }
+            }
+        }
+    }
+
+    /// The images of a scope. Only those of a pool can be failures. A pool's incomplete images are left out.
+    static func images(
+        in scope: BackupScope, of cluster: Cluster, for targetName: String
+    ) async throws -> [(spec: ImageSpec, image: Result<ClusterImage, BackupError>)] {
+        let clusterID = try await cluster.map().cluster.description
+        var found: [(ImageSpec, Result<ClusterImage, BackupError>)] = []
+        for place in try await places(of: scope, in: cluster) {
+            let (images, pool) = (try await cluster.images(in: place), try await cluster.pool(place))
+            let names =
+                switch scope {
+                case .image(let spec): [spec.image]
+                case .group(let spec): try await ImageGroups(images, pool: pool.id).images(of: spec.image)
+                case .pool: try await images.list()
+                }
+            for (name, info) in zip(names, await images.infos(names)) {
+                if case .failure(let error) = info {
+                    guard case .pool = scope else { throw error }
+                    if error.errno == ENOENT { continue }
+                }
+                let spec = try ImageSpec(in: place, image: name)
+                let image = info.map {
+                    ClusterImage(spec: spec, pool: pool, info: $0, clusterID: clusterID, targetName: targetName)
+                }
+                found.append((spec, image.mapError { BackupError($0) }))
+            }
+        }
+        return found
+    }
+
+    private static func places(of scope: BackupScope, in cluster: Cluster) async throws -> [PoolSpec] {
+        switch scope {
+        case .image(let spec), .group(let spec): return [spec.place]
+        case .pool(let place):
+            guard place.namespace.isEmpty else { return [place] }
+            let namespaces = try await Namespaces(pool: try await cluster.pool(place)).list()
+            return [place] + namespaces.map { PoolSpec(pool: place.pool, namespace: $0) }
+        }
+    }
+
+    /// Earlier releases know neither the records nor the hidden snapshots.
+    func requireLevel() async throws {
+        guard try await cluster.map().level < .eighth else { return }
+        throw BackupError(
+            errno: EOPNOTSUPP, "backups need release 0.8 on all hosts: finish the upgrade with 'nacre upgrade'")
+    }
+}

@@ -1,0 +1,79 @@
+import Glibc
+import RADOS
+import RBD
+import SecureTransport
+import Wire
+
+/// An image as one target sees it: its record, and the hidden snapshots that its backups show.
+struct ClusterImage: RecordKeeper {
+    let spec: ImageSpec
+    let pool: RADOSPool
+    /// The image when it was looked up.
+    let info: ImageInfo
+    let clusterID: String
+    let targetName: String
+
+    var images: Images { Images(pool: pool) }
+    var imageID: String { info.id }
+    var name: Name { Name("\(spec.place)/\(spec.image)") }
+
+    private var note: String { "backup_\(targetName)" }
+
+    func record() async throws -> Bytes? { try await images.note(note, ofID: info.id, info.name) }
+
+    func replaceRecord(_ old: Bytes?, with new: Bytes) async throws -> Bool {
+        if try await images.replaceNote(note, old, with: new, ofID: info.id, info.name) { return true }
+        // Throws if the image was removed.
+        _ = try await current()
+        return false
+    }
+
+    /// The image as it is now, even after a rename.
+    func current() async throws -> ImageInfo {
+        guard let header = try await images.header(of: info.id, info.name), !header.isBeingRemoved else {
+            throw BackupError(errno: ENOENT, "the image was removed meanwhile")
+        }
+        return ImageInfo(name: try await images.name(of: info.id) ?? info.name, id: info.id, header: header)
+    }
+
+    /// The properties of the image at a snapshot. Its metadata has no snapshots.
+    func properties(at snapshot: ImageSnapshot, in cluster: Cluster) async throws -> ImageProperties {
+        let (info, layout) = (try await current(), info.header.layout)
+        var properties = ImageProperties(name: name, size: snapshot.size.rawValue)
+        (properties.order, properties.stripeUnit) = (layout.order, layout.stripeUnit)
+        properties.stripeCount = layout.stripeCount
+        properties.features = ImageFeature.all(in: ImageFeature.shown(for: info.header.features)).map(\.name)
+        if let id = info.header.dataPool { properties.dataPool = try await cluster.pools().first { $0.id == id }?.name }
+        properties.metadata = try await images.metadata(of: info.name).map { .init(key: $0.key, value: $0.value) }
+        return properties
+    }
+
+    // MARK: Hidden snapshots
+
+    /// The first digits of the tokens of a target, so that each target removes only its own snapshots.
+    private static func tokenPrefix(_ targetName: String) -> String {
+        String(Bytes(targetName).sha256.hexadecimal.prefix(8))
+    }
+
+    static func newToken(for targetName: String) -> String {
+        tokenPrefix(targetName) + Bytes.unguessable(12).hexadecimal
+    }
+
+    static func snapshot(_ token: String, in header: ImageHeader) -> ImageSnapshot? {
+        header.snapshots.first { $0.name == ImageSnapshot.name(for: .backup, token: token) && !$0.isBeingRemoved }
+    }
+
+    /// Removes the hidden snapshots that `choose` takes from those of the target, which it gets with the oldest first.
+    func removeSnapshots(_ choose: ([(token: String, id: SnapID)]) -> [String]) async throws {
+        let info = try await current()
+        let own = info.header.snapshots.filter { $0.service == .backup }.map { (String($0.name.text.suffix(32)), $0) }
+            .filter { $0.0.hasPrefix(Self.tokenPrefix(targetName)) }
+        let chosen = Set(choose(own.map { ($0, $1.id) }))
+        for (token, snapshot) in own where chosen.contains(token) || snapshot.isBeingRemoved {
+            try await images.removeSnapshot(snapshot, of: info)
+        }
+    }
+
+    /// Also works in a cancelled task. If it fails, the next backup removes the snapshot.
+    func removeSnapshot(_ token: String) async { _ = await Task { try? await removeSnapshots { _ in [token] } }.value }
+}

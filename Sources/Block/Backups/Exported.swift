@@ -1,0 +1,2 @@
+/// Re-export the module for targets and their contents.
+@_exported import BackupFormat

@@ -1,0 +1,80 @@
+import Glibc
+import RADOS
+import RBD
+import Wire
+
+/// An open snapshot that is being backed up. A clone shows its parent's data, too.
+struct SnapshotSource: BackupSource {
+    private let owner: ClusterImage
+    private let info: ImageInfo
+    private let snapshot: ImageSnapshot
+    private let image: AsyncImage
+
+    static func with<Output>(
+        _ snapshot: ImageSnapshot, of owner: ClusterImage, _ body: (SnapshotSource) async throws -> Output
+    ) async throws -> Output {
+        let info = try await owner.current()
+        return try await AsyncImage.with(info.name, at: snapshot.name, in: owner.pool) { image in
+            try image.expect(info)
+            // It was opened by name, and another snapshot may have got that name.
+            guard image.info.header.snapshots.contains(where: { $0.id == snapshot.id && $0.name == snapshot.name })
+            else { throw removed }
+            return try await body(SnapshotSource(owner: owner, info: image.info, snapshot: snapshot, image: image))
+        }
+    }
+
+    private static let removed = BackupError(errno: ESTALE, "a snapshot that it needs was removed meanwhile: try again")
+
+    func rangesWithData(from offset: UInt64, _ body: (Range<UInt64>) -> Void) async throws {
+        try await scan(.hasData, offset..<image.size, at: [snapshot.id], body)
+    }
+
+    /// The objects that a resize has cut off count as changed, even if the image has grown again.
+    func rangesChanged(since token: String, below end: UInt64, _ body: (Range<UInt64>) -> Void) async throws -> Bool {
+        guard let base = ClusterImage.snapshot(token, in: info.header), base.id < snapshot.id else { return false }
+        try await scan(.hasChanged(since: base.id), 0..<end, at: [snapshot.id, base.id], body)
+        return true
+    }
+
+    private func scan(
+        _ query: ImageQuery, _ part: Range<UInt64>, at snaps: [SnapID], _ body: (Range<UInt64>) -> Void
+    ) async throws {
+        let ranges = try await owner.images.occupied(info, at: snaps).map { $0.clamped(to: part) }
+        try await ExtentScan(of: image, query, in: ranges).forEach { found in
+            try Task.checkCancellation()
+            for range in found { body(range) }
+        }
+    }
+
+    func read(_ range: Range<UInt64>) async throws -> Bytes? {
+        switch await image.begin(.read(offset: range.lowerBound, length: range.count)).outcome {
+        case .data(let data): return data
+        case .zeroes: return nil
+        case .parts(let parts):
+            return Bytes(count: range.count) { buffer in
+                var rest = buffer[...]
+                for part in parts {
+                    let piece = UnsafeMutableRawBufferPointer(rebasing: rest.prefix(part.count))
+                    if case .data(let data) = part {
+                        data.withUnsafeBytes { piece.copyMemory(from: $0) }
+                    } else {
+                        piece.initializeMemory(as: UInt8.self, repeating: 0)
+                    }
+                    rest = rest.dropFirst(part.count)
+                }
+                precondition(rest.isEmpty, "a read of \(range.count) bytes lacks \(rest.count)")
+            }
+        case .failed(ESTALE): throw Self.removed
+        case .failed(let code):
+            throw BackupError(errno: code, "reading at \(range.lowerBound): \(String(cString: strerror(code)))")
+        case .done, .extents: preconditionFailure("a read has ended without data")
+        }
+    }
+
+    func requireSnapshots(base token: String?) async throws {
+        let header = try await owner.current().header
+        guard header.snapshots.contains(where: { $0.id == snapshot.id && !$0.isBeingRemoved }),
+            token.map({ ClusterImage.snapshot($0, in: header) != nil }) ?? true
+        else { throw Self.removed }
+    }
+}

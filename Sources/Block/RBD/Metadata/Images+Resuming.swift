@@ -1,0 +1,79 @@
+import Protocol
+import RADOS
+import Wire
+
+/// Images that are filled from a source which never changes. Like an import, such an image cannot be opened before it is
+/// complete. But an interrupted command leaves it, and the repeated command continues.
+extension Images {
+    private static let sourceNote = "fill_source"
+    private static let offsetNote = "fill_offset"
+    /// Set when all contents are written, before the image exists.
+    static let filledNote = "fill_done"
+
+    /// The progress of an image that is being filled.
+    package struct Filling: Sendable {
+        fileprivate let images: Images
+        fileprivate let id: String
+        fileprivate let name: Name
+        fileprivate var stored: Bytes?
+
+        /// Everything before this offset is written.
+        package var offset: UInt64 { stored.flatMap { UInt64(String($0)) } ?? 0 }
+
+        /// Records that everything before `offset` is durable. Throws if another command has taken over. Must also be
+        /// called after opening the image, and before the first write.
+        package mutating func advance(to offset: UInt64) async throws(RBDError) {
+            let new = Bytes("\(offset)")
+            guard try await images.isUnfinished(id, name),
+                try await images.replaceNote(Images.offsetNote, stored, with: new, ofID: id, name)
+            else { throw .contended(images.shown(name)) }
+            stored = new
+        }
+    }
+
+    /// Creates an image with what `fill` writes, or continues one that an earlier call with this `source` has left.
+    /// Throws EEXIST if the image exists.
+    package func createResumably(
+        _ name: Name, size: ByteCount, options: ImageOptions, from source: String,
+        fill: (Filling) async throws(RBDError) -> Void
+    ) async throws(RBDError) {
+        if let claim = try await claim(name), claim.isCreating, try await isFilled(from: source, id: claim.id, name),
+            try await header(of: claim.id, name)?.isBeingRemoved == false
+        {
+            try await refuseWatchers(claim.id, name)
+            try await resume(claim.id, name, fill)
+            return try await finishCreation(claim.id, name)
+        }
+        _ = try await create(name, size: size, options: options, parent: nil) { id throws(RBDError) in
+            _ = try await replaceNote(Self.sourceNote, nil, with: Bytes(source), ofID: id, name)
+            try await resume(id, name, fill)
+        }
+    }
+
+    private func resume(
+        _ id: String, _ name: Name, _ fill: (Filling) async throws(RBDError) -> Void
+    ) async throws(RBDError) {
+        guard try await note(Self.filledNote, ofID: id, name) == nil else { return }
+        let filling = Filling(images: self, id: id, name: name, stored: try await note(Self.offsetNote, ofID: id, name))
+        do { try await Self.$beingFilled.withValue(id) { try await fill(filling) } } catch {
+            throw error as? RBDError ?? RBDError(errno: Errno.inputOutput, "image '\(shown(name))': \(error)")
+        }
+        _ = try await replaceNote(Self.filledNote, nil, with: Bytes("1"), ofID: id, name)
+    }
+
+    /// Whether the image with this id is or was filled from this source.
+    package func isFilled(from source: String, id: String, _ name: Name) async throws(RBDError) -> Bool {
+        try await note(Self.sourceNote, ofID: id, name) == Bytes(source)
+    }
+
+    /// Removes an incomplete image, unless another command is filling it.
+    package func abandon(_ filling: Filling) async throws(RBDError) {
+        guard try await isUnfinished(filling.id, filling.name) else { return }
+        try await refuseWatchers(filling.id, filling.name)
+        try await removeUnfinished(filling.id, filling.name)
+    }
+
+    private func isUnfinished(_ id: String, _ name: Name) async throws(RBDError) -> Bool {
+        try await claim(name).map { $0.id == id && $0.isCreating } ?? false
+    }
+}

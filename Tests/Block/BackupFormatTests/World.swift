@@ -1,0 +1,209 @@
+import BackupFormat
+import Conditions
+import Glibc
+import Testing
+import Wire
+
+/// An image in a cluster, with blocks of four bytes.
+struct ModelImage: Sendable {
+    static let blockBytes = 4
+    var content: [UInt8] = Array(repeating: 1, count: 14)
+    /// The hidden snapshots, the oldest first.
+    var snapshots: [(token: String, content: [UInt8])] = []
+    var record: Bytes?
+
+    /// Few values, so that blocks often get an earlier content again.
+    mutating func change(_ random: inout Seeded) {
+        if random.oneIn(4) {
+            content = Array(content.prefix(Int.random(in: 1...18, using: &random)))
+            content += Array(repeating: 0, count: Int.random(in: 0...6, using: &random))
+        }
+        let start = Int.random(in: content.indices, using: &random) / Self.blockBytes * Self.blockBytes
+        let value = UInt8.random(in: 0...3, using: &random)
+        for index in start..<min(content.count, start + Self.blockBytes) { content[index] = value }
+    }
+
+    func snapshot(_ token: String) -> [UInt8]? { snapshots.first { $0.token == token }?.content }
+}
+
+/// What a worker sees of an image. A snapshot that is removed shows wrong data, and no changes.
+private struct ModelAccess: RecordKeeper, BackupSource {
+    let image: Shared<ModelImage>
+    let stepping: any Stepping
+    var token = ""
+    var size: UInt64 = 0
+    let clusterID = "cluster"
+    let imageID = "image"
+    let name = World.image
+
+    func record() async throws -> Bytes? { try await stepping.step { image.value.record } }
+
+    func replaceRecord(_ old: Bytes?, with new: Bytes) async throws -> Bool {
+        try await stepping.step {
+            image.change { image in
+                guard image.record == old else { return false }
+                image.record = new
+                return true
+            }
+        }
+    }
+
+    func rangesWithData(from offset: UInt64, _ body: (Range<UInt64>) -> Void) { body(offset..<size) }
+
+    func rangesChanged(since base: String, below end: UInt64, _ body: (Range<UInt64>) -> Void) async throws -> Bool {
+        let tokens = image.value.snapshots.map(\.token)
+        guard tokens.prefix(while: { $0 != token }).contains(base) else { return false }
+        let image = try await stepping.step { self.image.value }
+        guard let before = image.snapshot(base), let now = image.snapshot(token) else { return true }
+        for index in 0..<Int(end) where before[index] != now[index] { body(UInt64(index)..<UInt64(index + 1)) }
+        return true
+    }
+
+    func read(_ range: Range<UInt64>) async throws -> Bytes? {
+        try await stepping.step {
+            image.value.snapshot(token).map { Bytes(range.map(Int.init).map($0.element)) }
+                ?? Bytes(repeating: 9, count: range.count)
+        }
+    }
+
+    func requireSnapshots(base: String?) async throws {
+        let image = try await stepping.step { self.image.value }
+        guard image.snapshot(token) == nil || base.map(image.snapshot) == .some(nil) else { return }
+        throw BackupError(errno: ESTALE, "a snapshot was removed")
+    }
+}
+
+extension Array {
+    fileprivate func element(_ index: Int) -> Element { self[index] }
+}
+
+/// A target, an image, and what must be true of them.
+struct World: Sendable {
+    static let image: Name = "vms/db"
+
+    struct Facts: Sendable {
+        var random: Seeded
+        var now: UInt64 = 1_000_000
+        /// What each backup that was begun must restore.
+        var contents: [Name: [UInt8]] = [:]
+        /// Backups that a worker has reported as made, and those that a worker has chosen for removal.
+        var acknowledged: Set<Name> = []
+        var doomed: Set<Name> = []
+    }
+
+    var files = Shared(Files())
+    var image = Shared(ModelImage())
+    var facts: Shared<Facts>
+    var key: BackupKey?
+    var protection = Protection()
+
+    init(seed: UInt64, key: BackupKey? = nil) async throws {
+        (facts, self.key) = (Shared(Facts(random: Seeded(seed: seed))), key)
+        try await target().probe()
+    }
+
+    /// An independent world in the same state.
+    func copy() -> World {
+        var copy = self
+        (copy.files, copy.image, copy.facts) = (Shared(files.value), Shared(image.value), Shared(facts.value))
+        return copy
+    }
+
+    func target(_ stepping: any Stepping = Undisturbed()) throws -> BackupTarget {
+        var settings = TargetSettings(name: "offsite", location: "")
+        settings.key = key
+        var environment = BackupTarget.Environment()
+        (environment.width, environment.blockBytes) = (1, ModelImage.blockBytes)
+        environment.now = { facts.value.now }
+        environment.random = { facts.change { $0.random.next() } }
+        return try BackupTarget(
+            settings, store: MemoryStore(files: files, stepping: stepping), protection: protection,
+            environment: environment)
+    }
+
+    /// Changes the image, and backs it up. `change` replaces the random change.
+    @discardableResult
+    func backUp(
+        _ stepping: any Stepping = Undisturbed(), change: ((inout ModelImage) -> Void)? = nil
+    ) async throws -> ImageBackups.Written {
+        let (name, content) = facts.change { facts in
+            let name = Name("b\(facts.contents.count)")
+            let content = image.change { image in
+                if let change { change(&image) } else { image.change(&facts.random) }
+                image.snapshots.append((name.text, image.content))
+                return image.content
+            }
+            facts.contents[name] = content
+            return (name, content)
+        }
+        let access = ModelAccess(image: image, stepping: stepping, token: name.text, size: UInt64(content.count))
+        var subject = BackupSubject(
+            name: name, time: facts.value.now, image: .init(name: Self.image, size: access.size))
+        subject.token = name.text
+        let written = try await ImageBackups(of: access, at: try target(stepping)).write(
+            subject, from: access, isDone: { $0.name == name })
+        facts.change { _ = $0.acknowledged.insert(name) }
+        try await stepping.step {
+            image.change { image in
+                if let own = image.snapshots.firstIndex(where: { $0.token == name.text }) {
+                    image.snapshots.removeFirst(own)
+                }
+            }
+        }
+        return written
+    }
+
+    /// A retention that keeps nothing.
+    @discardableResult
+    func prune(_ stepping: any Stepping = Undisturbed()) async throws -> ImageBackups.Pruned {
+        let access = ModelAccess(image: image, stepping: stepping)
+        return try await ImageBackups(of: access, at: try target(stepping)).prune { backups in
+            facts.change { $0.doomed.formUnion(backups.dropLast().map(\.head.name)) }
+            return backups
+        }
+    }
+
+    /// Removes a backup by hand.
+    func remove(_ stepping: any Stepping = Undisturbed(), _ choose: ([StoredBackup]) -> StoredBackup?) async throws {
+        let target = try target(stepping)
+        let catalog = try await target.catalog()
+        guard let name = choose(catalog.backups)?.head.name else { return }
+        facts.change { _ = $0.doomed.insert(name) }
+        let damaged = try await target.remove(catalog.matching(name: name))
+        #expect(damaged.isEmpty)
+    }
+
+    func names() async throws -> [Name] { try await target().catalog().backups.map(\.head.name) }
+
+    func restore(_ backup: StoredBackup) async throws -> [UInt8] {
+        var content = [UInt8](repeating: 0, count: Int(backup.head.image.size))
+        try await target().read(backup) { offset, bytes in
+            content.replaceSubrange(Int(offset)..<Int(offset) + bytes.count, with: bytes.array)
+        }
+        return content
+    }
+
+    /// Every listed backup restores, and none that was made is lost.
+    func check(_ comment: @autoclosure () -> Comment = "") async throws {
+        let (catalog, facts) = (try await target().catalog(), facts.value)
+        try #require(catalog.damaged.isEmpty, comment())
+        for backup in catalog.backups {
+            let restored = try? await restore(backup)
+            try #require(restored == facts.contents[backup.head.name], "\(backup): \(comment())")
+        }
+        let listed = catalog.backups.map(\.head.name)
+        try #require(Set(listed).count == listed.count, comment())
+        try #require(facts.acknowledged.subtracting(facts.doomed).isSubset(of: listed), comment())
+    }
+
+    /// After one more backup and a retention that keeps nothing, only that backup takes space.
+    func checkNothingIsLeft(_ comment: @autoclosure () -> Comment) async throws {
+        let last = try await backUp().backup
+        let pruned = try await prune()
+        try #require(pruned.findings.isEmpty, comment())
+        try await check(comment())
+        try #require(try await names() == [last.head.name], comment())
+        try #require(files.value.names(containing: "/manifests/").count == 1, comment())
+        try #require(files.value.names(containing: "/blocks/").count == last.head.blocks, comment())
+    }
+}
