@@ -10,7 +10,7 @@ import Wire
 /// | file | contents |
 /// |---|---|
 /// | `cluster.conf` | see `Key`; in the format of a `ceph.conf`, which commands accept, too |
-/// | `keyring` | the administrator's key, and those of the host's monitor and NBD server |
+/// | `keyring` | the administrator's key, and those of the host's monitor, NBD server and services |
 package struct Membership: Hashable, Sendable {
     /// Whether a host has its own monitor.
     package enum Monitor: Hashable, Sendable {

@@ -36,7 +36,7 @@ struct UpCommand: AsyncParsableCommand {
     var prepare = false
     @Option(
         help: ArgumentHelp(
-            "Run only one daemon of an existing directory, as its service does: mon, osd.N, nbd or s3.",
+            "Run one daemon of an existing directory, as its service does: mon, osd.N, nbd, s3, backup or mirror.",
             valueName: "daemon"))
     var only: HostPart?
     @Flag(help: ArgumentHelp("Start the service of each daemon, as the service `nacre` does.", visibility: .hidden))

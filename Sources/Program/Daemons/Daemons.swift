@@ -15,8 +15,8 @@ import Wire
 
 /// A daemon that runs in this process.
 package struct RunningDaemon: Sendable {
-    /// Its kind and address, for the line that announces it: `mon 127.0.0.1:6789`.
-    package let ready: String
+    /// Its kind and address, for the line that announces it: `mon 127.0.0.1:6789`. Nil if it is not announced.
+    package let ready: String?
     /// Returns the error when the daemon has failed; nil if the process can continue without it.
     package let failed: @Sendable () async -> CommandError?
     /// Makes the daemon reload its files and log the result.
@@ -27,7 +27,7 @@ package struct RunningDaemon: Sendable {
     let stop: @Sendable () async -> Void
 
     package init(
-        ready: String, failed: @escaping @Sendable () async -> CommandError?,
+        ready: String?, failed: @escaping @Sendable () async -> CommandError?,
         reload: @escaping @Sendable () async -> Void = {}, metrics: MetricsSource? = nil,
         stop: @escaping @Sendable () async -> Void
     ) {

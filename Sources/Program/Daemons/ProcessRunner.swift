@@ -71,7 +71,7 @@ package enum ProcessRunner {
             switch event {
             case .serving(let daemon):
                 running.append(daemon)
-                announce("ready \(daemon.ready)")
+                if let ready = daemon.ready { announce("ready \(ready)") }
                 await metrics?.add(daemon.metrics)
                 if isToReload { await daemon.reload() }
                 Task {

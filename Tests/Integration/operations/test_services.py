@@ -18,6 +18,7 @@ from harness.writers import Machine
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(900)]
 
 SMALL = ("--journal-size", "64M")
+SERVICES = {"nacre-nbd", "nacre-backup", "nacre-mirror"}
 SMART = {
     "model_name": "Example NVMe",
     "serial_number": "S123",
@@ -70,7 +71,7 @@ def test_crashed_daemon_restarts_alone_and_nacre_controls_all(systems):
     first, second, _ = systems
     writer = start_writer(first)
     before = first.processes()
-    assert set(before) == {"nacre-mon", "nacre-osd@0", "nacre-nbd"}
+    assert set(before) == {"nacre-mon", "nacre-osd@0", *SERVICES}
     assert set(before) <= set(re.findall(r"nacre-[\w@]+", first.systemctl("list-dependencies", "nacre.target")))
     for name in list(before):
         first.run("kill", "-9", before[name])
@@ -131,7 +132,7 @@ def test_dead_disk_is_replaced_in_a_cluster_of_three_hosts(systems):
     second.wait_until_healthy()
     assert {osd: disk["host"] for osd, disk in second.disks().items()} == {1: "host2", 2: "host3", 3: "host1"}
     after = first.processes()
-    assert set(after) == {"nacre-mon", "nacre-osd@3", "nacre-nbd"}
+    assert set(after) == {"nacre-mon", "nacre-osd@3", *SERVICES}
     assert (after["nacre-mon"], after["nacre-nbd"]) == (before["nacre-mon"], before["nacre-nbd"])
     assert not (first.data / "osd.0").exists()
     writer.finish()
@@ -278,12 +279,36 @@ def test_keys_are_renewed_after_a_host_is_removed(workspace, hosts, package):
     for system in second, third:
         system.join(first, "--osds", 0)
     wait_until("three monitors vote", lambda: len(first.nacre.json("quorum_status")["quorum_names"]) == 3)
+    for system in first, second, third:
+        system.run("install", "-d", "-o", "nacre", "/srv/backups")
+    # Only the second host has the share.
+    second.nacre("backup", "target", "add", "nas", "/srv/backups")
+    second.nacre("backup", "schedule", "add", "1m", "--pool", "rbd", "--to", "nas", "--keep", 1)
+    wait_until("all services have keys", lambda: first.nacre("auth", "ls").count("profile backup") == 3)
     before = (second.data / "keyring").read_text()
+    old_key = first.nacre("auth", "get-key", "client.backup.host2").strip()
     first.nacre("host", "rm", "host3")
     wait_until("the second host has the new keys", lambda: second.nacre.succeeds("status"))
     assert (second.data / "keyring").read_text() != before
+    assert old_key not in (second.data / "keyring").read_text() and "backup.host3" not in second.nacre("auth", "ls")
+    second.nacre("rbd", "create", "--size", "1M", "disk")
+    wait_until("the service works on", lambda: "auto-" in second.nacre("backup", "ls", "nas"), 150)
     second.systemctl("restart", "nacre")
     second.nacre("rbd", "create", "--size", "1M", "after")
+
+
+def test_package_and_upgrade_add_the_services_that_an_earlier_release_lacks(workspace, hosts, package):
+    system = Container(workspace, hosts[0], package)
+    system.set_up()
+    before = set(system.processes())
+    for name in "nacre-backup", "nacre-mirror":
+        system.systemctl("stop", name)
+        (system.root / f"etc/systemd/system/nacre.target.wants/{name}.service").unlink()
+    system.install(package)
+    assert "nacre-backup" in system.systemctl("list-dependencies", "nacre.target")
+    system.systemctl("mask", "nacre-mirror")
+    system.nacre("upgrade")
+    assert set(system.processes()) == before - {"nacre-mirror"}
 
 
 def test_bundle_has_logs_and_crashes_but_no_key(systems):
@@ -355,7 +380,7 @@ def test_hosts_of_an_earlier_release_move_over_while_clients_write(workspace, ho
     assert set(first.processes()) == {"nacre"}
     upgrade("--services")
     for number, system in enumerate(systems):
-        assert set(system.processes()) == {"nacre-mon", f"nacre-osd@{number}", "nacre-nbd"}
+        assert set(system.processes()) == {"nacre-mon", f"nacre-osd@{number}", *SERVICES}
     assert first.nacre.json("balancer", "status")["active"] is False
     assert first.nacre.json("osd", "pool", "get", "rbd", "pg_autoscale_mode")["pg_autoscale_mode"] == "off"
     assert first.nacre("config", "get", "osd", "osd_scrub_auto_repair") == "false\n"

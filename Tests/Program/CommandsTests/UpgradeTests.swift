@@ -203,6 +203,11 @@ private final class FakeHost: HostServices, CommandAnswering {
 
     @Test func daemonsAreRecognizedByCommandLine() {
         func call(_ line: String) -> DaemonCall? { DaemonCall(line.split(separator: " ").map(String.init)) }
+        for service in ["backup", "mirror"] {
+            #expect(call("nacre \(service) serve --id x")?.command == "nacre \(service) serve")
+            #expect(call("nacre up --data d --only \(service)")?.kind == .gateway)
+        }
+        #expect(call("nacre backup create vms --to nas") == nil)
         #expect(call("/usr/bin/nacre up --data /var/lib/nacre --nbd-listen none")?.kind == .host)
         #expect(call("nacre osd run --mon a --data=osd.1")?.directory == "osd.1")
         #expect(call("nacre mon --data DIR")?.name == "a")

@@ -168,7 +168,7 @@ struct PurgeScheduleCommand: AsyncParsableCommand {
 
 extension Schedule {
     /// Parses a schedule. Throws EINVAL.
-    init(typed interval: String, _ start: String?) throws(CommandError) {
+    package init(typed interval: String, _ start: String?) throws(CommandError) {
         do throws(RBDError) { try self.init(interval: interval, start: start) } catch { throw CommandError(error) }
     }
 }

@@ -18,32 +18,6 @@ struct SnapshotScheduleCommand: AsyncParsableCommand {
             """,
         subcommands: [Add.self, List.self, Remove.self, Status.self])
 
-    /// The target of a schedule.
-    struct Target: ParsableArguments, NamesTargets {
-        @Option(name: .shortAndLong, help: "The pool's name.") var pool: Name?
-        @Option(help: "The namespace's name.") var namespace: Name?
-        @Option(help: ArgumentHelp("An image, as [pool/]image.", valueName: "image-spec")) var image: String?
-        @Option(help: ArgumentHelp("A group, as [pool/]group.", valueName: "group-spec")) var group: String?
-
-        var scope: ScheduleTarget? {
-            get throws(CommandError) {
-                try ScheduleTarget(pool: pool, namespace: namespace, image: image, group: group)
-            }
-        }
-
-        /// The target, for commands that require one.
-        var named: ScheduleTarget {
-            get throws(CommandError) {
-                guard let scope = try scope else {
-                    throw CommandError(errno: EINVAL, "nothing is named: give --pool, --image or --group")
-                }
-                return scope
-            }
-        }
-
-        var targets: [String] { get throws { [try scope?.description ?? "all"] } }
-    }
-
     struct Add: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "add", abstract: "Take snapshots on a schedule, and remove old ones.")
@@ -58,7 +32,7 @@ struct SnapshotScheduleCommand: AsyncParsableCommand {
                 months and 2 years that have one. A number alone keeps so many of the newest.
                 """, valueName: "periods"))
         var keep: String
-        @OptionGroup var target: Target
+        @OptionGroup var target: ScheduleTargetOptions
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let (schedule, keep, scope) = (
@@ -91,7 +65,7 @@ struct SnapshotScheduleCommand: AsyncParsableCommand {
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "ls", abstract: "Show schedules: all unless something is named.", aliases: ["list"])
-        @OptionGroup var target: Target
+        @OptionGroup var target: ScheduleTargetOptions
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let scope = try target.scope
@@ -108,7 +82,7 @@ struct SnapshotScheduleCommand: AsyncParsableCommand {
     struct Remove: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "rm", abstract: "Remove a schedule; the snapshots that it has made stay.", aliases: ["remove"])
-        @OptionGroup var target: Target
+        @OptionGroup var target: ScheduleTargetOptions
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let scope = try target.named
@@ -125,7 +99,7 @@ struct SnapshotScheduleCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "status",
             abstract: "Show the last and the next run of schedules, and what is kept longer, and why.")
-        @OptionGroup var target: Target
+        @OptionGroup var target: ScheduleTargetOptions
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let scope = try target.scope
@@ -173,10 +147,38 @@ extension Cluster {
     }
 }
 
-/// The target of a snapshot schedule: a pool, a namespace, an image or a group.
-struct ScheduleTarget: Hashable, CustomStringConvertible {
-    var poolSpec: PoolSpec
-    var subject: SnapshotSchedule.Subject
+/// The options that name the target of a schedule.
+package struct ScheduleTargetOptions: ParsableArguments, NamesTargets {
+    package init() {}
+
+    @Option(name: .shortAndLong, help: "The pool's name.") var pool: Name?
+    @Option(help: "The namespace's name.") var namespace: Name?
+    @Option(help: ArgumentHelp("An image, as [pool/]image.", valueName: "image-spec")) var image: String?
+    @Option(help: ArgumentHelp("A group, as [pool/]group.", valueName: "group-spec")) var group: String?
+
+    package var scope: ScheduleTarget? {
+        get throws(CommandError) {
+            try ScheduleTarget(pool: pool, namespace: namespace, image: image, group: group)
+        }
+    }
+
+    /// The target, for commands that require one.
+    package var named: ScheduleTarget {
+        get throws(CommandError) {
+            guard let scope = try scope else {
+                throw CommandError(errno: EINVAL, "nothing is named: give --pool, --image or --group")
+            }
+            return scope
+        }
+    }
+
+    package var targets: [String] { get throws { [try scope?.description ?? "all"] } }
+}
+
+/// The target of a schedule: a pool, a namespace, an image or a group.
+package struct ScheduleTarget: Hashable, CustomStringConvertible {
+    package var poolSpec: PoolSpec
+    package var subject: SnapshotSchedule.Subject
 
     /// Nil if nothing is named. Throws EINVAL if both an image and a group are named.
     init?(pool: Name?, namespace: Name?, image: String?, group: String?) throws(CommandError) {
@@ -194,7 +196,9 @@ struct ScheduleTarget: Hashable, CustomStringConvertible {
         }
     }
 
-    init(_ place: PoolSpec, _ subject: SnapshotSchedule.Subject) { (self.poolSpec, self.subject) = (place, subject) }
+    package init(_ place: PoolSpec, _ subject: SnapshotSchedule.Subject) {
+        (self.poolSpec, self.subject) = (place, subject)
+    }
 
     private static func spec(_ name: String, _ pool: Name?, _ namespace: Name?) throws(CommandError) -> ImageSpec {
         let spec = try ImageSpec(spec: nil, pool: pool, namespace: namespace, image: name)
@@ -204,7 +208,7 @@ struct ScheduleTarget: Hashable, CustomStringConvertible {
         return spec
     }
 
-    var description: String {
+    package var description: String {
         switch subject {
         case .place: poolSpec.description
         case .image(let name), .group(let name): "\(poolSpec)/\(name)"
@@ -212,12 +216,12 @@ struct ScheduleTarget: Hashable, CustomStringConvertible {
     }
 
     /// A table label that distinguishes a group from an image of the same name.
-    fileprivate var label: String { if case .group = subject { "group \(self)" } else { description } }
+    package var label: String { if case .group = subject { "group \(self)" } else { description } }
 }
 
 extension Retention {
     /// Parses a retention policy. Throws EINVAL.
-    init(typed text: String) throws(CommandError) {
+    package init(typed text: String) throws(CommandError) {
         do throws(RBDError) { try self.init(parsing: text) } catch { throw CommandError(error) }
     }
 }

@@ -29,7 +29,7 @@ public struct ImageGroups: Sendable {
     }
 
     /// The id of a group. Throws ENOENT when there is none of this name.
-    func id(of name: Name) async throws(RBDError) -> String {
+    package func id(of name: Name) async throws(RBDError) -> String {
         let key = ImageNaming.nameKey(name)
         let found = try await images.entries(of: Self.directory, prefix: key, "group '\(shown(name))'") {
             entry throws(WireError) -> (Bytes, String) in

@@ -6,7 +6,7 @@ import Wire
 /// Creates and prunes scheduled snapshots of groups. The group's header records the scheduled time of each.
 extension ImageGroups {
     /// The name of a group; nil when there is none of this id.
-    func name(ofID id: String) async throws(RBDError) -> Name? {
+    package func name(ofID id: String) async throws(RBDError) -> Name? {
         let key = ImageNaming.idKey(id)
         return try await images.entries(of: Self.directory, prefix: key, "the groups of '\(images.pool.name)'") {
             entry throws(WireError) -> (Bytes, Name) in

@@ -12,7 +12,7 @@ public enum SnapshotNeed: String, CaseIterable, Sendable {
 extension ImageSnapshot {
     /// The name of the scheduled snapshot for this time, in UTC: `auto-2026-12-22-1400`. A repeated run finds it by
     /// this name.
-    static func name(for scheduledTime: UInt64) -> Name {
+    package static func name(for scheduledTime: UInt64) -> Name {
         var (clock, parts) = (time_t(clamping: scheduledTime), tm())
         gmtime_r(&clock, &parts)
         func digits(_ value: Int32) -> String { value < 10 ? "0\(value)" : "\(value)" }

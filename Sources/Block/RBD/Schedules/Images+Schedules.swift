@@ -4,13 +4,13 @@ import Storage
 import Wire
 
 /// A schedule as it is stored in an object, with its progress.
-struct StoredSchedule: Sendable {
+package struct StoredSchedule: Sendable {
     var schedule: Schedule
     var object: ObjectName
     var key: Bytes
     /// The start of the stored value, before the run record.
     var definition = Bytes.empty
-    var record: ScheduleProgress
+    package var record: ScheduleProgress
     /// The value as it was read.
     var value: Bytes
 
@@ -32,11 +32,26 @@ struct StoredSchedule: Sendable {
     }
 }
 
+extension StoredSchedule {
+    /// The progress of a schedule that is defined elsewhere. The entry's value is a `ScheduleProgress` alone.
+    package init(_ schedule: Schedule, progress entry: KeyValue, in object: ObjectName) throws(WireError) {
+        var reader = ByteReader(entry.value)
+        self.init(
+            schedule: schedule, object: object, key: entry.key, record: try ScheduleProgress(from: &reader),
+            value: entry.value)
+    }
+}
+
 /// The result of a run.
-struct JobResult: Sendable {
+package struct JobResult: Sendable {
     var failures: [RBDError] = []
     /// Whether the run must be retried because of its failures.
     var isRepeated = false
+}
+
+extension JobResult {
+    /// A run that is retried if it has a failure.
+    package init(failure: RBDError?) { self.init(failures: failure.map { [$0] } ?? [], isRepeated: failure != nil) }
 }
 
 extension Images {
@@ -45,7 +60,7 @@ extension Images {
 
     /// Executes a schedule's due run unless another client is doing so (`ScheduleProgress`), and returns the failures. `work`
     /// gets the run's scheduled time, and the current time as confirmed by the cluster.
-    func workOff(
+    package func workOff(
         _ stored: StoredSchedule, _ work: @escaping @Sendable (UInt64, Timestamp) async -> JobResult
     ) async throws(RBDError) -> [RBDError] {
         let began = now()

@@ -17,7 +17,7 @@ struct ReportBundle {
     private static let commands = [
         "status", "health detail", "versions", "df", "disk ls", "host ls", "gateway ls", "quorum_status", "osd dump",
         "osd tree", "osd metadata", "osd perf", "osd crush dump", "pg dump", "balancer status",
-        "osd pool autoscale-status",
+        "osd pool autoscale-status", "backup target ls", "backup schedule ls",
     ]
     private static let programs: [(name: String, words: [String])] = [
         ("uname", ["uname", "-a"]), ("mounts", ["findmnt", "--list"]), ("addresses", ["ip", "-brief", "address"]),

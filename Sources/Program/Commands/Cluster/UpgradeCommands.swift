@@ -20,7 +20,9 @@ struct UpgradeCommand: AsyncParsableCommand {
         try await turn.administrate("upgrade") { own, output in
             if services { try await ServiceMigration(lock: own, output: output).run(isDryRun: dryRun) }
             let upgrade = HostUpgrade(LocalServices(), own, output: output)
-            if dryRun { try upgrade.show() } else { try await upgrade.run() }
+            guard !dryRun else { return try upgrade.show() }
+            try await upgrade.run()
+            try HostUnits.enableServices()
         }
     }
 }

@@ -14,9 +14,10 @@ package struct DaemonCall: Hashable, Sendable {
     package init?(_ words: [String]) {
         guard words.count > 1, words[0].split(separator: "/").last?.hasPrefix("nacre") == true else { return nil }
         var options = words.dropFirst(2)
-        if options.first == "run" || words[1] == "s3" && options.first == "serve" {
+        let hasServe = ["s3", "backup", "mirror"].contains(words[1])
+        if options.first == "run" || hasServe && options.first == "serve" {
             options.removeFirst()
-        } else if words[1] == "s3" {
+        } else if hasServe {
             return nil
         }
         func value(of option: String) -> String? {
@@ -25,9 +26,9 @@ package struct DaemonCall: Hashable, Sendable {
             }
             return options.first { $0.hasPrefix(option + "=") }.map { String($0.dropFirst(option.count + 1)) }
         }
-        command = words[1] == "s3" ? "nacre s3 serve" : "nacre \(words[1])"
+        command = "nacre \(words[1])" + (hasServe ? " serve" : "")
         switch words[1] {
-        case "nbd", "s3": kind = .gateway
+        case "nbd", "s3", "backup", "mirror": kind = .gateway
         case "up", "mon", "osd":
             guard let directory = value(of: "--data"),
                 options.allSatisfy({ !["--setup", "--prepare", "--start-services"].contains($0) })
@@ -39,7 +40,7 @@ package struct DaemonCall: Hashable, Sendable {
             switch part {
             case .monitor: kind = .monitor
             case .osd: kind = .osd
-            case .nbd, .s3: kind = .gateway
+            case .nbd, .s3, .service: kind = .gateway
             case nil: break
             }
         default: return nil

@@ -1,3 +1,4 @@
+import Reports
 import Wire
 
 /// One daemon of a directory of `nacre up`, which can run as a process of its own.
@@ -6,6 +7,10 @@ package enum HostPart: Hashable, Sendable {
     case osd(OSDID)
     case nbd
     case s3
+    case service(ServiceReport.Service)
+
+    /// The backup and mirror services, which every host runs.
+    package static let services = ServiceReport.Service.allCases.map(service)
 
     /// Parses the value of `--only`.
     package init?(_ text: String) {
@@ -13,6 +18,8 @@ package enum HostPart: Hashable, Sendable {
         case "mon": self = .monitor
         case "nbd": self = .nbd
         case "s3": self = .s3
+        case "backup": self = .service(.backup)
+        case "mirror": self = .service(.mirror)
         default:
             guard text.hasPrefix("osd."), let number = Int32(text.dropFirst(4)), number >= 0 else { return nil }
             self = .osd(OSDID(number))
@@ -26,6 +33,7 @@ package enum HostPart: Hashable, Sendable {
         case .osd(let id): "nacre-osd@\(id.rawValue).service"
         case .nbd: "nacre-nbd.service"
         case .s3: "nacre-up-s3.service"
+        case .service(let service): "nacre-\(service.rawValue).service"
         }
     }
 }

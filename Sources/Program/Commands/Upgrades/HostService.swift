@@ -26,6 +26,7 @@ package struct HostService: Hashable, Sendable {
         /// `nacre up`, which runs all daemons of its host.
         case host
         case osd
+        /// Also the backup and mirror services.
         case gateway
 
         package static func < (one: Kind, other: Kind) -> Bool { one.rawValue < other.rawValue }

@@ -39,6 +39,7 @@ package enum HostUnits {
         func units(in directory: String) -> [String] {
             ((try? LocalFile.entries(of: directory)) ?? []).filter { name in
                 ["nacre-mon.", "nacre-osd@", "nacre-nbd.", "nacre-s3.", "nacre-up-s3."].contains(where: name.hasPrefix)
+                    || HostPart.services.contains { $0.unit == name }
             }
         }
         let (present, enabled) = (Set(units(in: wanted)), units(in: wantedAtBoot))
@@ -46,7 +47,8 @@ package enum HostUnits {
         if let member = try Membership(in: directory) {
             // An OSD that was removed exits at once, unless the monitors know it again.
             let parts =
-                [HostPart.monitor, .nbd] + member.known.stores.values.map { .osd($0.osd) } + (servesS3 ? [.s3] : [])
+                [HostPart.monitor, .nbd] + HostPart.services + member.known.stores.values.map { .osd($0.osd) }
+                + (servesS3 ? [.s3] : [])
             needed = needed.filter { $0 == "nacre-s3.service" }.union(parts.map(\.unit))
         }
         for unit in needed.union([timer]) { try add(unit) }
@@ -61,6 +63,18 @@ package enum HostUnits {
         try add(part.unit)
         try reload()
         try systemctl("start", part.unit)
+    }
+
+    /// Starts the backup and mirror services on a running host of `nacre up` that an earlier release has set up.
+    package static func enableServices() throws(CommandError) {
+        func isActive(_ unit: String) -> Bool { Subprocess.run(["systemctl", "is-active", unit])?.status == 0 }
+        guard geteuid() == 0, areInstalled, try Membership(in: directory) != nil, isActive("nacre.target") else {
+            return
+        }
+        for part in HostPart.services where !isActive(part.unit) {
+            // An administrator has masked it.
+            if LocalFile.target(ofLink: "\(configuration)/\(part.unit)") != "/dev/null" { try enable(part) }
+        }
     }
 
     /// Stops a service, and removes it from the target.

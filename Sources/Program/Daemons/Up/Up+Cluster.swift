@@ -156,8 +156,13 @@ extension Up {
     /// The key of the NBD server. It has its own key, so that the administrator's can be changed. If the directory has
     /// none, as with an earlier release, or if `isRefused` is true, the administrator's key is used to get one.
     func serverKey(_ clusterContext: ClusterContext, isRefused: Bool = false) async throws(CommandError) -> KeyChoice {
-        // The name has space for the longest host name.
-        let name = Self.serverEntity
+        try await key(of: Self.serverEntity, serverCapabilities, clusterContext, isRefused: isRefused)
+    }
+
+    /// The key of one of this host's clients, which is created with these capabilities if necessary.
+    func key(
+        of name: EntityName, _ capabilities: [String: String], _ clusterContext: ClusterContext, isRefused: Bool
+    ) async throws(CommandError) -> KeyChoice {
         let own = Membership.key(of: name, in: directory), administrator = Membership.key(in: directory)
         if own.entry != nil, !isRefused { return own }
         // Either no key is needed here, or another one was given.
@@ -166,7 +171,7 @@ extension Up {
         let entry: Keyring.Entry
         do throws(CommandError) {
             entry = try await Self.clientOptions(asked) { asked throws(CommandError) in
-                try await asked.key(of: name, serverCapabilities)
+                try await asked.key(of: name, capabilities)
             }
         } catch {
             // A key that may not create other keys may still open images.

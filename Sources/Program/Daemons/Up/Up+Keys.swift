@@ -4,18 +4,28 @@ import Commands
 import Glibc
 import Logging
 import Monitor
+import MonitorCommands
 import RADOS
+import Reports
 import S3
 import Wire
 
 extension Up {
     /// The host name, truncated to a length that fits any valid one.
-    private static var machine: String { String(HostName.current.prefix(200)) }
+    static var machine: String { String(HostName.current.prefix(200)) }
 
     /// The entity of the NBD server.
     static var serverEntity: EntityName {
         guard let name = EntityName("client.nbd.\(machine)") else {
             preconditionFailure("an NBD server cannot be called \(machine)")
+        }
+        return name
+    }
+
+    /// The entity of the backup or the mirror service.
+    static func entity(of service: ServiceReport.Service) -> EntityName {
+        guard let name = service.entity(on: machine) else {
+            preconditionFailure("a service cannot be called \(machine)")
         }
         return name
     }
@@ -54,7 +64,7 @@ extension Up {
 
     /// Requests the keys that have changed, and stores them. The next request confirms that they are stored.
     private func renewKeys(_ cluster: Cluster) async throws(CommandError) {
-        let names = [Self.serverEntity, .administrator]
+        let names = [Self.serverEntity, .administrator] + ServiceReport.Service.allCases.map(Self.entity)
         var kept: [Keyring.Entry] = []
         for name in names { if let entry = try Membership.entry(of: name, in: directory) { kept.append(entry) } }
         let changed = try await ClusterConnection.changedKeys(of: Self.machine, kept, through: cluster)

@@ -3,6 +3,7 @@ import CommandSupport
 import Commands
 import Glibc
 import Logging
+import Reports
 import Wire
 
 /// `nacre up --only`: one daemon of the directory, as a process of its own. It never creates an OSD.
@@ -34,6 +35,9 @@ extension Up {
             guard let cluster else { return }
             keepMonitors(of: cluster)
             keepKeys(of: cluster, clusterContext)
+        case .service(let service):
+            let clusterContext = try await existingCluster(member)
+            serving(.background(ready: "\(service.rawValue) \(Self.machine)") { await run(service, clusterContext) })
         case .s3:
             guard let s3 else { throw CommandError(errno: EINVAL, "--only s3 needs --s3-listen") }
             if let failure = await tryS3(s3, try await existingCluster(member), serving) { throw failure }

@@ -9,10 +9,11 @@ import NBD
 import OSD
 import ObjectClass
 import RADOS
+import Reports
 import Wire
 
-/// Runs the daemons of one host, or one of them, in one directory: a monitor (or the address of a remote one), OSDs and
-/// an NBD server.
+/// Runs the daemons of one host, or one of them, in one directory: a monitor (or the address of a remote one), OSDs, an
+/// NBD server, and the backup and mirror services.
 ///
 /// | path | contents |
 /// |---|---|
@@ -114,6 +115,9 @@ package struct Up: Sendable {
         try await clusterContext.settled()
         if isSetup { try finishSetup() }
         if let cluster {
+            for service in ServiceReport.Service.allCases where !isSetup {
+                serving(.background(ready: nil) { await run(service, clusterContext, askingThrough: cluster) })
+            }
             keepMonitors(of: cluster)
             keepKeys(of: cluster, clusterContext)
         }

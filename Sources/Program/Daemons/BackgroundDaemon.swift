@@ -1,0 +1,62 @@
+import BackupScheduling
+import ClusterMap
+import CommandSupport
+import ImageMirroring
+import Logging
+import RADOS
+import Reports
+import Wire
+
+extension RunningDaemon {
+    /// How long a stopping service may take. It may be waiting for a share that hangs, or for monitors that are gone.
+    private static let backgroundTimeout: Duration = .seconds(5)
+
+    /// Starts the backup or the mirror service as a process of its own.
+    package static func service(
+        _ service: ServiceReport.Service, name: String, monitors: [Endpoint], key: KeyChoice
+    ) async throws(CommandError) -> RunningDaemon {
+        let logger = DaemonLog.logger(service.rawValue)
+        let cluster = try await connect(to: monitors, key, logger, as: service.rawValue)
+        // A key that may not report may not do the work either.
+        let report = ServiceReport(service, name: name).encoded
+        do throws(CommandError) {
+            let words = ServiceReport.words.joined(separator: " ")
+            try await ClusterConnection(cluster: cluster).silent.send(words, [:], input: report)
+        } catch {
+            await cluster.shutdown()
+            throw error
+        }
+        return background(ready: "\(service.rawValue) \(name)") { await service.run(on: cluster, name: name, logger) }
+    }
+
+    /// A daemon that consists of a task, which is cancelled to stop it.
+    static func background(ready: String?, _ body: @escaping @Sendable () async -> Void) -> RunningDaemon {
+        let (end, ending) = AsyncStream.makeStream(of: Void.self)
+        let task = Task {
+            await body()
+            ending.finish()
+        }
+        return RunningDaemon(
+            ready: ready, failed: { nil },
+            stop: {
+                task.cancel()
+                let timer = Task {
+                    try await Task.sleep(for: backgroundTimeout)
+                    ending.finish()
+                }
+                for await _ in end {}
+                timer.cancel()
+            })
+    }
+}
+
+extension ServiceReport.Service {
+    /// Does the service's work until the task is cancelled, and then ends the connection.
+    func run(on cluster: Cluster, name: String, _ logger: Logger) async {
+        switch self {
+        case .backup: await BackupService(cluster, name: name) { logger.notice("\($0)") }.run()
+        case .mirror: await MirrorService(cluster, name: name) { logger.notice("\($0)") }.run()
+        }
+        await cluster.shutdown()
+    }
+}

@@ -1,0 +1,63 @@
+import ClusterMap
+import CommandSupport
+import Commands
+import Glibc
+import Logging
+import MonitorCommands
+import RADOS
+import Reports
+
+/// The backup and mirror services of a host. Each starts, and gets its key, only when the cluster has work for it. So
+/// nothing is stored for it until the cluster has the format level of that work.
+extension Up {
+    /// The time between two requests for work, and between two attempts to start.
+    private static let servicePeriod: Duration = .seconds(2)
+
+    /// Waits for work, and then runs the service until the task is cancelled. `gateway` is a connection that this
+    /// process has anyway.
+    func run(_ service: ServiceReport.Service, _ clusterContext: ClusterContext, askingThrough gateway: Cluster? = nil)
+        async
+    {
+        let logger = DaemonLog.logger(service.rawValue), name = Self.entity(of: service)
+        var (isNeeded, isRefused) = (false, false)
+        repeat {
+            do throws(CommandError) {
+                if !isNeeded, let gateway {
+                    guard (try? await Self.waitUntilNeeded(service, gateway)) != nil else { continue }
+                } else if !isNeeded {
+                    let keys = [Membership.key(in: directory), Membership.key(of: name, in: directory)]
+                    let key = (isRefused ? keys.reversed() : keys).first { $0.entry != nil } ?? clusterContext.key
+                    try await ClusterConnection.with(monitors: monitors(clusterContext), key: key) {
+                        connection throws(CommandError) in try await Self.waitUntilNeeded(service, connection.cluster)
+                    }
+                }
+                isNeeded = true
+                var current = clusterContext
+                current.monitors = monitors(clusterContext)
+                let key = try await key(of: name, service.capabilities, current, isRefused: isRefused)
+                let cluster = try await RunningDaemon.connect(to: current.monitors, key, logger, as: service.rawValue)
+                return await service.run(on: cluster, name: Self.machine, logger)
+            } catch {
+                isRefused = error.errno == EACCES && !isRefused
+                if !Task.isCancelled { logger.warning("the \(service.rawValue) service waits: \(error.description)") }
+            }
+        } while (try? await Task.sleep(for: Self.servicePeriod)) != nil
+    }
+
+    /// The monitors may have changed while the service has waited.
+    private func monitors(_ clusterContext: ClusterContext) -> [Endpoint] {
+        let known = clusterContext.isOfSeveral ? (try? Membership(in: directory))?.monitors ?? [] : []
+        return known + clusterContext.monitors.filter { !known.contains($0) }
+    }
+
+    private static func waitUntilNeeded(_ service: ServiceReport.Service, _ cluster: Cluster) async throws(CommandError)
+    {
+        let words = ServiceReport.neededCommand.split(separator: " ").map(String.init)
+        while true {
+            // Monitors of earlier releases refuse the command.
+            let reply = try await ClusterConnection(cluster: cluster).send(words, [:], .empty)
+            if (try? [String](json: reply.output))?.contains(service.rawValue) == true { return }
+            do { try await Task.sleep(for: servicePeriod) } catch { throw .interrupted }
+        }
+    }
+}
