@@ -5,7 +5,7 @@ import CommandSupport
 package enum BackupSubcommands {
     package static let all: [any ParsableCommand.Type] = [
         CreateCommand.self, ListCommand.self, RestoreCommand.self, ExportCommand.self, VerifyCommand.self,
-        RemoveCommand.self,
+        RemoveCommand.self, BackupTargetCommand.self, BackupScheduleCommand.self,
     ]
 }
 

@@ -166,5 +166,5 @@ struct NacreCommand: AsyncParsableCommand {
         version: Release.name,
         subcommands: [
             UpCommand.self, MonitorCommand.self, OSDCommand.self, NBDCommand.self, DiskCommand.self,
-        ] + CommandTree.families + [S3Command.self, BackupCommand.self] + CommandTree.others)
+        ] + CommandTree.families + [S3Command.self, BackupCommand.self, MirrorCommand.self] + CommandTree.others)
 }

@@ -2,6 +2,7 @@ import ArgumentParser
 import BackupCommands
 import CommandSupport
 import Daemons
+import RADOS
 import Reports
 import Wire
 

@@ -49,6 +49,9 @@ import Testing
     static let namesAsText: [String: String] = [
         "Sources/Block/ImageEngine/RBDError.swift": "the words of a message",
         "Sources/Program/Commands/Cluster/GroupReports.swift": "the number of a snapshot",
+        "Sources/Cluster/Reports/ServiceReport.swift": "the spec of an image",
+        "Sources/Block/BackupScheduling/BackupJob.swift": "the spec of an image",
+        "Sources/Block/BackupScheduling/BackupSurvey.swift": "the spec of an image",
         "Sources/Block/ImageCommands/Naming.swift": "the spec of an image",
         "Sources/Block/ImageCommands/Images/RBDCommands.swift": "the spec of an image",
         "Sources/Block/ImageCommands/Images/SnapshotScheduleCommands.swift": "the spec of an image",

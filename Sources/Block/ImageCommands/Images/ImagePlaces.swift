@@ -6,7 +6,7 @@ import Wire
 
 extension ClientOptions {
     /// Runs a command on images of the cluster.
-    func rbd(_ body: (Cluster) async throws -> Void) async throws {
+    package func rbd(_ body: (Cluster) async throws -> Void) async throws {
         try await withCluster { connection in
             do { try await body(connection.cluster) } catch { throw CommandError(error) }
         }

@@ -1,0 +1,237 @@
+import ArgumentParser
+import Backups
+import CommandSupport
+import Glibc
+import ImageCommands
+import RBD
+import Reports
+import Wire
+
+/// `nacre backup target …`.
+struct BackupTargetCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "target", abstract: "The S3 buckets and directories that hold backups.",
+        discussion: "The monitors keep their credentials and keys. No command shows these again.",
+        subcommands: [Add.self, List.self, Change.self, Remove.self])
+
+    /// What can change after a target was added.
+    struct Access: ParsableArguments {
+        @Option(help: ArgumentHelp("The S3 server, such as https://s3.example.org.", valueName: "url"))
+        var endpoint: String?
+        @Option(help: ArgumentHelp("The bucket's region. Default: us-east-1.", valueName: "name")) var region: String?
+        @Option(
+            help: ArgumentHelp(
+                """
+                A file with the access key and the secret key: that of the AWS tools, s3cmd or rclone, KEY=VALUE lines, \
+                or the output of `nacre s3 user create`; - for standard input.
+                """, valueName: "file"))
+        var credentials: String?
+        @Option(
+            help: ArgumentHelp(
+                "The certificates, as PEM, that the server's is checked against. Default: those of the system.",
+                valueName: "file"))
+        var caFile: String?
+        @Option(
+            help: ArgumentHelp(
+                "The most bytes per second that each host backs up, with suffix K, M or G; none for no limit.",
+                valueName: "rate"))
+        var rateLimit: String?
+
+        var isForS3: Bool { [endpoint, region, credentials, caFile].contains { $0 != nil } }
+
+        func apply(to target: inout BackupTargetRecord) throws {
+            if let rateLimit {
+                let text = rateLimit.hasSuffix("/s") ? String(rateLimit.dropLast(2)) : rateLimit
+                let rate = text == "none" ? 0 : try SizeText.parse(text, unit: 1, what: "rate limit").rawValue
+                target.rateLimit = rate == 0 ? nil : rate
+            }
+            guard !target.isDirectory else {
+                guard isForS3 else { return }
+                throw CommandError(
+                    errno: EINVAL,
+                    "\(target.location) is a directory: leave out --endpoint, --region, --credentials and --ca-file")
+            }
+            let file = try credentials.map(CredentialsFile.init(path:))
+            if let file { (target.accessKey, target.secretKey) = (file.accessKey, file.secretKey) }
+            target.endpoint = endpoint ?? target.endpoint ?? file?.endpoint
+            target.region = region ?? target.region ?? file?.region
+            if let caFile { target.caCertificate = try Self.certificates(in: caFile) }
+            guard target.accessKey != nil, let url = target.endpoint else {
+                throw CommandError(errno: EINVAL, "\(target.location) needs --endpoint URL and --credentials FILE")
+            }
+            // Listings show the URL.
+            guard !url.utf8.contains(UInt8(ascii: "@")) else {
+                throw CommandError(errno: EINVAL, "the endpoint has a user in it: give keys with --credentials")
+            }
+        }
+
+        private static func certificates(in path: String) throws(CommandError) -> String {
+            let text = try LocalFile.text(path, atMost: 1 << 20, what: "a file of certificates")
+            guard text.contains("-----BEGIN CERTIFICATE-----") else {
+                throw CommandError(errno: EINVAL, "\(path) has no certificate: give a file in the PEM format")
+            }
+            return text
+        }
+    }
+
+    struct Add: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "add", abstract: "Check a bucket or a directory, and add it as a target.",
+            discussion: """
+                A directory must have the same path on every host, and the user of the backup service must be able to \
+                write to it. To restore in a new cluster, add the same location there, with --key-file if it is encrypted.
+                """)
+        @Argument(help: "A name for the target.") var name: String
+        @Argument(help: "s3://BUCKET, s3://BUCKET/PREFIX, or a directory.") var location: String
+        @OptionGroup var access: Access
+        @Flag(help: "Encrypt the backups with a new key, which is printed once. Without it, nobody can restore them.")
+        var encrypt = false
+        @Option(help: ArgumentHelp("The key of a target that is encrypted already.", valueName: "file"))
+        var keyFile: String?
+        @Flag(help: "Only list and restore; never write to the target.") var readOnly = false
+        @OptionGroup var clientOptions: ClientOptions
+
+        private struct Added: Report {
+            var target: BackupTargetReport
+            /// The key that `--encrypt` has generated.
+            var key: String?
+        }
+
+        func validate() throws {
+            if encrypt, readOnly, keyFile == nil {
+                throw ValidationError("a read-only target gets no new key: give its key with --key-file")
+            }
+        }
+
+        func run() async throws {
+            let isNewKey = encrypt && keyFile == nil
+            try await clientOptions.rbd { cluster in
+                var target = BackupTargetRecord(name: name, location: try normalLocation())
+                try access.apply(to: &target)
+                target.isReadOnly = readOnly
+                target.encryptionKey = isNewKey ? BackupKey.generate().text : try keyFile.map(BackupKeyFile.read)
+                let monitors = ClusterConnection(cluster: cluster).silent
+                let arguments = ["name": name, "location": target.location]
+                // The probe ties the location to the key, so it comes after the monitors' checks.
+                try await monitors.send(
+                    "backup target add", arguments.merging(["dry-run": "true"]) { $1 }, input: target.json())
+                try await target.probe()
+                // The key is shown first, in case the monitors' answer is lost.
+                let added = Added(target: BackupTargetReport(target), key: isNewKey ? target.encryptionKey : nil)
+                clientOptions.output.show(added, as: XMLNames("target")) { added in
+                    added.key.map {
+                        "The key of '\(name)' is not shown again. Keep it outside the cluster: a restore needs it.\n\($0)"
+                    } ?? ""
+                }
+                try await monitors.send("backup target add", arguments, input: target.json())
+                warnOfOwner(target)
+            }
+        }
+
+        /// Services run in another directory, and one location must not become two targets.
+        private func normalLocation() throws(CommandError) -> String {
+            if location.lowercased().hasPrefix("s3://") {
+                return "s3://" + location.dropFirst("s3://".count).split(separator: "/").joined(separator: "/")
+            }
+            let path = location.hasPrefix("file:///") ? String(location.dropFirst("file://".count)) : location
+            guard !path.isEmpty, !path.contains("://") else {
+                throw CommandError(
+                    errno: EINVAL,
+                    "a target is s3://BUCKET/PREFIX or a directory: give the server's URL with --endpoint")
+            }
+            let absolute = path.hasPrefix("/") ? path : "\(LocalFile.resolved(".") ?? "")/\(path)"
+            return "/" + absolute.split(separator: "/").filter { $0 != "." }.joined(separator: "/")
+        }
+
+        private func warnOfOwner(_ target: BackupTargetRecord) {
+            var status = stat()
+            guard target.isDirectory, !readOnly, let user = getpwnam("nacre")?.pointee,
+                stat(target.location, &status) == 0, status.st_uid != user.pw_uid, status.st_mode & 0o002 == 0
+            else { return }
+            Terminal.printError("the backup service runs as the user nacre: `chown -R nacre \(target.location)`\n")
+        }
+    }
+
+    struct List: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "ls", abstract: "Show the targets, without their secrets.", aliases: ["list"])
+        @OptionGroup var clientOptions: ClientOptions
+
+        func run() async throws {
+            try await clientOptions.administrate { monitors in
+                let targets: [BackupTargetReport] = try await monitors.report("backup target ls")
+                monitors.output.show(targets, as: XMLNames("targets", "target")) { targets in
+                    Layout.table(
+                        ["NAME", "LOCATION", "ENDPOINT", "RATE LIMIT", "FLAGS"].map { ($0, .left) }, targets.map(cells))
+                }
+            }
+        }
+
+        private func cells(_ target: BackupTargetReport) -> [String] {
+            let flags = [
+                target.encrypted ? "encrypted" : nil, target.readOnly ? "read-only" : nil,
+                target.versioned ? "versioned" : nil, target.retentionSeconds.map { "locked for \($0 / 86_400)d" },
+            ]
+            return [
+                target.name, target.location, target.endpoint ?? "-",
+                target.rateLimit.map { Layout.bytes($0) + "/s" } ?? "-",
+                flags.compactMap(\.self).joined(separator: ", "),
+            ].map(Text.clean)
+        }
+    }
+
+    struct Change: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "set", abstract: "Change the credentials, the server or the rate limit of a target.",
+            discussion: "A backup that is running keeps the old values.")
+        @Argument(help: "The target's name.") var name: String
+        @OptionGroup var access: Access
+        @Flag(inversion: .prefixedNo, help: "Whether this cluster only lists and restores.") var readOnly: Bool?
+        @OptionGroup var clientOptions: ClientOptions
+
+        func validate() throws {
+            guard access.isForS3 || access.rateLimit != nil || readOnly != nil else {
+                throw ValidationError("nothing to change: give --credentials, --rate-limit or another option")
+            }
+        }
+
+        func run() async throws {
+            try await clientOptions.rbd { cluster in
+                let monitors = ClusterConnection(cluster: cluster).silent
+                var target = try await monitors.backupTarget(named: name)
+                try access.apply(to: &target)
+                target.isReadOnly = readOnly ?? target.isReadOnly
+                // The rate limit can change while the target is away.
+                if access.isForS3 || readOnly == false { try await target.probe() }
+                try await monitors.send("backup target set", ["name": name], input: target.json())
+            }
+        }
+    }
+
+    struct Remove: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "rm", abstract: "Forget a target. Its backups stay where they are.", aliases: ["remove"])
+        @Argument(help: "The target's name.") var name: String
+        @Flag(help: "Also forget the key of an encrypted target.") var yesIReallyMeanIt = false
+        @OptionGroup var clientOptions: ClientOptions
+
+        func run() async throws {
+            let arguments = ["name": name, "yes-i-really-mean-it": "\(yesIReallyMeanIt)"]
+            try await clientOptions.rbd { cluster in
+                let monitors = ClusterConnection(cluster: cluster).silent
+                _ = try await monitors.sendChange("backup target rm", arguments.merging(["dry-run": "true"]) { $1 })
+                // The target goes last, so that an interrupted command can be repeated.
+                try await Backups.releaseSnapshots(ofTarget: name, in: cluster)
+                clientOptions.output.printMessage(try await monitors.sendChange("backup target rm", arguments))
+            }
+        }
+    }
+}
+
+extension BackupTargetRecord {
+    /// Checks that the target can be used, and notes how its bucket protects objects.
+    fileprivate mutating func probe() async throws {
+        let found = try await BackupTarget.probe(try TargetSettings(self))
+        (isVersioned, retentionSeconds) = (found.isVersioned, found.retentionSeconds)
+    }
+}

@@ -1,0 +1,34 @@
+import RBD
+import Reports
+import Wire
+
+/// One image or group that a schedule backs up, with its progress. Services claim each job separately.
+package struct BackupJob: Sendable {
+    /// The image or the group, by its current name.
+    package let spec: ImageSpec
+    package let isGroup: Bool
+    /// Identifies the job within its schedule.
+    let key: String
+    let stored: StoredSchedule
+    /// What the last complete run has found.
+    package let outcome: BackupOutcome?
+
+    package var progress: ScheduleProgress { stored.record }
+    package var label: String { isGroup ? "group \(spec)" : spec.description }
+}
+
+/// What a complete run has found on the target. It is stored, so that every service can report it.
+package struct BackupOutcome: Report, Hashable, Sendable {
+    package struct Newest: Codable, Hashable, Sendable {
+        package var image: String
+        /// The time of its newest backup, in seconds since 1970.
+        package var time: UInt64
+
+        package init(image: String, time: UInt64) { (self.image, self.time) = (image, time) }
+    }
+
+    package var newest: [Newest] = []
+    package var problems: [ServiceReport.Problem] = []
+
+    package init() {}
+}

@@ -1,0 +1,201 @@
+import Protocol
+import RADOS
+import RBD
+import Reports
+import Storage
+import Wire
+
+/// A schedule of backups, with the images that it applies to and their progress.
+///
+/// The progress is in the omap of the object `nacre_backup_schedule.ID`, in the default namespace of the pool:
+///
+/// | key | value |
+/// |---|---|
+/// | `progress/` + namespace + `/` + id of the image or group | `ScheduleProgress` |
+/// | `outcome/` + the same | `BackupOutcome` as JSON |
+package struct BackupSchedule: Sendable {
+    package let record: BackupScheduleRecord
+    package let times: Schedule
+    package let keep: Retention
+    /// The default namespace of the schedule's pool.
+    private let pool: Images
+    /// The other schedules of this pool and target. They take precedence where they are more specific.
+    private let siblings: [BackupScheduleRecord]
+
+    private static let (progressPrefix, outcomePrefix) = ("progress/", "outcome/")
+    /// The least time, in seconds, after which an incomplete run is late.
+    private static let grace: UInt64 = 600
+
+    package init(_ record: BackupScheduleRecord, among all: [BackupScheduleRecord], in pool: Images) throws(RBDError) {
+        (self.record, self.pool) = (record, pool)
+        times = try Schedule(interval: record.interval, start: record.startTime)
+        keep = try Retention(parsing: record.keep)
+        siblings =
+            record.subject != nil
+            ? [] : all.filter { $0.id != record.id && $0.target == record.target && $0.poolId == record.poolId }
+    }
+
+    private var object: ObjectName { ObjectName("nacre_backup_schedule." + record.id) }
+    package var place: PoolSpec { PoolSpec(pool: record.pool, namespace: record.namespace) }
+
+    /// Marks the backups of this schedule, which prunes no others. A schedule that replaces it inherits them.
+    package var tag: String { record.subject.map { $0.isGroup ? "group" : "image" } ?? "pool" }
+
+    /// The name of the backups of a run. An image may also be backed up with its group at the same time.
+    package func backupName(for time: UInt64) -> Name {
+        Name(ImageSnapshot.name(for: time).text + (record.subject?.isGroup == true ? "-group" : ""))
+    }
+
+    // MARK: What it applies to
+
+    private struct Member {
+        var images: Images
+        var name: Name
+        var id: String
+    }
+
+    /// The current name of the image or group; nil if it no longer exists, or if the schedule is for all images.
+    package func subjectName() async throws -> Name? { try await subject(of: record)?.name }
+
+    private func subject(of record: BackupScheduleRecord) async throws -> Member? {
+        guard let subject = record.subject else { return nil }
+        let images = try await pool.images(in: pool.poolID, record.namespace)
+        let groups = ImageGroups(images, pool: images.poolID)
+        if let name = subject.isGroup ? try await groups.name(ofID: subject.id) : try await images.name(of: subject.id)
+        {
+            return Member(images: images, name: name, id: subject.id)
+        }
+        do throws(RBDError) {
+            let id = subject.isGroup ? try await groups.id(of: subject.name) : try await images.info(subject.name).id
+            return Member(images: images, name: subject.name, id: id)
+        } catch {
+            guard error.errno == Errno.noEntry else { throw error }
+            return nil
+        }
+    }
+
+    private func members() async throws -> [Member] {
+        guard record.subject == nil else {
+            if let member = try await subject(of: record) { return [member] }
+            throw RBDError(
+                errno: Errno.noEntry, "it no longer exists: end its schedule with `nacre backup schedule rm`")
+        }
+        var namespaces = [record.namespace]
+        if record.namespace.isEmpty {
+            namespaces += try await Namespaces(pool: pool.pool).list().filter { namespace in
+                !siblings.contains { $0.namespace == namespace && $0.subject == nil }
+            }
+        }
+        var members: [Member] = []
+        for namespace in namespaces {
+            let images = try await pool.images(in: pool.poolID, namespace)
+            var others: Set<Name> = []
+            for sibling in siblings where sibling.namespace == namespace {
+                guard let name = try await subject(of: sibling)?.name else { continue }
+                let groups = ImageGroups(images, pool: images.poolID)
+                others.formUnion(sibling.subject?.isGroup == true ? try await groups.images(of: name) : [name])
+            }
+            members += try await images.identities().filter { !others.contains($0.name) }.map {
+                Member(images: images, name: $0.name, id: $0.id)
+            }
+        }
+        return members
+    }
+
+    // MARK: Progress
+
+    /// The schedule's jobs. With `updating`, stores the progress of new jobs, and forgets those that are gone.
+    package func jobs(updating: Bool = false) async throws -> [BackupJob] {
+        // Read the progress first: an entry that is newer than the list of images would look stale.
+        let entries = try await pool.entries(of: object, prefix: .empty, "a schedule of backups") { $0 }
+        var values = Dictionary(entries.map { (String($0.key), $0.value) }) { $1 }
+        var jobs: [BackupJob] = []
+        for member in try await members() {
+            let key = "\(member.images.namespace)/\(member.id)", progressKey = Bytes(Self.progressPrefix + key)
+            let outcome = values.removeValue(forKey: Self.outcomePrefix + key).flatMap { try? BackupOutcome(json: $0) }
+            var value = values.removeValue(forKey: Self.progressPrefix + key)
+            if value == nil { value = try await firstProgress(of: member, under: progressKey, storing: updating) }
+            guard let value else { continue }
+            let place = PoolSpec(pool: record.pool, namespace: member.images.namespace)
+            jobs.append(
+                BackupJob(
+                    spec: try ImageSpec(in: place, image: member.name), isGroup: record.subject?.isGroup == true,
+                    key: key, stored: try StoredSchedule(times, progress: KeyValue(progressKey, value), in: object),
+                    outcome: outcome))
+        }
+        if updating, !values.isEmpty {
+            let stale = values.keys.prefix(Int(ImageLimits.listing)).map { Bytes($0) }
+            _ = try await pool.performGuarded([.removeOmap(keys: stale)], on: object, "")
+        }
+        return jobs
+    }
+
+    /// Nothing is due before the schedule was added, or before the image was created. Nil for an image that is being
+    /// created or removed.
+    private func firstProgress(of member: Member, under key: Bytes, storing: Bool) async throws -> Bytes? {
+        var start = record.since
+        if record.subject?.isGroup != true {
+            guard let header = try await member.images.header(of: member.id, member.name), !header.isBeingRemoved
+            else { return nil }
+            start = max(start, UInt64(header.created?.seconds ?? 0))
+        }
+        let value = ScheduleProgress(done: start).encoded
+        let steps: [ObjectOperation] = [
+            .create(exclusive: false), .compareOmap(key: key, expected: nil), .setOmap(entries: [KeyValue(key, value)]),
+        ]
+        if storing { _ = try await pool.performGuarded(steps, on: object, "") }
+        return value
+    }
+
+    package func isDue(_ job: BackupJob) -> Bool { job.progress.due(times, at: UInt64(pool.now().seconds)) != nil }
+
+    /// Claims the job if it is due, and runs `body` with the scheduled time. Returns the failures. A failed run is
+    /// retried after a pause, and another service repeats one that is cancelled.
+    package func workOff(
+        _ job: BackupJob, _ body: @escaping @Sendable (UInt64) async throws -> BackupOutcome?
+    ) async throws(RBDError) -> [RBDError] {
+        try await pool.workOff(job.stored) { time, _ in
+            do {
+                if let outcome = try await body(time) {
+                    let entry = KeyValue(Bytes(Self.outcomePrefix + job.key), outcome.json())
+                    try await pool.perform([.setOmap(entries: [entry])], on: object, "")
+                }
+                return JobResult(failure: nil)
+            } catch {
+                return JobResult(failure: RBDError(errno: Errno.inputOutput, "\(error)"))
+            }
+        }
+    }
+
+    /// Removes the progress of a schedule that the monitors have forgotten.
+    package func forgetProgress() async throws(RBDError) {
+        _ = try await pool.performGuarded([.remove], on: object, "")
+    }
+
+    // MARK: Reports
+
+    /// The scheduled time of the job's last complete run; nil before the first.
+    package func lastRun(of job: BackupJob) -> UInt64? {
+        job.outcome != nil && times.last(until: job.progress.done) == job.progress.done ? job.progress.done : nil
+    }
+
+    /// What is wrong with a job. Every service finds the same lines, so the monitors show each once.
+    package func problems(of job: BackupJob) -> [ServiceReport.Problem] {
+        var problems = job.outcome?.problems ?? []
+        let label = "\(job.label) to \(record.target)", due = times.next(after: job.progress.done)
+        if !job.progress.problem.isEmpty {
+            problems.append(.init(.backupFailed, "\(label): \(job.progress.problem)"))
+        } else if UInt64(pool.now().seconds) > due + max(Self.grace, times.interval / 2) {
+            problems.append(.init(.backupLate, "\(label): due at \(Text.time(due))"))
+        }
+        return problems
+    }
+}
+
+extension BackupScheduleRecord {
+    /// What the schedule is for, by the name that it had when the schedule was added.
+    package var label: String {
+        let place = PoolSpec(pool: pool, namespace: namespace)
+        return subject.map { "\($0.isGroup ? "group " : "")\(place)/\($0.name)" } ?? place.description
+    }
+}

@@ -1,0 +1,69 @@
+import RADOS
+import RBD
+import Reports
+import Synchronization
+
+/// Runs the schedules of backups, together with the services of other hosts, and reports to the monitors.
+///
+/// Each target has a task of its own, so one that hangs delays neither the others nor the reports.
+package final class BackupService: Sendable {
+    private let cluster: Cluster
+    private let name: String
+    private let log: @Sendable (String) -> Void
+    private let state = Mutex(BackupServiceState())
+
+    /// The time between two looks at the schedules. Each ends with a report.
+    private static let period: Duration = .seconds(5)
+
+    /// `name` identifies this instance in health checks and metrics.
+    package init(_ cluster: Cluster, name: String, log: @escaping @Sendable (String) -> Void) {
+        (self.cluster, self.name, self.log) = (cluster, name, log)
+    }
+
+    /// Returns when the task is cancelled. Another service repeats the backups that were running then.
+    package func run() async {
+        repeat {
+            do {
+                let records = try await cluster.backupScheduleRecords()
+                for round in state.withLock({ $0.follow(records) }) { round.cancel() }
+                if !Task.isCancelled { startWork() }
+            } catch {
+                if !Task.isCancelled { log("cannot read the schedules of backups: \(error)") }
+            }
+            await send(state.withLock { $0.report(as: name, at: now) })
+        } while (try? await Task.sleep(for: Self.period)) != nil
+        let tasks = state.withLock { $0.tasks }
+        for task in tasks { task.cancel() }
+        var last = ServiceReport(.backup, name: name)
+        last.isLeaving = true
+        await send(last)
+        for task in tasks { await task.value }
+    }
+
+    private var now: UInt64 { UInt64(Images.systemTime().seconds) }
+
+    private func startWork() {
+        state.withLock { current in
+            current.startRounds(at: now) { target, records in Task { await self.round(of: target, records) } }
+            current.startSurvey(at: now) { records in Task { await self.survey(records) } }
+        }
+    }
+
+    private func round(of target: String, _ records: [BackupScheduleRecord]) async {
+        let round = BackupRound(cluster: cluster, target: target, records: records, log: log) { event in
+            if case .reached(let problem?) = event { self.log("cannot reach the target '\(target)': \(problem)") }
+            self.state.withLock { $0.note(event, of: target) }
+        }
+        let hasMore = await round.run()
+        state.withLock { $0.endRound(of: target, hasMore: hasMore) }
+    }
+
+    private func survey(_ records: [BackupScheduleRecord]) async {
+        let survey = await BackupSurvey(records, in: cluster)
+        state.withLock { $0.endSurvey(with: survey) }
+    }
+
+    private func send(_ report: ServiceReport) async {
+        _ = try? await cluster.command(ServiceReport.words, input: report.encoded, timeout: .seconds(3))
+    }
+}
