@@ -89,7 +89,17 @@ struct BackupRound: Sendable {
             guard result.failure == nil, !result.wasDone else { continue }
             log("backed up \(result.image) to \(target) as \(name): sent \(Layout.bytes(result.bytesSent))")
         }
-        if let failure = results.compactMap(\.failure).first { throw failure }
+        guard let failure = results.compactMap(\.failure).first else {
+            return try await prune(scope, of: schedule, at: time, backups)
+        }
+        // The target may be full of backups that are no longer kept.
+        if !failure.isAway { _ = try? await prune(scope, of: schedule, at: time, backups) }
+        throw failure
+    }
+
+    private func prune(_ scope: BackupScope, of schedule: BackupSchedule, at time: UInt64, _ backups: Backups)
+        async throws -> BackupOutcome?
+    {
         // A schedule that was removed meanwhile must prune nothing more.
         guard try await cluster.backupScheduleRecords().contains(where: { $0.id == schedule.record.id }) else {
             return nil

@@ -12,7 +12,7 @@ package final class BackupService: Sendable {
     private let log: @Sendable (String) -> Void
     private let state = Mutex(BackupServiceState())
 
-    /// The time between two looks at the schedules. Each ends with a report.
+    /// The time between two looks at the schedules.
     private static let period: Duration = .seconds(5)
 
     /// `name` identifies this instance in health checks and metrics.
@@ -22,6 +22,7 @@ package final class BackupService: Sendable {
 
     /// Returns when the task is cancelled. Another service repeats the backups that were running then.
     package func run() async {
+        var sent: (problems: [ServiceReport.Problem], time: ContinuousClock.Instant)?
         repeat {
             do {
                 let records = try await cluster.backupScheduleRecords()
@@ -30,7 +31,10 @@ package final class BackupService: Sendable {
             } catch {
                 if !Task.isCancelled { log("cannot read the schedules of backups: \(error)") }
             }
-            await send(state.withLock { $0.report(as: name, at: now) })
+            let report = state.withLock { $0.report(as: name, at: now) }
+            if let sent, sent.problems == report.problems, .now < sent.time + ServiceReport.period { continue }
+            sent = (report.problems, .now)
+            await send(report)
         } while (try? await Task.sleep(for: Self.period)) != nil
         let tasks = state.withLock { $0.tasks }
         for task in tasks { task.cancel() }

@@ -16,6 +16,8 @@ struct UpCommand: AsyncParsableCommand {
             the others continue without it. If too few OSDs are left to serve, the process ends with an error, so that \
             it can be started again. SIGTERM or SIGINT stop it cleanly.
 
+            It also runs the backup and mirror services, once the cluster has work for them.
+
             For a permanent installation, use --setup, which gives each daemon a service of its own.
             """)
 

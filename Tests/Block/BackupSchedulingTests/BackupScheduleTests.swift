@@ -91,8 +91,11 @@ import Wire
         let first = Task {
             try await schedule.workOff(job) { _ in
                 start.finish()
-                try await Task.sleep(for: .seconds(3600))
-                return nil
+                // Only the cancellation ends this.
+                let (never, end) = AsyncStream.makeStream(of: Void.self)
+                for await _ in never {}
+                end.finish()
+                throw CancellationError()
             }
         }
         for await _ in started {}

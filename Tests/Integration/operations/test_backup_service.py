@@ -52,7 +52,7 @@ def details(nacre, check):
     return [detail["message"] for detail in found["detail"]]
 
 
-def test_up_runs_a_schedule_with_its_own_key_and_reports_a_missing_share(workspace):
+def test_up_runs_a_schedule_with_its_own_key_despite_a_missing_and_a_hung_share(workspace):
     host = SingleHost(workspace)
     host.up()
     nacre = host.nacre
@@ -68,9 +68,14 @@ def test_up_runs_a_schedule_with_its_own_key_and_reports_a_missing_share(workspa
     add_directory(nacre, workspace, "gone")
     (workspace / "gone").rename(workspace / "unmounted")
     (workspace / "gone").mkdir()
+    add_directory(nacre, workspace, "hung")
+    # Reading a pipe without a writer blocks, as a dead NFS server does.
+    (workspace / "hung/nacre-backups").unlink()
+    os.mkfifo(workspace / "hung/nacre-backups")
     assert "client.backup" not in nacre("auth", "ls")
 
     times = in_a_moment()
+    nacre("backup", "schedule", "add", *times, "--keep", 1, "--image", "db", "--to", "hung")
     for subject in ("--pool", "rbd", "--to", "nas"), ("--group", "both", "--to", "nas"):
         nacre("backup", "schedule", "add", *times, "--keep", "7d", *subject)
     nacre("backup", "schedule", "add", *times, "--keep", 1, "--image", "alone", "--to", "gone")
@@ -81,7 +86,7 @@ def test_up_runs_a_schedule_with_its_own_key_and_reports_a_missing_share(workspa
     for name, content in data.items():
         assert [each.endswith("-group") for each in scheduled(nacre, "nas", name)] == [name != "alone"]
         assert exported(nacre, workspace, "nas", name) == content
-    assert 'caps: [mon] profile backup' in nacre("auth", "ls") and "client.mirror" not in nacre("auth", "ls")
+    assert "caps: [mon] profile backup" in nacre("auth", "ls") and "client.mirror" not in nacre("auth", "ls")
 
     assert wait_until("the share is missed", lambda: details(nacre, "BACKUP_TARGET_AWAY"))[0].startswith("gone from ")
     assert list((workspace / "gone").iterdir()) == []
@@ -96,6 +101,7 @@ def test_up_runs_a_schedule_with_its_own_key_and_reports_a_missing_share(workspa
 
     assert "schedule" in nacre.error("backup", "target", "rm", "gone", status=errno.EBUSY)
     nacre("backup", "schedule", "rm", "--image", "alone")
+    nacre("backup", "schedule", "rm", "--image", "db", "--to", "hung")
     nacre("rbd", "group", "rm", "both")
     assert "no longer exists" in status(nacre, "--group", "both")["problems"][0]
     nacre("backup", "schedule", "rm", "--group", "both")

@@ -14,7 +14,7 @@ from harness.single_host import SingleHost
 from harness.workspace import NACRE, TOP
 
 # The values for the placeholders of the pages.
-PLACEHOLDERS = {"FILE": "file", "OBJECT": "greeting", "BACKUP": "backup"}
+PLACEHOLDERS = {"FILE": "file", "OBJECT": "greeting", "BACKUP": "backup", "DIR": "directory"}
 # Lines that need a guest, and the script that runs them on another image.
 TESTED_ELSEWHERE = {"sudo nacre rbd device map vm1": "tools/guest.d/restarts.sh"}
 

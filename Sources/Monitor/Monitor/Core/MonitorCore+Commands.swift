@@ -11,10 +11,11 @@ extension MonitorCore {
             reply = known
         } else if let refusal = sessions[session].flatMap({ denial(to: request, by: $0.peer) }) {
             reply = CommandReply(number: request.number, errno: refusal.errno, message: Text.cut(refusal.message))
+        } else if request.words == ServiceReport.words {
+            reply = recordServiceReport(request)
         } else {
             if request.words == Self.gatewayReportCommand { recordGatewayReport(request, from: session) }
             if request.words == ScheduleReport.words { recordScheduleReport(request) }
-            if request.words == ServiceReport.words { recordServiceReport(request) }
             recordLockReport(request)
             switch CommandTable.find(request.words) {
             case .change: return wantAfterInspection(request, from: session)

@@ -2,10 +2,13 @@ import Protocol
 import Wire
 
 extension MonitorCore {
-    /// Records the report of a backup or mirror service. Its command is then answered like any other.
-    func recordServiceReport(_ request: CommandRequest) {
-        guard let report = try? ServiceReport(json: request.input) else { return }
+    /// Records the report of a backup or mirror service. It is large, so it is decoded only here.
+    func recordServiceReport(_ request: CommandRequest) -> CommandReply {
+        guard let report = try? ServiceReport(json: request.input) else {
+            return CommandReply(number: request.number, errno: Errno.invalid, message: "the report cannot be read")
+        }
         services.record(report, now: process.nowMilliseconds)
+        return CommandReply(number: request.number, errno: 0, message: "")
     }
 
     func watchServices() {

@@ -3,10 +3,9 @@ import Wire
 
 /// The queries and reports of the backup and mirror services.
 enum ServiceCommands {
-    /// The monitor keeps the report in memory.
+    /// The monitor itself answers a report, and keeps it in memory. The table has this entry for the check of rights.
     static func report(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        _ = try arguments.record(ServiceReport.self)
-        return CommandResult("")
+        CommandResult("")
     }
 
     /// The services that have work. Hosts ask this, and start a service only then.
