@@ -50,7 +50,9 @@ final class BenchOSD: OSDEnvironment {
     var nowMilliseconds: UInt64 { nanoseconds() / 1_000_000 }
     var wallNanoseconds: UInt64 { nanoseconds() }
 
-    func send(_ message: Message, to session: SessionID) { send(message, to: [session]) }
+    func send(_ message: Message, to session: SessionID) {
+        cluster.deliver(message.encoded.joined, on: session, from: id)
+    }
 
     func send(_ message: Message, to sessions: [SessionID]) {
         let encoded = message.encoded.joined
