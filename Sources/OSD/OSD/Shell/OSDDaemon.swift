@@ -245,7 +245,7 @@ public final class OSDDaemon: Sendable {
             if configuration.key != nil {
                 arguments["key"] = try await loop.submit { try Self.ownKey(in: configuration.directory) }.get()
             }
-            let reply = try await connection.command(words: ["osd", "new"], arguments: arguments)
+            let reply = try await register(arguments, through: connection)
             try await connection.shutdown()
             guard reply.errno == 0, let id = Int32(String(reply.output).filter(\.isNumber)) else {
                 throw OSDError("the monitor refused a new OSD: \(reply.message)", status: reply.errno)
@@ -254,6 +254,23 @@ public final class OSDDaemon: Sendable {
         } catch {
             try? await connection.shutdown()
             throw error
+        }
+    }
+
+    /// Asks for the OSD's id. The monitors may be electing a leader just now, because this host's monitor has joined
+    /// them. A repeated request gets the same id.
+    private static func register(_ arguments: [String: String], through connection: MonitorConnection) async throws
+        -> CommandReply
+    {
+        let end = ContinuousClock.now + .seconds(60)
+        while true {
+            do {
+                return try await connection.command(words: ["osd", "new"], arguments: arguments)
+            } catch is MonitorClientError
+                where ContinuousClock.now < end
+            {
+                try await Task.sleep(for: .seconds(1))
+            }
         }
     }
 
