@@ -9,6 +9,6 @@ package enum ImageCommandTree {
 
     /// Whether a command also accepts arbitrary positional arguments.
     package static func takesWords(_ command: any ParsableCommand.Type) -> Bool {
-        command == RBDCommand.Mirror.self || command == RBDCommand.Mirror.Pool.self
+        command == MirrorCommand.self || command == MirrorPoolCommand.self
     }
 }

@@ -29,8 +29,8 @@ package struct ImageMirror: Hashable, Sendable {
     package var role: Role
     /// See `SiteTerm`. A copy has the term of its source.
     package var term: UInt64
-    /// True once all writers of the primary ask a witness.
-    package var hasWitness = false
+    /// The generation of the `WitnessChoice` that all writers of the primary are known to ask; 0 for none.
+    package var witness: UInt64 = 0
     /// The snapshot that a promotion begins with: the newest complete one of a copy, or the last of a demoted image.
     package var base: Name?
     /// The only job that may write to a copy; 0 for none.
@@ -53,7 +53,7 @@ package struct ImageMirror: Hashable, Sendable {
             let (id, number) = (try UniqueID(from: &r), try r.readU8())
             guard let role = Role(rawValue: number) else { throw WireError("role \(number) in a mirror") }
             var mirror = ImageMirror(globalID: id, role: role, term: try r.readU64())
-            mirror.hasWitness = try r.readBool()
+            mirror.witness = try r.readU64()
             mirror.base = try r.readOptional { r throws(WireError) in
                 try r.readName(atMost: FormatLimits.snapshotNameBytes)
             }
@@ -74,7 +74,7 @@ package struct ImageMirror: Hashable, Sendable {
                 globalID.encode(into: &w)
                 w.writeU8(role.rawValue)
                 w.writeU64(term)
-                w.writeBool(hasWitness)
+                w.writeU64(witness)
                 w.writeOptional(base) { $0.writeName($1) }
                 w.writeU64(worker)
                 switch content {

@@ -9,6 +9,7 @@ package enum MirrorRequest: Hashable, Sendable {
     case setName(String)
     case setPeer(SiteToken)
     case removePeer
+    case removeLink
     /// Returns all fences of the site.
     case setWitness(WitnessChoice)
     case resume(Bool)
@@ -28,6 +29,7 @@ package enum MirrorRequest: Hashable, Sendable {
         case setName = "mirror name set"
         case setPeer = "mirror peer set"
         case removePeer = "mirror peer rm"
+        case removeLink = "mirror link rm"
         case setWitness = "mirror witness set"
         case resume = "mirror resume"
         case fence = "mirror fence"
@@ -51,6 +53,7 @@ package enum MirrorRequest: Hashable, Sendable {
         case .setName: .setName
         case .setPeer: .setPeer
         case .removePeer: .removePeer
+        case .removeLink: .removeLink
         case .setWitness: .setWitness
         case .resume: .resume
         case .fence: .fence
@@ -65,7 +68,7 @@ package enum MirrorRequest: Hashable, Sendable {
         .encoding { writer in
             writer.versioned(1) { w in
                 switch self {
-                case .link, .voters, .removePeer: break
+                case .link, .voters, .removePeer, .removeLink: break
                 case .setName(let name): w.writeString(name)
                 case .setPeer(let token): token.encode(into: &w)
                 case .setWitness(let choice): choice.encode(into: &w)
@@ -99,6 +102,7 @@ package enum MirrorRequest: Hashable, Sendable {
             case .setName: .setName(try r.readString(atMost: SiteLimits.nameBytes))
             case .setPeer: .setPeer(try SiteToken(from: &r))
             case .removePeer: .removePeer
+            case .removeLink: .removeLink
             case .setWitness: .setWitness(try WitnessChoice(from: &r))
             case .resume: .resume(try r.readBool())
             case .fence: .fence(try SiteTerm.list(from: &r))

@@ -45,7 +45,12 @@ package struct Voter {
             store(link)
         case .setPeer(let token): try setPeer(token)
         // The fences stay: the same site may become the peer again, and still believe that it is the primary.
-        case .removePeer: changes.append((linkKey, nil))
+        case .removePeer: store(MirrorLink(siteName: try pairedLink().siteName))
+        case .removeLink:
+            if let peer = try storedLink()?.peer {
+                throw Refusal(errno: Errno.busy, message: "the pool has the peer \(peer.name): remove that peer first")
+            }
+            changes.append((linkKey, nil))
         case .setWitness(let choice): return try setWitness(choice)
         case .resume(let isOn):
             var link = try pairedLink()

@@ -1,6 +1,7 @@
 import BackupScheduling
 import ClusterMap
 import CommandSupport
+import ImageMirroring
 import Logging
 import RADOS
 import Reports
@@ -54,7 +55,7 @@ extension ServiceReport.Service {
     func run(on cluster: Cluster, name: String, _ logger: Logger) async {
         switch self {
         case .backup: await BackupService(cluster, name: name) { logger.notice("\($0)") }.run()
-        case .mirror: logger.error("this program has no mirror service")
+        case .mirror: await MirrorService(cluster, name: name) { logger.notice("\($0)") }.run()
         }
         await cluster.shutdown()
     }

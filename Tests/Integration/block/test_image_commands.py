@@ -37,7 +37,7 @@ def has_line(pattern, text):
         ("trash mv disk --expires-at someday", errno.EINVAL, "date -d"),
         ("snap schedule add --image disk 1h --keep often", errno.EINVAL, "24h,7d,4w"),
         ("snap schedule add 1h --keep 24h", errno.EINVAL, "--image or --group"),
-        ("mirror pool status", errno.ENOTSUP, "rbd export-diff"),
+        ("mirror pool status", errno.EINVAL, "rbd mirror pool enable"),
         ("encryption format disk luks2 key", errno.ENOTSUP, "cryptsetup"),
         ("feature enable disk journaling", errno.EINVAL, "journaling"),
         ("config image set disk rbd_qos_iop_limit 5", errno.EINVAL, "nearest is 'rbd_qos_iops_limit'"),

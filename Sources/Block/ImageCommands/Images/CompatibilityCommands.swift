@@ -82,46 +82,6 @@ extension UnsupportedCommandGroup {
 }
 
 extension RBDCommand {
-    /// Scripts query the mirroring status, and depend on the reply.
-    struct Mirror: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(
-            commandName: "mirror", abstract: "Not here: \(OtherSubcommands.advice).", shouldDisplay: false,
-            subcommands: [Pool.self, OtherSubcommands.self], defaultSubcommand: OtherSubcommands.self)
-
-        struct Pool: AsyncParsableCommand {
-            static let configuration = CommandConfiguration(
-                commandName: "pool", abstract: "Report that no pool is mirrored.",
-                subcommands: [Info.self, OtherSubcommands.self],
-                defaultSubcommand: OtherSubcommands.self)
-        }
-
-        struct Info: AsyncParsableCommand {
-            static let configuration = CommandConfiguration(
-                commandName: "info", abstract: "Report that a pool is not mirrored.")
-            @OptionGroup var place: PoolSpecOptions
-            @Flag(name: .shortAndLong, help: "For scripts written for Ceph: no effect.") var all = false
-            @OptionGroup var clientOptions: ClientOptions
-
-            private struct Answer: Report {
-                var mode = "disabled"
-            }
-
-            func run() async throws {
-                let place = try place.spec
-                try await clientOptions.images(in: place) { _ in
-                    clientOptions.output.show(Answer(), as: XMLNames("mirror")) { "Mode: \($0.mode)\n" }
-                }
-            }
-        }
-
-        struct OtherSubcommands: UnsupportedCommandGroup {
-            static let name = "mirror"
-            static let advice =
-                "send what has changed to another cluster with `rbd export-diff --from-snap OLD IMAGE@NEW - | rbd import-diff - IMAGE`"
-            @Argument(parsing: .captureForPassthrough) var words: [String] = []
-        }
-    }
-
     struct Journal: UnsupportedCommandGroup {
         static let name = "journal"
         static let advice = "images need no journal, because a write is on all copies when it is acknowledged"

@@ -230,6 +230,7 @@ private struct ImageReport: Report {
     var stripeUnit: UInt64?
     /// The number of objects in a stripe.
     var stripeCount: UInt64?
+    var mirroring: MirroringReport?
 
     init(_ info: ImageInfo, _ snapshot: ImageSnapshot? = nil) {
         name = info.name
@@ -246,6 +247,8 @@ private struct ImageReport: Report {
         blockNamePrefix = info.header.objectPrefix
         format = 2
         features = ImageFeature.all(in: ImageFeature.shown(for: info.header.features)).map(\.name)
+        mirroring = info.header.mirror.map(MirroringReport.init)
+        if mirroring?.primary == false { features.append(ImageFeature.nonPrimary.name) }
         opFeatures = []
         flags = []
         createTimestamp = info.header.created.map(Layout.localTime)
@@ -272,7 +275,7 @@ private struct ImageReport: Report {
             + (protected.map { "\tprotected: \($0 == "true" ? "True" : "False")\n" } ?? "")
             + (parent.map { "\tparent: \($0.text)\n\toverlap: \(Layout.bytes($0.overlap ?? 0))\n" } ?? "")
             + (stripeUnit.map { "\tstripe unit: \(Layout.bytes($0))\n" } ?? "")
-            + (stripeCount.map { "\tstripe count: \($0)\n" } ?? "")
+            + (stripeCount.map { "\tstripe count: \($0)\n" } ?? "") + (mirroring?.text ?? "")
     }
 }
 

@@ -253,7 +253,7 @@ private struct SnapshotRow: Report {
         }
 
         init(_ snapshot: ImageSnapshot, _ origin: (group: Name, snapshot: Name)?, in place: PoolSpec) {
-            type = snapshot.isHidden ? "trash" : snapshot.isOfGroup ? "group" : "user"
+            type = snapshot.isHidden ? "trash" : snapshot.isOfGroup ? "group" : snapshot.service?.rawValue ?? "user"
             originalName = snapshot.formerName
             guard let origin else { return }
             (pool, group, groupSnap) = (place.pool, origin.group, origin.snapshot)

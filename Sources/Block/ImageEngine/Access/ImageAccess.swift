@@ -69,7 +69,7 @@ extension ImageAccess {
     public var objectSize: UInt64 { layout.objectSize }
 
     /// Turns a failed outcome into an error with a readable message.
-    func failure(_ errno: Int32, _ what: String) -> RBDError {
+    package func failure(_ errno: Int32, _ what: String) -> RBDError {
         let reason =
             switch errno {
             case Errno.noEntry: "it was removed or rolled back meanwhile"

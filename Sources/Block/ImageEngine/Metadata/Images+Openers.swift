@@ -8,7 +8,7 @@ import Wire
 /// is still valid or not.
 extension Images {
     package struct Opener: Sendable {
-        var key: Bytes
+        package var key: Bytes
         package var client: UInt64
         /// True if the client may have sent changes, see `OpenerRecord`.
         package var mayHaveWritten: Bool

@@ -17,6 +17,14 @@ extension Images {
     public func clone(
         _ snapshotName: Name, of name: Name, to child: Name, in target: Images, options: ImageOptions? = nil
     ) async throws(RBDError) -> ImageInfo {
+        try await clone(snapshotName, of: name, to: child, in: target, options: options) { _ in }
+    }
+
+    /// Makes a clone. `prepare` gets its id, and changes its header before it can be opened.
+    package func clone(
+        _ snapshotName: Name, of name: Name, to child: Name, in target: Images, options: ImageOptions?,
+        prepare: (String) async throws(RBDError) -> Void
+    ) async throws(RBDError) -> ImageInfo {
         let info = try await info(name)
         try refuseMoving(info.header, name)
         let snapshot = try find(snapshotName, info)
@@ -44,6 +52,7 @@ extension Images {
                 child, size: snapshot.size, options: options, parent: parent
             ) { id throws(RBDError) in
                 made = id
+                try await prepare(id)
                 if !metadata.isEmpty {
                     try await target.perform([.setOmap(entries: metadata)], on: ImageNaming.header(id), child)
                 }

@@ -183,15 +183,7 @@ public struct ImageGroups: Sendable {
     /// group from the image's header.
     func detachFromRemovedGroup(_ info: ImageInfo) async throws(RBDError) -> Bool {
         let header = ImageNaming.header(info.id)
-        let found = try await images.entries(of: header, prefix: ImageNaming.group, "image '\(shown(info.name))'") {
-            entry throws(WireError) -> (entry: KeyValue, group: String, pool: Int64) in
-            var reader = ByteReader(entry.value)
-            let (group, pool) = try reader.versioned("group of an image", supported: 1) { r, _ throws(WireError) in
-                (try r.readString(atMost: 64), try r.readI64())
-            }
-            return (entry, group, pool)
-        }
-        guard let (entry, group, place) = found.first(where: { $0.entry.key == ImageNaming.group }) else { return true }
+        guard let (entry, group, place) = try await storedMembership(of: info) else { return true }
         guard place == pool.rawValue else { return false }
         let key = ImageNaming.idKey(group)
         let groups = try await images.entries(of: Self.directory, prefix: key, "the groups of '\(images.pool.name)'") {
@@ -202,6 +194,30 @@ public struct ImageGroups: Sendable {
             [.assertExists, .compareOmap(key: entry.key, expected: entry.value), .removeOmap(keys: [entry.key])],
             on: header, info.name)
         return true
+    }
+
+    /// The name of an image's group, and the ids of all its images; nil if it is in none.
+    package func group(of info: ImageInfo) async throws(RBDError) -> (name: Name, images: [String])? {
+        guard info.header.isInGroup, let id = try await storedMembership(of: info)?.group,
+            let name = try await name(ofID: id)
+        else { return nil }
+        return (name, try await members(ofID: id).filter(\.isAttached).map(\.id))
+    }
+
+    /// The entry in an image's header that names its group.
+    private func storedMembership(of info: ImageInfo) async throws(RBDError) -> (
+        entry: KeyValue, group: String, pool: Int64
+    )? {
+        let header = ImageNaming.header(info.id)
+        let found = try await images.entries(of: header, prefix: ImageNaming.group, "image '\(shown(info.name))'") {
+            entry throws(WireError) -> (entry: KeyValue, group: String, pool: Int64) in
+            var reader = ByteReader(entry.value)
+            let (group, pool) = try reader.versioned("group of an image", supported: 1) { r, _ throws(WireError) in
+                (try r.readString(atMost: 64), try r.readI64())
+            }
+            return (entry, group, pool)
+        }
+        return found.first { $0.entry.key == ImageNaming.group }
     }
 
     func release(_ member: Member, from group: String) async throws(RBDError) {

@@ -27,7 +27,7 @@ extension Images {
     }
 
     /// Creates an image or a clone. `enter` adds a clone to its parent, between steps 3 and 4.
-    func create(
+    package func create(
         _ name: Name, size: ByteCount, options: ImageOptions, parent: ImageParent?,
         enter: (String) async throws(RBDError) -> Void
     ) async throws(RBDError) -> ImageInfo {

@@ -10,7 +10,7 @@ extension Images {
         try await metadata(of: try await info(name), beginningWith: prefix)
     }
 
-    func metadata(of info: ImageInfo, beginningWith prefix: String) async throws(RBDError) -> [Metadata] {
+    package func metadata(of info: ImageInfo, beginningWith prefix: String) async throws(RBDError) -> [Metadata] {
         try await metadata(in: ImageNaming.header(info.id), prefix, "image '\(shown(info.name))'")
     }
 

@@ -86,7 +86,7 @@ extension Images {
 
     /// Waits for a client that has just lost its connection, as happens when its gateway restarts. If it reconnects,
     /// the next request finds the image in use.
-    func waitForReconnect(to info: ImageInfo) async throws(RBDError) {
+    package func waitForReconnect(to info: ImageInfo) async throws(RBDError) {
         for _ in 0..<2 * ImageLimits.returnSeconds {
             guard let owner = try await header(of: info.id, info.name)?.owner, owner.leftAt != 0,
                 UInt64(now().seconds) < owner.leftAt + ImageLimits.returnSeconds, try await watchers(of: info).isEmpty

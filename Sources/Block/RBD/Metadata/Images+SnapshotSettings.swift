@@ -68,7 +68,7 @@ extension Images {
     }
 
     /// Changes entries of an image's header other than size and snapshots. Throws when the image is being removed.
-    func changeHeader(of info: ImageInfo, _ steps: [ObjectOperation]) async throws(RBDError) {
+    package func changeHeader(of info: ImageInfo, _ steps: [ObjectOperation]) async throws(RBDError) {
         try refuseNonPrimary(info)
         var guards: [ObjectOperation] = [.assertExists, .compareOmap(key: ImageNaming.removing, expected: nil)]
         if let move = info.header.move {

@@ -21,7 +21,11 @@ extension ImageGroups {
         let scheduledTime = run.mark.scheduledTime
         let own = ImageSnapshot.name(for: scheduledTime)
         var failure: RBDError?
-        if try await !snapshots(ofID: id).contains(where: { $0.name == own && $0.isComplete }) {
+        var isDue = try await !snapshots(ofID: id).contains { $0.name == own && $0.isComplete }
+        for member in try await members(ofID: id) where isDue {
+            isDue = try await images.header(of: member.id, name)?.takesSnapshots ?? true
+        }
+        if isDue {
             do throws(RBDError) { try await createSnapshot(own, of: name, for: scheduledTime) } catch {
                 if error.errno == Errno.quota {
                     // The limit of an image may be exactly what the schedule keeps. Then the oldest snapshot must go first.

@@ -41,7 +41,8 @@ extension Images {
         let same = info.header.snapshots.first { $0.name == own }
         // An earlier run failed to create the snapshot, and was interrupted while removing it.
         if let same, same.isBeingRemoved { try await deleteSnapshot(same, info) }
-        if same?.isBeingRemoved ?? true {
+        // The snapshots of a copy come from the primary.
+        if same?.isBeingRemoved ?? true, info.header.takesSnapshots {
             do throws(RBDError) { try await makeSnapshot(own, of: name, by: run.mark) } catch {
                 if error.errno == Errno.quota {
                     // The limit may be exactly what the schedule keeps. Then the oldest snapshot must go first.
@@ -84,7 +85,9 @@ extension Images {
     func expiredSnapshots(
         of info: ImageInfo, _ keep: Retention, by maker: Bytes, at now: UInt64, beforeNext: Bool = false
     ) async throws(RBDError) -> [ImageSnapshot] {
-        let made = try await scheduledSnapshots(of: info).filter { $0.mark.scheduleTag == maker }
+        let made = try await scheduledSnapshots(of: info).filter {
+            [maker, ScheduledMark.mirrorTag].contains($0.mark.scheduleTag)
+        }
         // Partly removed snapshots do not count towards retention.
         let whole = made.filter { !$0.snapshot.isBeingRemoved }
         let expired = keep.expiredIndices(whole.map(\.mark.scheduledTime) + (beforeNext ? [now] : []), now: now)
@@ -120,7 +123,7 @@ extension Images {
     }
 
     /// Which of these snapshots are still needed, and why. The request that starts a removal checks again for clones.
-    func needs(
+    package func needs(
         of snapshots: [ImageSnapshot], in info: ImageInfo
     ) async throws(RBDError) -> [SnapID: SnapshotNeed] {
         let cloned = Set(try await clones(of: info.id, info.name, at: nil).children.map(\.snap))

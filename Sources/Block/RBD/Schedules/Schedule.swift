@@ -35,7 +35,7 @@ public struct Schedule: Hashable, Sendable {
     }
 
     /// A schedule as it is stored.
-    init(seconds interval: UInt64, start: UInt64?) throws(WireError) {
+    package init(seconds interval: UInt64, start: UInt64?) throws(WireError) {
         guard interval > 0, start ?? 0 < Self.day else {
             throw WireError("\(interval) seconds is not a valid interval")
         }

@@ -7,6 +7,8 @@ struct ScheduledMark: Hashable, Sendable {
     /// The tag of the schedule that took the snapshot. Only that schedule prunes it, because another may have a shorter
     /// retention.
     var scheduleTag: Bytes
+    /// The tag of a snapshot that a schedule at the other site of a mirror has taken. Any schedule prunes it.
+    static let mirrorTag = Bytes("mirror")
 
     var encoded: Bytes {
         .encoding {

@@ -111,6 +111,11 @@ public struct SnapshotSchedules: Sendable {
         }
     }
 
+    /// True if there is a schedule for this image, or for all.
+    func applies(toID id: String) async throws(RBDError) -> Bool {
+        try await entries().contains { $0.target == .allImages || $0.target == .image(id: id) }
+    }
+
     // MARK: Commands
 
     /// All schedules, starting with the one for all images.

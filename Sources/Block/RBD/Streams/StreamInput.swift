@@ -19,7 +19,7 @@ public struct StreamInput: Sendable {
     }
 
     /// The next `length` bytes in one piece, without consuming them; nil until all have arrived.
-    func peek(_ length: Int) -> Bytes? {
+    package func peek(_ length: Int) -> Bytes? {
         guard length <= count else { return nil }
         guard length > 0, let first = pieces.first else { return .empty }
         if length <= first.count { return first[0..<length] }

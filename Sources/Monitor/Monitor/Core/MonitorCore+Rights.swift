@@ -34,7 +34,9 @@ extension MonitorCore {
             rights.insert(.execute)
         }
         let capabilities = records.capabilities(of: authenticatedPeer)
-        if request.words == ScheduleReport.words || mirrorCommand == .voters,
+        // The other site of a mirror may not write, but its key names this command.
+        let isNamed = capabilities.allowsCommand(words, request.arguments, needing: .all)
+        if request.words == ScheduleReport.words || mirrorCommand == .voters && !isNamed,
             let pool = try? CommandArguments(request).pool(in: map),
             !capabilities.rights(in: pool.name, for: pool.application).mayWriteAnyObject
         {

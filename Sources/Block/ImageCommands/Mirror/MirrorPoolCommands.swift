@@ -1,0 +1,198 @@
+import ArgumentParser
+import CommandSupport
+import Glibc
+import ImageMirroring
+import RADOS
+import RBD
+import Reports
+import Sites
+import Wire
+
+/// `nacre rbd mirror pool …`.
+struct MirrorPoolCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "pool", abstract: "Mirror a pool, choose its peer and its witness, and fail over all its images.",
+        subcommands: [
+            Enable.self, Disable.self, Info.self, Status.self, MirrorPeerCommand.self, Witness.self, Demote.self,
+            Promote.self, Resume.self, MirrorCommand.Unknown.self,
+        ], defaultSubcommand: MirrorCommand.Unknown.self)
+
+    struct Enable: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "enable", abstract: "Allow mirroring in a pool or namespace.",
+            discussion:
+                "The mode follows the pool: 'pool' mirrors all images, and 'image' those for which you enable it.")
+        @OptionGroup var arguments: PoolArguments
+        @Option(help: "The name of this site. Default: its present name, or the cluster's id.") var siteName: String?
+        @OptionGroup var clientOptions: ClientOptions
+
+        func run() async throws {
+            let (place, words) = try arguments.split(["mode, 'image' or 'pool',"])
+            guard let mode = MirrorMode(rawValue: words[0]) else {
+                throw CommandError(
+                    errno: EINVAL, "there is no mode '\(ImageSpec.shown(words[0]))': give 'image' or 'pool'")
+            }
+            try await clientOptions.rbd { cluster in
+                if !place.namespace.isEmpty {
+                    _ = try await cluster.withMirror(in: PoolSpec(pool: place.pool)) { try await $0.requireMode() }
+                }
+                try await cluster.withMirror(in: place) { try await $0.enable(mode, siteName: siteName) }
+            }
+        }
+    }
+
+    struct Disable: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "disable", abstract: "End mirroring in a pool or namespace.")
+        @OptionGroup var place: PoolSpecOptions
+        @OptionGroup var clientOptions: ClientOptions
+
+        func run() async throws {
+            let place = try place.spec
+            try await clientOptions.rbd { cluster in
+                if place.namespace.isEmpty,
+                    let inner = try await cluster.mirroredPlaces(in: place.pool).first(where: { $0 != place })
+                {
+                    throw CommandError(errno: EBUSY, "'\(inner)' is still mirrored: disable that first")
+                }
+                try await cluster.withMirror(in: place) { mirror in
+                    try await mirror.disable()
+                    if place.namespace.isEmpty, try await mirror.network.link() != nil {
+                        try await cluster.withdrawKeys(of: mirror.images.poolID)
+                        _ = try await mirror.network.send(.removeLink, to: nil)
+                    }
+                }
+            }
+        }
+    }
+
+    struct Info: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "info", abstract: "Show a pool's mode, its peer and its witness.")
+        @OptionGroup var place: PoolSpecOptions
+        @Flag(name: .shortAndLong, help: "Also show the addresses of their monitors.") var all = false
+        @OptionGroup var clientOptions: ClientOptions
+
+        func run() async throws {
+            let place = try place.spec
+            try await clientOptions.mirror(in: place) { mirror in
+                let mode = try await mirror.directory.mode()
+                let link = mode == nil ? nil : try await mirror.network.link(.voters)
+                clientOptions.output.show(
+                    MirrorPoolInfo(mode, link, withAddresses: all), as: XMLNames("mirror"), plain: \.text)
+            }
+        }
+    }
+
+    struct Status: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "status", abstract: "Show how far the copies of a pool's images are.")
+        @OptionGroup var place: PoolSpecOptions
+        @Flag(help: "Also show each service and each image.") var verbose = false
+        @OptionGroup var clientOptions: ClientOptions
+
+        func run() async throws {
+            try await clientOptions.mirror(in: try place.spec) { mirror in
+                try await mirror.requireMode()
+                let report = MirrorPoolReport(
+                    try await mirror.statuses(of: try await mirror.mirroredImages()),
+                    services: try await mirror.directory.services(),
+                    peer: try await mirror.network.link(.voters)?.peer, isVerbose: verbose)
+                clientOptions.output.show(report, as: XMLNames("status"), plain: \.text)
+            }
+        }
+    }
+
+    struct Witness: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "witness",
+            abstract: "Make both sites ask a third monitor, so that they never both accept writes.",
+            discussion: """
+                After the pool, give the file from 'nacre rbd mirror witness token', or the address of a witness that \
+                requires no keys. Both sites and the witness must answer. From then on, a site that reaches neither the \
+                other site nor the witness stops writing, and Ceph's clients cannot open the mirrored images.
+                """)
+        @OptionGroup var arguments: PoolArguments
+        @Flag(help: "Use no witness any more.") var remove = false
+        @OptionGroup var clientOptions: ClientOptions
+
+        func run() async throws {
+            let (place, words) = try arguments.splitPool(remove ? [] : ["witness"])
+            let token = remove ? nil : try await SiteToken(witness: words[0])
+            try await clientOptions.rbd { cluster in
+                let places = try await cluster.mirroredPlaces(in: place.pool)
+                for place in places where !remove {
+                    try await cluster.withMirror(in: place) { try await $0.refuseCephClients() }
+                }
+                try await cluster.withMirror(in: place) { try await $0.setWitness(token) }
+                for place in places { try await cluster.withMirror(in: place) { try await $0.followWitness() } }
+            }
+            clientOptions.output.show(
+                line: remove
+                    ? "\(place) has no witness now"
+                    : "\(place) has a witness now. A site that reaches neither it nor the other site stops writing.")
+        }
+    }
+
+    struct Resume: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "resume",
+            abstract: "Let this site write although neither the other site nor the witness answers.",
+            discussion:
+                "This holds until the other site answers again. If that site is not off, both may accept writes.")
+        @OptionGroup var place: PoolGroup
+        @Option(help: ArgumentHelp("Your word that the site of this name does not write.", valueName: "site"))
+        var siteIsOff: String
+        @OptionGroup var clientOptions: ClientOptions
+
+        func run() async throws {
+            let pool = try place.name
+            try await clientOptions.mirror(in: PoolSpec(pool: pool)) { try await $0.resume(siteIsOff: siteIsOff) }
+            clientOptions.output.show(line: "\(pool) takes writes without a vote until \(siteIsOff) answers again")
+        }
+    }
+
+    struct Demote: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "demote", abstract: "Demote all primary images of a pool or namespace.")
+        @OptionGroup var place: PoolSpecOptions
+        @OptionGroup var clientOptions: ClientOptions
+
+        func run() async throws {
+            try await clientOptions.mirror(in: try place.spec) { mirror in
+                try await mirror.requireMode()
+                let images = try await mirror.mirroredImages().filter { $0.mirror.role == .primary }
+                let failures = await concurrently(images) { image async -> RBDError? in
+                    do throws(RBDError) { try await mirror.demote(image.info.name) } catch { return error }
+                    return nil
+                }
+                try report("Demoted", images.count, failures.compactMap(\.self), to: clientOptions.output)
+            }
+        }
+    }
+
+    struct Promote: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "promote",
+            abstract: "Make this site the primary of all mirrored images of a pool or namespace.")
+        @OptionGroup var place: PoolSpecOptions
+        @OptionGroup var promotion: PromotionOptions
+        @OptionGroup var clientOptions: ClientOptions
+
+        func run() async throws {
+            try await clientOptions.mirror(in: try place.spec) { mirror in
+                try await mirror.requireMode()
+                let images = try await mirror.mirroredImages().filter { $0.mirror.role != .primary }
+                try report(
+                    "Promoted", images.count, try await promotion.promote(images, of: mirror), to: clientOptions.output)
+            }
+        }
+    }
+
+    /// Prints how many images a command has changed, and each failure. Throws the last one.
+    private static func report(_ verb: String, _ count: Int, _ failures: [RBDError], to output: Output) throws {
+        output.show(line: "\(verb) \(count - failures.count) mirrored images")
+        for failure in failures.dropLast() { Notice.printMessage(failure.description) }
+        if let last = failures.last { throw last }
+    }
+}

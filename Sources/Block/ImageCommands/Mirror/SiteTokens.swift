@@ -1,0 +1,116 @@
+import Authentication
+import ClusterMap
+import CommandSupport
+import Glibc
+import ImageMirroring
+import RADOS
+import RBD
+import Reports
+import Sites
+import Wire
+
+/// Creates the keys and tokens that other clusters get.
+extension Cluster {
+    private struct KeyAnswer: Report {
+        var key: String
+    }
+
+    private var administration: Administration { ClusterConnection(cluster: self).silent }
+
+    private static func entities(of pool: PoolID) -> (peer: String, voter: String) {
+        ("client.mirror-peer.\(pool)", "client.mirror-vote.\(pool)")
+    }
+
+    /// The token of a pool. Enables mirroring there for single images, unless it is enabled.
+    func token(of mirror: PoolMirror, named siteName: String?, _ options: ClientOptions) async throws -> SiteToken {
+        try await mirror.enable(try await mirror.directory.mode() ?? .image, siteName: siteName)
+        let (pool, name) = (mirror.images.poolID, mirror.images.pool.name.text)
+        let commands: [MirrorRequest.Command] = [.voters, .setPeer, .setWitness]
+        let monitor =
+            (["profile rbd-mirror-peer"] + commands.map { "allow command '\($0.rawValue)' with poolid=\(pool)" })
+        let quote = name.contains("'") ? "\"" : "'"
+        let key = try await key(
+            Self.entities(of: pool).peer,
+            ["mon": monitor.joined(separator: ", "), "osd": "profile rbd-mirror-peer pool=\(quote)\(name)\(quote)"])
+        return SiteToken(
+            name: try await mirror.network.link()?.siteName ?? "",
+            address: try await address(of: pool, key, reachedAt: try options.cluster.monitors),
+            voteKey: try await self.key(Self.entities(of: pool).voter, ["mon": "allow r"]))
+    }
+
+    /// The token of this cluster as a witness.
+    func witnessToken(reachedAt monitors: [Endpoint]) async throws -> SiteToken {
+        let commands: [MirrorRequest.Command] = [.enrol, .fenceAtWitness]
+        let rights = (["allow r"] + commands.map { "allow command '\($0.rawValue)'" }).joined(separator: ", ")
+        return SiteToken(
+            name: "witness",
+            address: try await address(
+                of: nil, try await key("client.mirror-witness", ["mon": rights]), reachedAt: monitors),
+            voteKey: try await key("client.mirror-vote", ["mon": "allow r"]))
+    }
+
+    /// Removes the keys of a pool's token.
+    func withdrawKeys(of pool: PoolID) async throws {
+        let (peer, voter) = Self.entities(of: pool)
+        for entity in [peer, voter] {
+            do { _ = try await administration.sendChange("auth rm", ["entity": entity]) } catch {
+                guard error.errno == ENOENT else { throw error }
+            }
+        }
+    }
+
+    private func address(of pool: PoolID?, _ key: Keyring.Entry, reachedAt monitors: [Endpoint]) async throws
+        -> SiteAddress
+    {
+        let map = try await map()
+        // A single monitor may listen on all addresses, and know none of them.
+        let known = map.monitors.map(\.endpoint).filter { !["0.0.0.0", "::"].contains($0.host) }
+        return SiteAddress(cluster: map.cluster, monitors: known.isEmpty ? monitors : known, pool: pool, key: key)
+    }
+
+    /// The key of an entity, which gets these capabilities. The pool may have been renamed since it was created.
+    private func key(_ entity: String, _ capabilities: [String: String]) async throws -> Keyring.Entry {
+        let answer: KeyAnswer = try await administration.report("auth get-or-create-key", ["entity": entity])
+        let arguments = Dictionary(uniqueKeysWithValues: capabilities.map { ("caps \($0.key)", $0.value) })
+        _ = try await administration.sendChange("auth caps", arguments.merging(["entity": entity]) { $1 })
+        guard let name = EntityName(entity), let secret = Secret(text: answer.key) else {
+            throw CommandError(errno: EPROTO, "the monitors' key for \(entity) cannot be read")
+        }
+        return Keyring.Entry(name: name, secret: secret)
+    }
+}
+
+extension SiteToken {
+    /// Reads a token from a file, or from standard input.
+    init(file path: String) throws(CommandError) {
+        guard let token = SiteToken(text: try LocalFile.text(path, atMost: 1 << 20, what: "a token")) else {
+            throw CommandError(
+                errno: EINVAL,
+                "\(path): this is not a token of Nacre: create one at the other cluster, and copy all of it")
+        }
+        self = token
+    }
+
+    /// The token of a witness, from a file or from the witness at an address.
+    init(witness word: String) async throws {
+        guard word != "-", !word.contains("/"), access(word, F_OK) != 0 else {
+            self = try SiteToken(file: word)
+            return
+        }
+        let monitors = [try Endpoint(reading: word, defaultPort: MonitorAddresses.port)]
+        let connection: ClusterConnection
+        do { connection = try await ClusterConnection.open(monitors: monitors, timeoutSeconds: 10) } catch {
+            let reason =
+                error.errno == EACCES
+                ? "the witness at \(monitors[0]) requires a key" : "'\(word)' is no file, and no witness answers there"
+            throw CommandError(errno: error.errno, "\(reason): give the file from 'nacre rbd mirror witness token'")
+        }
+        do {
+            self = try await connection.cluster.witnessToken(reachedAt: monitors)
+            await connection.close()
+        } catch {
+            await connection.close()
+            throw error
+        }
+    }
+}

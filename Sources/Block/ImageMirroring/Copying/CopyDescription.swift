@@ -1,0 +1,78 @@
+import Protocol
+import RADOS
+import RBD
+import Storage
+import Wire
+
+/// What a site needs to create its copy of an image.
+struct CopyDescription: Sendable {
+    var globalID: UniqueID
+    var term: UInt64
+    var name: Name
+    var size: ByteCount
+    var layout: ImageLayout
+    var hasExclusiveLock: Bool
+    /// The name of the source's data pool. The copy uses the pool of that name, if its site has one.
+    var dataPool: Name?
+}
+
+extension CopyDescription {
+    init(of source: MirroredImage) async {
+        let header = source.info.header
+        self.init(
+            globalID: source.mirror.globalID, term: source.mirror.term, name: source.info.name,
+            size: source.snapshots.first?.size ?? header.size, layout: header.layout,
+            hasExclusiveLock: header.hasExclusiveLock)
+        if let id = header.dataPool { dataPool = try? await source.images.pool.neighbour(id, namespace: "").name }
+    }
+}
+
+extension PoolMirror {
+    /// A snapshot of this site that a new copy is cloned from.
+    struct Parent {
+        var image: Name
+        var snapshot: Name
+        var hasWholeObjects: Bool
+    }
+
+    /// Creates an empty copy, or a clone. Throws EEXIST if another image has its name.
+    func createCopy(_ description: CopyDescription, of parent: Parent? = nil) async throws(RBDError) -> MirroredImage {
+        let name = description.name
+        var options = ImageOptions(layout: description.layout)
+        options.isShared = !description.hasExclusiveLock
+        options.clonesWholeObjects = parent?.hasWholeObjects
+        if let pool = description.dataPool, (try? await images.pool.number(ofPool: pool)) != nil {
+            options.dataPool = pool
+        }
+        var record = ImageMirror(globalID: description.globalID, role: .secondary, term: description.term)
+        record.content = .equal(nil)
+        func prepare(_ id: String) async throws(RBDError) {
+            let features = (try await images.header(of: id, name)?.features ?? 0) | ImageFeature.mirrored
+            let entries = [
+                KeyValue(ImageNaming.mirror, record.encoded),
+                KeyValue(ImageNaming.features, ImageNaming.number(features)),
+            ]
+            try await images.perform([.assertExists, .setOmap(entries: entries)], on: ImageNaming.header(id), name)
+        }
+        do throws(RBDError) {
+            if let parent {
+                _ = try await images.clone(
+                    parent.snapshot, of: parent.image, to: name, in: images, options: options, prepare: prepare)
+            } else {
+                _ = try await images.create(name, size: description.size, options: options, parent: nil, enter: prepare)
+            }
+        } catch {
+            // An interrupted attempt may have created the copy.
+            guard error.errno == Errno.exists else { throw error }
+        }
+        guard let copy = MirroredImage(try await images.info(name), in: images),
+            copy.mirror.globalID == description.globalID
+        else {
+            throw RBDError(
+                errno: Errno.exists,
+                "another image is called '\(images.shown(name))' here: rename or remove one of the two")
+        }
+        try await copy.announce()
+        return copy
+    }
+}

@@ -1,0 +1,111 @@
+import Protocol
+import RADOS
+import RBD
+import Storage
+import Wire
+
+/// One step of a copy: what has changed between two snapshots of the source.
+struct Difference: Sendable {
+    /// Nil for all data.
+    var from: ImageSnapshot?
+    var to: ImageSnapshot
+    /// Set if a schedule has taken the snapshot.
+    var scheduledTime: UInt64?
+    var note: SnapshotNote?
+    /// True if the copy is a clone of the same parent as the source, so that it needs only the source's own data.
+    var sharesParent = false
+}
+
+extension Difference {
+    init(of source: MirroredImage, from: ImageSnapshot?, to: ImageSnapshot) async throws(RBDError) {
+        self.init(from: from, to: to)
+        if to.service == nil {
+            scheduledTime = try await source.images.scheduledTimes(of: source.info)[to.id]
+        } else {
+            note = try await source.note(of: to)
+        }
+    }
+}
+
+/// Writes a difference into a copy, and records how far it has got.
+final class DifferenceWriter {
+    /// The open copy.
+    let image: any ImageAccess
+    /// Everything before this offset was copied by an earlier attempt.
+    let start: UInt64
+    private(set) var bytes: UInt64 = 0
+    private let copy: MirroredImage
+    private let writer: ImageWriter
+    /// True if the copy reads as zeros wherever nothing is written.
+    private let isEmpty: Bool
+    private let bytesPerSecond: UInt64
+    private let onCheckpoint: (_ offset: UInt64, _ bytes: UInt64) async -> Void
+    private var position: UInt64
+    /// Times in seconds: of the last checkpoint, and until which the rate limit is used up.
+    private var (lastCheckpoint, limitedUntil): (Double, Double)
+
+    init(
+        _ image: any ImageAccess, of copy: MirroredImage, from start: UInt64, isEmpty: Bool, bytesPerSecond: UInt64,
+        onCheckpoint: @escaping (UInt64, UInt64) async -> Void
+    ) {
+        (self.image, self.copy, self.start, position) = (image, copy, start, start)
+        (self.isEmpty, self.bytesPerSecond, self.onCheckpoint) = (isEmpty, bytesPerSecond, onCheckpoint)
+        writer = ImageWriter(image)
+        (lastCheckpoint, limitedUntil) = (copy.images.now().inSeconds, 0)
+    }
+
+    /// Writes the next part. Parts must be in the order of the image.
+    func write(_ part: ImagePart, at offset: UInt64) async throws(RBDError) {
+        switch part {
+        case .zeroes(let count): if !isEmpty { try await writer.zero(offset: offset, UInt64(count)) }
+        case .data(let data):
+            try await writer.write(offset: offset, data, withoutZerosOf: ImageLimits.sparseBlock, isNew: isEmpty)
+            bytes += UInt64(data.count)
+            await pace(data.count)
+        }
+        position = max(position, offset + UInt64(part.count))
+        guard !Task.isCancelled else {
+            throw RBDError(errno: Errno.canceled, "the copy of '\(copy.label)' was interrupted")
+        }
+        if abs(copy.images.now().inSeconds - lastCheckpoint) >= MirrorLimits.checkpointSeconds {
+            try await checkpoint()
+        }
+    }
+
+    /// Makes a range read as zeros. It may lie ahead of the parts that follow.
+    func erase(_ range: Range<UInt64>) async throws(RBDError) {
+        try await writer.zero(offset: range.lowerBound, range.upperBound - range.lowerBound)
+    }
+
+    private func pace(_ count: Int) async {
+        guard bytesPerSecond > 0 else { return }
+        let (now, cost) = (copy.images.now().inSeconds, Double(count) / Double(bytesPerSecond))
+        // The upper bound is for a clock that was set back.
+        limitedUntil = min(max(limitedUntil, now - 0.1), now + 0.1) + cost
+        if limitedUntil - now > 0.02 { await copy.images.pause(.seconds(limitedUntil - now)) }
+    }
+
+    private func checkpoint() async throws(RBDError) {
+        try await writer.finish()
+        try await copy.store(with: [
+            .setOmap(entries: [KeyValue(ImageNaming.mirrorOffset, ImageNaming.number(position))])
+        ]) { _ in }
+        await onCheckpoint(position, bytes)
+        lastCheckpoint = copy.images.now().inSeconds
+    }
+
+    /// Runs `read`, which writes all parts, and waits until they are durable.
+    func run(_ read: (DifferenceWriter) async throws(RBDError) -> Void) async throws(RBDError) {
+        do {
+            try await read(self)
+            try await writer.finish()
+        } catch {
+            await writer.end()
+            throw error
+        }
+    }
+}
+
+extension Timestamp {
+    var inSeconds: Double { Double(seconds) + Double(nanoseconds) / 1e9 }
+}

@@ -1,0 +1,87 @@
+import Protocol
+import RADOS
+import RBD
+import Wire
+
+/// Reads a difference at the source.
+struct DifferenceReader {
+    let source: MirroredImage
+    let site: any MirrorSite
+    let difference: Difference
+
+    /// Passes the difference to a writer, from its offset on.
+    func read(into writer: DifferenceWriter) async throws(RBDError) {
+        try await withSnapshot(from: writer.start) { image, ranges throws(RBDError) in
+            guard difference.sharesParent else {
+                return try await Self.copy(image, ExtentScan(of: image, query, in: ranges), to: writer)
+            }
+            var offset = writer.start
+            while offset < image.size { offset = try await Self.copyOwnData(image, at: offset, to: writer) }
+        }
+    }
+
+    private var query: ImageQuery { difference.from.map { .hasChanged(since: $0.id) } ?? .hasData }
+
+    /// Opens the second snapshot. `body` also gets the ranges from `start` on that can differ.
+    func withSnapshot(
+        from start: UInt64 = 0, _ body: (any ImageAccess, [Range<UInt64>]) async throws(RBDError) -> Void
+    ) async throws(RBDError) {
+        let ids = [difference.to.id] + (difference.from.map { [$0.id] } ?? [])
+        let ranges = try await source.images.occupied(source.info, at: ids).map { $0.clamped(to: start..<UInt64.max) }
+        try await site.withImage(source.info.name, at: difference.to.name) { image, info throws(RBDError) in
+            guard info.id == source.info.id,
+                info.header.snapshots.contains(where: { $0.id == difference.to.id && $0.name == difference.to.name })
+            else { throw .contended(source.label) }
+            try await body(image, ranges)
+        }
+        // The answers about a snapshot that was removed meanwhile may be incomplete.
+        let left = Set(try await source.reloaded().info.header.snapshots.filter { !$0.isBeingRemoved }.map(\.id))
+        guard left.isSuperset(of: ids) else {
+            throw RBDError(errno: Errno.stale, "a snapshot of '\(source.label)' was removed while it was copied")
+        }
+    }
+
+    private static func copy(_ image: any ImageAccess, _ scan: ExtentScan, to writer: DifferenceWriter)
+        async throws(RBDError)
+    {
+        let reader = ImageReader(image, scan)
+        do {
+            while let piece = try await reader.next() { try await writer.write(piece.part, at: piece.offset) }
+        } catch {
+            await reader.end()
+            throw error
+        }
+    }
+
+    // MARK: Clones
+
+    /// Copies what a clone does not inherit, in the next part of the image. Returns the end of that part.
+    private static func copyOwnData(_ image: any ImageAccess, at start: UInt64, to writer: DifferenceWriter)
+        async throws(RBDError) -> UInt64
+    {
+        let length = min(image.size - start, 256 * image.objectSize)
+        let outcome = await image.begin(.ask(.depth, offset: start, length: length)).outcome
+        guard case .extents(let extents) = outcome else {
+            let errno = if case .failed(let errno) = outcome { errno } else { Errno.inputOutput }
+            throw image.failure(errno, "its content at \(start) is unknown")
+        }
+        var (offset, own, holes): (UInt64, [Range<UInt64>], [Range<UInt64>]) = (start, [], [])
+        for extent in extents {
+            if extent.depth == 0 { holes.append(offset..<offset + extent.length) }
+            if extent.depth == 1 { own.append(offset..<offset + extent.length) }
+            offset += extent.length
+        }
+        // The parent shows through in the copy where the source has discarded its data.
+        let shown = ExtentScan(of: writer.image, .hasData, in: holes)
+        do {
+            while let found = try await shown.next() {
+                for range in found { try await writer.erase(range) }
+            }
+        } catch {
+            await shown.end()
+            throw error
+        }
+        try await copy(image, ExtentScan(of: image, .depth, in: own), to: writer)
+        return offset
+    }
+}

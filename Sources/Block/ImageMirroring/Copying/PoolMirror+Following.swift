@@ -1,0 +1,142 @@
+import Protocol
+import RADOS
+import RBD
+import Storage
+import Wire
+
+/// What a copy takes over from its source apart from data: its name, settings, group, the fate of its snapshots, and
+/// its removal.
+extension PoolMirror {
+    /// Makes a copy follow its source. Throws the first failure after it has tried everything.
+    func follow(_ source: MirroredImage, _ seen: MirroredImage) async throws(RBDError) {
+        try Self.refuseOlder(source, than: seen)
+        let copy = try await seen.store(with: try await settingSteps(of: source, for: seen)) {
+            // A job compares the whole record, so it is left alone while one runs.
+            if $0.worker == 0 || $0.witness != source.mirror.witness {
+                ($0.term, $0.witness) = (source.mirror.term, source.mirror.witness)
+            }
+        }
+        var failure: RBDError?
+        for step in [followSnapshots, followGroup, followFeatures, followName] {
+            do {
+                try await Images.mirroring(as: .worker(copy.mirror.worker)) { () throws(RBDError) in
+                    try await step(source, copy)
+                }
+            } catch { failure = failure ?? error }
+        }
+        if let failure { throw failure }
+    }
+
+    /// The steps that give a copy the metadata and the snapshot limit of its source.
+    private func settingSteps(of source: MirroredImage, for copy: MirroredImage) async throws(RBDError)
+        -> [ObjectOperation]
+    {
+        let wanted = try await source.images.metadata(of: source.info, beginningWith: "")
+        let present = try await images.metadata(of: copy.info, beginningWith: "")
+        let gone = Set(present.map(\.key)).subtracting(wanted.map(\.key)).sorted()
+        // A request has a limited size. The next look does the rest.
+        let changed = Set(wanted).subtracting(present).sorted { $0.key < $1.key }.prefix(8)
+        var steps: [ObjectOperation] = []
+        if !gone.isEmpty { steps.append(.removeOmap(keys: gone.prefix(1024).map(ImageNaming.metadataKey))) }
+        if !changed.isEmpty {
+            steps.append(.setOmap(entries: changed.map { KeyValue(ImageNaming.metadataKey($0.key), Bytes($0.value)) }))
+        }
+        if case let limit = source.info.header.snapshotLimit, limit != copy.info.header.snapshotLimit {
+            steps.append(
+                limit.map { .setOmap(entries: [KeyValue(ImageNaming.snapshotLimit, ImageNaming.number($0))]) }
+                    ?? .removeOmap(keys: [ImageNaming.snapshotLimit]))
+        }
+        return steps
+    }
+
+    private func followSnapshots(_ source: MirroredImage, _ copy: MirroredImage) async throws(RBDError) {
+        let own = copy.snapshots.filter { $0.service == nil }
+        let gone = own.filter { source.counterpart(of: $0) == nil }
+        // A schedule of this site has its own retention.
+        let isScheduled = !gone.isEmpty ? try await images.hasSnapshotSchedule(copy.info) : false
+        let scheduled = isScheduled ? try await images.scheduledTimes(of: copy.info) : [:]
+        for var snapshot in gone where scheduled[snapshot.id] == nil {
+            guard try await copy.note(of: snapshot) != .kept else { continue }
+            if snapshot.isProtected {
+                // Clones of this site still need it.
+                guard try await images.children(of: copy.info, at: snapshot.id).isEmpty else { continue }
+                try await images.protectSnapshot(snapshot, of: copy.info, false)
+                snapshot.isProtected = false
+            }
+            try await copy.remove([snapshot])
+        }
+        for snapshot in own {
+            guard let theirs = source.counterpart(of: snapshot) else { continue }
+            if theirs.isProtected != snapshot.isProtected,
+                theirs.isProtected ? true : try await images.children(of: copy.info, at: snapshot.id).isEmpty
+            {
+                try await images.protectSnapshot(snapshot, of: copy.info, theirs.isProtected)
+            }
+            guard theirs.name != snapshot.name else { continue }
+            try await copy.reloaded().freeName(theirs.name)
+            // Freeing a name may have renamed this snapshot.
+            guard let now = try await copy.reloaded().counterpart(of: theirs) else { continue }
+            try await images.renameSnapshot(now.name, of: copy.info.name, to: theirs.name)
+        }
+    }
+
+    private func followGroup(_ source: MirroredImage, _ copy: MirroredImage) async throws(RBDError) {
+        let groups = ImageGroups(images, pool: images.poolID)
+        let wanted = try await ImageGroups(source.images, pool: source.images.poolID).group(of: source.info)?.name
+        let present = try await groups.group(of: copy.info)?.name
+        guard wanted != present else { return }
+        if let present { try await groups.remove(copy.info.name, from: present) }
+        guard let wanted else { return }
+        do { try await groups.create(wanted) } catch { guard error.errno == Errno.exists else { throw error } }
+        try await groups.add(copy.info.name, to: wanted)
+    }
+
+    private func followFeatures(_ source: MirroredImage, _ copy: MirroredImage) async throws(RBDError) {
+        guard !Self.isBehind(copy, source) else { return }
+        let (theirs, own) = (source.info.header, copy.info.header)
+        if own.parent != nil, theirs.parent == nil { try await images.flatten(copy.info.name) }
+        if theirs.hasExclusiveLock != own.hasExclusiveLock {
+            try await images.setFeatures([.exclusiveLock], theirs.hasExclusiveLock, of: copy.info.name)
+        }
+    }
+
+    private func followName(_ source: MirroredImage, _ copy: MirroredImage) async throws(RBDError) {
+        guard source.info.name != copy.info.name else { return }
+        do { try await images.rename(copy.info.name, to: source.info.name) } catch {
+            guard error.errno == Errno.exists else { throw error }
+            throw RBDError(
+                errno: Errno.exists,
+                "the other site has renamed '\(copy.label)', but another image is called '\(source.label)' here: rename or remove that"
+            )
+        }
+    }
+
+    // MARK: Removal
+
+    /// Moves the copy of a removed image to the trash, as an ordinary image in its last complete state.
+    func discard(_ seen: MirroredImage) async throws(RBDError) {
+        let copy = try await settle(seen), name = copy.info.name
+        let groups = ImageGroups(images, pool: images.poolID)
+        if let group = try await groups.group(of: copy.info)?.name { try await groups.remove(name, from: group) }
+        let until = Timestamp(seconds: images.now().seconds + MirrorLimits.trashSeconds, nanoseconds: 0)
+        try await Images.mirroring(as: .worker(copy.mirror.worker)) { () throws(RBDError) in
+            guard copy.mirror.base == nil, copy.snapshots.isEmpty else {
+                return try await images.moveToTrash(name, keptUntil: until)
+            }
+            try await images.remove(name)
+        }
+    }
+
+    /// Completes the end of an image's mirroring. True if its entry is not needed any more.
+    func clean(_ info: ImageInfo?, of globalID: UniqueID) async throws(RBDError) -> Bool {
+        guard let info else { return true }
+        if let mirror = info.header.mirror {
+            guard mirror.globalID == globalID else { return true }
+            // A primary in the trash may be restored.
+            guard mirror.isCopy else { return false }
+            try await images.storeMirror(nil, of: info)
+        }
+        try await removeRounds(of: try await images.info(ofID: info.id))
+        return true
+    }
+}

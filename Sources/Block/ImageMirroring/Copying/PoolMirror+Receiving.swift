@@ -1,0 +1,129 @@
+import Protocol
+import RADOS
+import RBD
+import Wire
+
+/// Brings a copy up to the newest round of its source.
+extension PoolMirror {
+    /// True if a copy lacks the source's newest round, or does not equal it.
+    static func isBehind(_ copy: MirroredImage, _ source: MirroredImage) -> Bool {
+        source.rounds.last.map { copy.counterpart(of: $0) == nil || copy.mirror.content != .equal($0.created) } ?? false
+    }
+
+    /// Throws if following the source would replace data of the copy with older data.
+    static func refuseOlder(_ source: MirroredImage, than copy: MirroredImage) throws(RBDError) {
+        let hasBase = copy.round(copy.mirror.base).map { source.counterpart(of: $0) != nil } ?? true
+        guard !hasBase || source.mirror.term < copy.mirror.term else { return }
+        throw RBDError(
+            errno: Errno.stale,
+            "the other site has lost the last state of '\(copy.label)' that was copied: run 'rbd mirror image resync' "
+                + "here to follow it, which keeps that state as a snapshot")
+    }
+
+    /// Copies the users' snapshots in order, and then the newest round. Returns the copy and the bytes that travelled.
+    func receive(
+        _ source: MirroredImage, at site: any MirrorSite, into seen: MirroredImage,
+        progress: @escaping (UInt64, UInt64, UInt64) async -> Void
+    ) async throws(RBDError) -> (copy: MirroredImage, bytes: UInt64) {
+        try Self.refuseOlder(source, than: seen)
+        try await refuseCommand(on: seen)
+        guard let newest = source.rounds.last else { return (seen, 0) }
+        var job = try await CopyJob(
+            seen, of: self, worker: MirrorWorker.service(images.randomID()), term: source.mirror.term)
+        job.progress = progress
+        let chain = source.snapshots.filter { $0.id <= newest.id }
+        while true {
+            let from = chain.last { job.copy.counterpart(of: $0) != nil }
+            let rest = chain.filter { $0.id > from?.id ?? .none }
+            // A difference that was begun is completed. Otherwise, rounds before the newest are skipped.
+            let begun = rest.first { job.copy.mirror.content == .between(from?.created, $0.created) }
+            guard let to = begun ?? rest.first(where: { $0.service == nil || $0.id == newest.id }) else { break }
+            var difference = try await Difference(of: source, from: from, to: to)
+            if from == nil, begun != nil || job.copy.mirror.content == .equal(nil) {
+                difference.sharesParent = try await sharesParent(job.copy, with: to, of: source)
+            }
+            try await job.apply(
+                difference, read: DifferenceReader(source: source, site: site, difference: difference).read)
+        }
+        try await job.reset(to: newest)
+        return (try await advanceBase(of: try await job.end()), job.bytes)
+    }
+
+    /// Throws EBUSY while a command writes to the copy.
+    private func refuseCommand(on copy: MirroredImage) async throws(RBDError) {
+        guard MirrorWorker.isCommand(copy.mirror.worker) else { return }
+        let age = directory.age(of: UInt64(try await images.changed(copy.info).seconds))
+        guard try await images.watchers(of: copy.info).isEmpty, age >= MirrorLimits.silenceSeconds else {
+            throw RBDError(errno: Errno.busy, "a command is writing to '\(copy.label)'")
+        }
+    }
+
+    // MARK: Bases
+
+    /// The newest round that a promotion can begin with. The round of a group counts once all its images have it.
+    func newestCompleteRound(of copy: MirroredImage) async throws(RBDError) -> ImageSnapshot? {
+        for round in copy.rounds.reversed() {
+            guard round.name != copy.mirror.base else { return round }
+            guard case .group(_, let members)? = try await copy.note(of: round) else { return round }
+            var isComplete = true
+            for id in members where isComplete && id != copy.mirror.globalID {
+                isComplete = try await ListedImage(id, in: images).image?.round(round.name) != nil
+            }
+            if isComplete { return round }
+        }
+        return nil
+    }
+
+    /// Makes the newest complete round the base, and removes those before it that nobody reads.
+    func advanceBase(of seen: MirroredImage) async throws(RBDError) -> MirroredImage {
+        guard let base = try await newestCompleteRound(of: seen) else { return seen }
+        let copy = try await seen.store { $0.base = base.name }
+        let old = copy.rounds(before: base)
+        guard !old.isEmpty else { return copy }
+        let needs = try await images.needs(of: old, in: copy.info)
+        try await copy.remove(old.filter { needs[$0.id] != .isRead })
+        return try await copy.reloaded()
+    }
+
+    // MARK: Clones
+
+    /// The snapshot that a snapshot of the source was cloned from, if it is mirrored from the same pool and namespace.
+    private func parent(of snapshot: ImageSnapshot?, of source: MirroredImage) async throws(RBDError) -> (
+        image: MirroredImage, snapshot: ImageSnapshot
+    )? {
+        let there = source.images
+        guard let parent = snapshot?.parent, parent.pool == there.poolID, parent.namespace == there.namespace,
+            let name = try await there.name(of: parent.id), let header = try await there.header(of: parent.id, name),
+            let image = MirroredImage(ImageInfo(name: name, id: parent.id, header: header), in: there),
+            let found = image.snapshots.first(where: { $0.id == parent.snap && $0.service == nil })
+        else { return nil }
+        return (image, found)
+    }
+
+    /// The copy of a clone's parent; nil if the clone needs all its data. Throws EAGAIN while the parent is on its way.
+    func parentCopy(for source: MirroredImage) async throws(RBDError) -> Parent? {
+        guard let (parent, snapshot) = try await parent(of: source.snapshots.first, of: source) else { return nil }
+        let copy = try await ListedImage(parent.mirror.globalID, in: images).image
+        if let copy, let own = copy.counterpart(of: snapshot) {
+            return Parent(
+                image: copy.info.name, snapshot: own.name, hasWholeObjects: source.info.header.hasWholeObjects)
+        }
+        let hasPassed = parent.rounds.contains { $0.id > snapshot.id && copy?.counterpart(of: $0) != nil }
+        let age = directory.age(of: UInt64(source.rounds.first?.created.seconds ?? 0))
+        guard hasPassed || age > MirrorLimits.parentSeconds else {
+            throw RBDError(errno: Errno.tryAgain, "the copy waits for that of its parent '\(parent.label)'")
+        }
+        return nil
+    }
+
+    private func sharesParent(_ copy: MirroredImage, with snapshot: ImageSnapshot, of source: MirroredImage)
+        async throws(RBDError) -> Bool
+    {
+        guard let own = copy.info.header.parent, let theirs = snapshot.parent, copy.inherits,
+            own.overlap >= min(theirs.overlap, snapshot.size),
+            let (_, wanted) = try await parent(of: snapshot, of: source)
+        else { return false }
+        let snapshots = try await images.header(of: own.id, Name(own.id))?.snapshots ?? []
+        return snapshots.contains { $0.id == own.snap && $0.created == wanted.created }
+    }
+}

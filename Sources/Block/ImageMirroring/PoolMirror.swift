@@ -1,0 +1,66 @@
+import Protocol
+import RADOS
+import RBD
+import Sites
+import Wire
+
+/// The mirror of a pool or namespace, as one command or one job of the service sees it.
+///
+/// Every change is a sequence of guarded requests. Repeated after a crash between any two of them, it completes.
+package struct PoolMirror: Sendable {
+    let sites: any MirrorSites
+    let local: any MirrorSite
+
+    package init(_ sites: any MirrorSites) { (self.sites, local) = (sites, sites.local()) }
+
+    package var images: Images { local.images }
+    package var directory: MirrorDirectory { MirrorDirectory(images) }
+    package var network: any SiteNetwork { sites.network }
+
+    func exchange(_ image: MirroredImage) -> ImageExchange {
+        ImageExchange(of: image.mirror.globalID, in: image.images)
+    }
+
+    /// The mirrored images, by name.
+    package func mirroredImages() async throws(RBDError) -> [MirroredImage] {
+        let (ids, images) = (try await directory.entries().keys.sorted { $0.description < $1.description }, images)
+        let found = try await concurrently(ids) { id async throws(RBDError) in
+            try await ListedImage(id, in: images).image
+        }
+        return found.compactMap(\.self).sorted { $0.info.name < $1.info.name }
+    }
+
+    /// Throws EINVAL if mirroring is disabled here.
+    @discardableResult
+    package func requireMode() async throws(RBDError) -> MirrorMode {
+        guard let mode = try await directory.mode() else {
+            throw .invalid(
+                "'\(images.pool.name)' is not mirrored: run 'rbd mirror pool enable \(images.pool.name) image' first")
+        }
+        return mode
+    }
+
+    /// The link with its keys, and its peer. Throws ENOTCONN if there is none.
+    func pairedLink() async throws(RBDError) -> (link: MirrorLink, peer: SiteToken) {
+        guard let link = try await network.link(), let peer = link.peer else {
+            throw RBDError(
+                errno: Errno.notConnected,
+                "'\(images.pool.name)' has no peer: see 'rbd mirror pool peer bootstrap'")
+        }
+        return (link, peer)
+    }
+
+    func newID() -> UniqueID { UniqueID(high: images.randomID(), low: images.randomID()) }
+
+    func newRoundName() -> Name {
+        ImageSnapshot.name(
+            for: .mirror, token: ImageNaming.hexadecimal(images.randomID()) + ImageNaming.hexadecimal(images.randomID())
+        )
+    }
+
+    /// Waits. Throws if the task is cancelled, because that ends the wait early.
+    func wait(_ time: Duration) async throws(RBDError) {
+        await images.pause(time)
+        guard !Task.isCancelled else { throw RBDError(errno: Errno.canceled, "the command was interrupted: repeat it") }
+    }
+}

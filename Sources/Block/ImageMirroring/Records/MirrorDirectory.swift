@@ -1,0 +1,269 @@
+import Protocol
+import RADOS
+import RBD
+import Storage
+import Wire
+
+/// The object `nacre_mirror` of a pool or namespace. The other site reads it, and cannot change it.
+///
+/// | key | value |
+/// |---|---|
+/// | `mode` | `MirrorMode`; absent while mirroring is disabled |
+/// | `image_` + global id | `Entry`. It outlives its image until the other site has seen that |
+/// | `schedule_` + image id, or nothing | the schedules of an image, or of all |
+/// | `service_` + name | a service's last heartbeat |
+/// | `contact` | `Contact` |
+/// | `present` | see `ImageNaming.mirrorPresence` |
+package struct MirrorDirectory: Sendable {
+    package struct Entry: Hashable, Sendable {
+        package var id: String
+        /// Changes whenever the other site has something new to look at.
+        var revision: UInt64
+    }
+
+    /// The last time that a service reached the other site.
+    package struct Contact: Hashable, Sendable {
+        package var time: UInt64
+        /// Whether a service ran there.
+        package var hasService: Bool
+    }
+
+    private let images: Images
+
+    package init(_ images: Images) { self.images = images }
+
+    private var now: UInt64 { UInt64(images.now().seconds) }
+
+    // MARK: The mode
+
+    package func mode() async throws(RBDError) -> MirrorMode? {
+        try await values("mode") { r throws(WireError) in
+            guard let mode = MirrorMode(rawValue: try r.readString(atMost: 16)) else {
+                throw WireError("an unknown mode")
+            }
+            return mode
+        }[""]
+    }
+
+    func setMode(_ mode: MirrorMode) async throws(RBDError) { try await set("mode") { $0.writeString(mode.rawValue) } }
+
+    /// Removes everything, which disables mirroring.
+    func remove() async throws(RBDError) { try await images.removeObject(ImageNaming.mirrorDirectory, "") }
+
+    // MARK: Images
+
+    private static func key(_ image: UniqueID) -> String { "image_\(image)" }
+
+    private static func entry(_ reader: inout ByteReader) throws(WireError) -> Entry {
+        Entry(id: try reader.readString(atMost: FormatLimits.idBytes), revision: try reader.readU64())
+    }
+
+    private static func value(_ entry: Entry) -> Bytes {
+        encoded {
+            $0.writeString(entry.id)
+            $0.writeU64(entry.revision)
+        }
+    }
+
+    package func entries() async throws(RBDError) -> [UniqueID: Entry] {
+        let found = try await values("image_", Self.entry)
+        return Dictionary(found.compactMap { key, entry in UniqueID(key).map { ($0, entry) } }) { $1 }
+    }
+
+    func entry(of image: UniqueID) async throws(RBDError) -> Entry? {
+        try await values(Self.key(image), Self.entry)[""]
+    }
+
+    /// Lists an image, or gives its entry a new revision. An entry for another image stays.
+    func announce(_ image: UniqueID, id: String) async throws(RBDError) {
+        let old = try await entry(of: image)
+        guard old == nil || old?.id == id else { return }
+        let key = Bytes(Self.key(image))
+        let steps: [ObjectOperation] = [
+            .create(exclusive: false), .compareOmap(key: key, expected: old.map(Self.value)),
+            .setOmap(entries: [KeyValue(key, Self.value(Entry(id: id, revision: images.randomID())))]),
+        ]
+        // Otherwise, someone else has just changed the revision.
+        _ = try await images.performGuarded(steps, on: ImageNaming.mirrorDirectory, "")
+    }
+
+    func drop(_ entry: Entry, of image: UniqueID) async throws(RBDError) {
+        let key = Bytes(Self.key(image))
+        let steps: [ObjectOperation] = [
+            .compareOmap(key: key, expected: Self.value(entry)),
+            .removeOmap(keys: [key, Bytes("schedule_" + entry.id)]),
+        ]
+        _ = try await images.performGuarded(steps, on: ImageNaming.mirrorDirectory, "")
+    }
+
+    // MARK: Schedules
+
+    /// The schedules by the ids of their images. Those for all images have the empty id.
+    package func schedules() async throws(RBDError) -> [String: [Schedule]] {
+        try await values("schedule_", Self.schedules)
+    }
+
+    private static func schedules(_ reader: inout ByteReader) throws(WireError) -> [Schedule] {
+        try reader.readArray(atMost: MirrorLimits.schedules) { r throws(WireError) in
+            try Schedule(seconds: try r.readU64(), start: try r.readOptional { r throws(WireError) in try r.readU64() })
+        }
+    }
+
+    /// Changes the schedules of an image, or those for all images.
+    package func changeSchedules(of id: String, _ change: (inout [Schedule]) throws(RBDError) -> Void)
+        async throws(RBDError)
+    {
+        func value(_ schedules: [Schedule]) -> Bytes? {
+            guard !schedules.isEmpty else { return nil }
+            return Self.encoded { writer in
+                writer.writeArray(schedules) { w, schedule in
+                    w.writeU64(schedule.interval)
+                    w.writeOptional(schedule.start) { $0.writeU64($1) }
+                }
+            }
+        }
+        let (old, key) = (try await schedules()[id] ?? [], Bytes("schedule_" + id))
+        var new = old
+        try change(&new)
+        guard new.count <= MirrorLimits.schedules else {
+            throw .invalid("there are \(old.count) schedules already, which is the limit: remove one")
+        }
+        let steps: [ObjectOperation] = [
+            .assertExists, .compareOmap(key: key, expected: value(old)),
+            value(new).map { .setOmap(entries: [KeyValue(key, $0)]) } ?? .removeOmap(keys: [key]),
+        ]
+        guard try await images.performGuarded(steps, on: ImageNaming.mirrorDirectory, "") else {
+            throw RBDError(errno: Errno.busy, "another command is changing the schedules: try again")
+        }
+    }
+
+    /// The schedules that apply to an image: its own, or else those of its namespace, of its pool, or the default.
+    package func schedules(applyingTo id: String) async throws(RBDError) -> [Schedule] {
+        for key in [id, ""] {
+            // The key of all images is a prefix of the others.
+            if let own = try await value("schedule_" + key, Self.schedules) { return own }
+        }
+        guard !images.namespace.isEmpty else { return [MirrorLimits.defaultSchedule] }
+        let whole: Images
+        do { whole = try await images.images(in: images.poolID, "") } catch { throw RBDError(error, "") }
+        return try await MirrorDirectory(whole).schedules(applyingTo: "")
+    }
+
+    // MARK: Services
+
+    /// The names of the services that run, sorted.
+    package func services() async throws(RBDError) -> [String] {
+        try await heartbeats().filter { age(of: $0.value) < MirrorLimits.silenceSeconds }.keys.sorted()
+    }
+
+    private func heartbeats() async throws(RBDError) -> [String: UInt64] {
+        try await values("service_") { r throws(WireError) in try r.readU64() }
+    }
+
+    /// Seconds since a time on another host's clock, which may be ahead.
+    package func age(of time: UInt64) -> UInt64 { max(time, now) - min(time, now) }
+
+    /// Records that a service runs, and forgets those that have long been silent.
+    func beat(_ service: String) async throws(RBDError) {
+        let gone = try await heartbeats().filter { age(of: $0.value) > MirrorLimits.forgetSeconds }.keys.sorted()
+        try await change([
+            .removeOmap(keys: gone.map { Bytes("service_" + $0) }),
+            .setOmap(entries: [KeyValue(Bytes("service_" + service), Self.encoded { $0.writeU64(now) })]),
+        ])
+    }
+
+    func leave(_ service: String) async throws(RBDError) {
+        try await change([.removeOmap(keys: [Bytes("service_" + service)])])
+    }
+
+    package func contact() async throws(RBDError) -> Contact? {
+        try await value("contact") { r throws(WireError) in Contact(time: try r.readU64(), hasService: try r.readBool())
+        }
+    }
+
+    func noteContact(hasService: Bool) async throws(RBDError) {
+        let value = Self.encoded {
+            $0.writeU64(now)
+            $0.writeBool(hasService)
+        }
+        try await change([.setOmap(entries: [KeyValue(Bytes("contact"), value)])])
+    }
+
+    /// See `Images.isSitePresent`. `time` is from before this was found to be true.
+    func notePresence(at time: Timestamp) async throws(RBDError) {
+        try await change([
+            .setOmap(entries: [KeyValue(ImageNaming.mirrorPresence, ImageNaming.number(UInt64(time.seconds)))])
+        ])
+    }
+
+    // MARK: Requests
+
+    private static func encoded(_ write: (inout ByteWriter) -> Void) -> Bytes { .encoding { $0.versioned(1, write) } }
+
+    private static func decoded<Value>(
+        _ bytes: Bytes, _ read: (inout ByteReader) throws(WireError) -> Value
+    ) throws(WireError) -> Value {
+        var reader = ByteReader(bytes)
+        return try reader.versioned("entry of a mirror", supported: 1) { r, _ throws(WireError) in try read(&r) }
+    }
+
+    /// The values whose keys have a prefix, by the rest of their keys.
+    private func values<Value>(
+        _ prefix: String, _ read: (inout ByteReader) throws(WireError) -> Value
+    ) async throws(RBDError) -> [String: Value] {
+        let found = try await images.entries(
+            of: ImageNaming.mirrorDirectory, prefix: Bytes(prefix), "the mirror of '\(images.pool.name)'"
+        ) { entry throws(WireError) in
+            (String(entry.key[prefix.utf8.count..<entry.key.count]), try Self.decoded(entry.value, read))
+        }
+        return Dictionary(found) { $1 }
+    }
+
+    private func value<Value>(_ key: String, _ read: (inout ByteReader) throws(WireError) -> Value)
+        async throws(RBDError) -> Value?
+    {
+        guard let bytes = try await images.value(Bytes(key), of: ImageNaming.mirrorDirectory) else { return nil }
+        do { return try Self.decoded(bytes, read) } catch { throw images.unreadable(error) }
+    }
+
+    private func set(_ key: String, _ write: (inout ByteWriter) -> Void) async throws(RBDError) {
+        let steps: [ObjectOperation] = [
+            .create(exclusive: false), .setOmap(entries: [KeyValue(Bytes(key), Self.encoded(write))]),
+        ]
+        try await images.perform(steps, on: ImageNaming.mirrorDirectory, "")
+    }
+
+    /// Does nothing once mirroring is disabled.
+    private func change(_ steps: [ObjectOperation]) async throws(RBDError) {
+        _ = try await images.performGuarded([.assertExists] + steps, on: ImageNaming.mirrorDirectory, "")
+    }
+}
+
+/// Which images of a pool or namespace are mirrored.
+package enum MirrorMode: String, CaseIterable, Sendable {
+    /// Those for which it is enabled.
+    case image
+    /// All.
+    case pool
+}
+
+extension Images {
+    /// One value of an object's omap; nil if it or the object does not exist.
+    func value(_ key: Bytes, of object: ObjectName) async throws(RBDError) -> Bytes? {
+        let outputs: [Bytes]
+        do { outputs = try await pool.perform([.getOmap(keys: [key])], on: object) } catch {
+            if error.isAnswer, error.errno == Errno.noEntry { return nil }
+            throw RBDError(errno: error.errno, "the mirror of '\(pool.name)': \(error.description)")
+        }
+        var reader = ByteReader(outputs.first ?? .empty)
+        do {
+            return try reader.readArray(atMost: 1) { r throws(WireError) in try KeyValue(from: &r) }.first?.value
+        } catch {
+            throw unreadable(error)
+        }
+    }
+
+    func unreadable(_ error: WireError) -> RBDError {
+        RBDError(errno: Errno.inputOutput, "a record of the mirror of '\(pool.name)' cannot be read: \(error)")
+    }
+}

@@ -1,0 +1,110 @@
+import Protocol
+import RADOS
+import RBD
+import Sites
+import Wire
+
+/// Starts and ends the mirroring of pools and images.
+extension PoolMirror {
+    /// Sets the mode. `siteName` names this site; by default, it keeps its name, or has the cluster's id.
+    package func enable(_ mode: MirrorMode, siteName: String? = nil) async throws(RBDError) {
+        if let siteName {
+            guard (1...SiteLimits.nameBytes).contains(siteName.utf8.count), !siteName.contains(where: \.isNewline)
+            else {
+                throw .invalid(
+                    "the site's name has \(siteName.utf8.count) bytes: give 1 to \(SiteLimits.nameBytes) on one line")
+            }
+        }
+        let (known, site) = (try await network.link()?.siteName, try await network.site())
+        _ = try await network.send(.setName(siteName ?? known ?? site.description), to: nil)
+        try await directory.setMode(mode)
+    }
+
+    /// Ends the mirroring of the pool or namespace. In the mode `pool`, that includes its primary images.
+    package func disable() async throws(RBDError) {
+        guard let mode = try await directory.mode() else { return }
+        if images.namespace.isEmpty, let peer = try await network.link()?.peer {
+            throw RBDError(errno: Errno.busy, "'\(images.pool.name)' has the peer \(peer.name): remove that peer first")
+        }
+        let all = try await mirroredImages()
+        if let image = all.first(where: { mode == .image || $0.mirror.role != .primary }) {
+            throw RBDError(
+                errno: Errno.busy, "image '\(image.label)' is still mirrored: run 'rbd mirror image disable' first")
+        }
+        try await directory.setMode(.image)
+        for image in all { try await disable(image.info.name, isForced: false) }
+        let entries = try await directory.entries()
+        for id in entries.keys { try await ImageExchange(of: id, in: images).remove() }
+        try await directory.remove()
+    }
+
+    /// Makes an image the primary of a new mirror, and takes its first round.
+    package func enable(_ name: Name) async throws(RBDError) {
+        try await requireMode()
+        let info = try await images.info(name)
+        if info.header.mirror == nil {
+            try images.refuseMoving(info.header, name)
+            try await removeRounds(of: info)
+            let hasWitness = try await network.link(.voters)?.witness.token != nil
+            try await images.storeMirror(
+                ImageMirror(globalID: newID(), role: .primary, term: 1), of: info,
+                excluding: hasWitness ? .cephClients : .nobody, isWitnessed: hasWitness)
+        }
+        var image = try await MirroredImage(name, in: images)
+        try await image.announce()
+        guard image.mirror.role == .primary else { return }
+        image = try await follow(try await network.link(.voters)?.witness, image)
+        if image.rounds.isEmpty { try await takeRound(of: [image]) }
+    }
+
+    /// Makes an image an ordinary one. If it was the primary, the other site moves its copy to the trash. A copy
+    /// returns to its last complete state.
+    package func disable(_ name: Name, isForced: Bool) async throws(RBDError) {
+        let info = try await images.info(name)
+        guard var image = MirroredImage(info, in: images) else { return try await removeRounds(of: info) }
+        let isPrimary = image.mirror.role == .primary
+        guard isPrimary || isForced else {
+            throw .invalid("image '\(image.label)' is not the primary: disable it at the other site, or give --force")
+        }
+        if isPrimary, !isForced, try await directory.mode() == .pool {
+            throw .invalid(
+                "all images of '\(images.pool.name)' are mirrored: run 'rbd mirror pool enable \(images.pool.name) image' first"
+            )
+        }
+        if !isForced { try await images.confirmPrimary(info) }
+        if image.mirror.isCopy { image = try await settle(image) }
+        try await images.storeMirror(nil, of: image.info)
+        try await removeRounds(of: try await images.info(ofID: info.id))
+        guard let entry = try await directory.entry(of: image.mirror.globalID) else { return }
+        // Only a primary leaves its entry, as the note that makes the other site give up its copy.
+        if isPrimary { try await image.announce() } else { try await forget(entry, of: image.mirror.globalID) }
+    }
+
+    /// Stops the job that writes to a copy, and rolls the copy back to its base.
+    func settle(_ copy: MirroredImage) async throws(RBDError) -> MirroredImage {
+        let worker = MirrorWorker.command(images.randomID())
+        let image = try await copy.transition { ($0.role, $0.worker) = (.secondary, worker) }
+        return try await image.reset(to: image.round(image.mirror.base), as: .worker(worker))
+    }
+
+    /// Removes the rounds of an image that is not mirrored any more.
+    func removeRounds(of info: ImageInfo) async throws(RBDError) {
+        for round in info.header.snapshots where round.service == .mirror {
+            try await images.removeSnapshot(round, of: info)
+        }
+    }
+
+    func forget(_ entry: MirrorDirectory.Entry, of globalID: UniqueID) async throws(RBDError) {
+        try await ImageExchange(of: globalID, in: images).remove()
+        try await directory.drop(entry, of: globalID)
+    }
+}
+
+/// The ids of the jobs that write to copies. A service takes a copy from another service, but waits for a command.
+enum MirrorWorker {
+    private static let commandBit: UInt64 = 1 << 63
+
+    static func service(_ random: UInt64) -> UInt64 { max(1, random & ~commandBit) }
+    static func command(_ random: UInt64) -> UInt64 { random | commandBit }
+    static func isCommand(_ worker: UInt64) -> Bool { worker & commandBit != 0 }
+}

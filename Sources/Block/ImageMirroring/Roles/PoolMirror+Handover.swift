@@ -1,0 +1,93 @@
+import Protocol
+import RADOS
+import RBD
+import Sites
+import Wire
+
+/// An orderly change of the primary: one site demotes its image, and then either site is promoted.
+extension PoolMirror {
+    /// Stops all writes to an image, and takes its last round. Throws EBUSY while a client has it open. An image that
+    /// is split stays so.
+    package func demote(_ name: Name) async throws(RBDError) {
+        var image = try await MirroredImage(name, in: images)
+        switch image.mirror.role {
+        case .primary:
+            try await images.waitForReconnect(to: image.info)
+            let last = newRoundName()
+            image = try await image.transition(excluding: .everybody) { ($0.role, $0.base) = (.demoted, last) }
+        case .demoted: break
+        case .split: return
+        case .secondary, .takingOver:
+            throw .invalid("image '\(image.label)' is not the primary: demote it at the other site")
+        }
+        try await completeDemotion(image)
+    }
+
+    @discardableResult
+    func completeDemotion(_ image: MirroredImage) async throws(RBDError) -> MirroredImage {
+        guard image.round(image.mirror.base) == nil else { return image }
+        try await images.refuseOpeners(of: image.info, .cephClients)
+        do { try await takeRound(of: [image], named: image.mirror.base) } catch {
+            // The service does the same.
+            guard error.errno == Errno.exists else { throw error }
+        }
+        return try await image.reloaded()
+    }
+
+    /// Promotes a demoted image again. False if the other site has been promoted instead.
+    func promoteAgain(_ demoted: MirroredImage) async throws(RBDError) -> Bool {
+        let image = try await completeDemotion(demoted)
+        guard image.mirror.role == .demoted else { throw .contended(image.label) }
+        guard try await exchange(image).claim(image, for: try await network.site()) else { return false }
+        try await becomePrimary(image, term: image.mirror.term)
+        return true
+    }
+
+    /// Promotes a copy whose source is demoted, as soon as it has the last round.
+    func promote(_ copy: MirroredImage, after source: MirroredImage, at site: String) async throws(RBDError) {
+        var (image, waited, progress) = (copy, 0, MirrorReport?.none)
+        while image.mirror.base != source.mirror.base
+            || image.mirror.content != .equal(image.round(image.mirror.base)?.created)
+        {
+            let report = try await exchange(image).report(by: .own)
+            waited = report?.bytes == progress?.bytes ? waited + 1 : 0
+            progress = report
+            guard waited < 4 * MirrorLimits.demotionSeconds else {
+                throw RBDError(
+                    errno: Errno.timedOut,
+                    "the last writes of '\(image.label)' have not arrived from \(site): see 'rbd mirror image status'")
+            }
+            try await wait(.milliseconds(250))
+            image = try await image.reloaded()
+            guard image.mirror.role == .secondary else { throw .contended(image.label) }
+        }
+        guard try await exchange(source).claim(source, for: try await network.site()) else {
+            throw RBDError(
+                errno: Errno.busy, "image '\(image.label)' has been promoted at \(site) again: demote it there first")
+        }
+        // The service may still be finishing its round.
+        for attempt in 1... {
+            do {
+                return try await becomePrimary(
+                    image, term: source.mirror.term + 1, isWitnessed: source.info.header.isWitnessed)
+            } catch {
+                let now = try await image.reloaded()
+                guard error.errno == Errno.busy, attempt < ImageLimits.attempts, now.mirror.role == .secondary,
+                    now.mirror.content == image.mirror.content
+                else { throw error }
+                image = now
+            }
+        }
+    }
+
+    func becomePrimary(_ image: MirroredImage, term: UInt64, isWitnessed: Bool = false) async throws(RBDError) {
+        let choice = try await network.link(.voters)?.witness
+        let generation = choice?.token == nil ? 0 : choice?.generation ?? 0
+        // No client can write to the image now, so all later ones see the feature.
+        let primary = try await image.transition(isWitnessed: generation != 0 || isWitnessed) {
+            $0 = ImageMirror(globalID: $0.globalID, role: .primary, term: term)
+            $0.witness = generation
+        }
+        try await primary.announce()
+    }
+}

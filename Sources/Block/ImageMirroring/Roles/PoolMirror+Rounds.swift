@@ -1,0 +1,83 @@
+import Protocol
+import RADOS
+import RBD
+import Wire
+
+/// The rounds of primary images.
+///
+/// A round stays until the other site reports a newer one as its base. So the sites always have one in common.
+extension PoolMirror {
+    /// Takes a round now, with the other images of the group if there is one. Returns its snapshot.
+    package func snapshot(_ name: Name) async throws(RBDError) -> ImageSnapshot {
+        let image = try await MirroredImage(name, in: images)
+        try images.refuseNonPrimary(image.info)
+        let copied = image.round(try await exchange(image).report(by: .peer)?.newest)
+        let waiting = image.rounds.count { $0.id > copied?.id ?? .none }
+        guard waiting < MirrorLimits.waitingRounds else {
+            throw RBDError(
+                errno: Errno.busy,
+                "\(waiting) snapshots of '\(image.label)' wait for the other site, which is the limit: see 'rbd mirror image status'"
+            )
+        }
+        let (group, members) = try await group(of: image)
+        let taken = try await takeRound(of: members, in: group)
+        return taken[members.firstIndex { $0.info.id == image.info.id } ?? 0]
+    }
+
+    @discardableResult
+    func takeRound(of members: [MirroredImage], in group: Name? = nil, named name: Name? = nil) async throws(RBDError)
+        -> [ImageSnapshot]
+    {
+        let note = group.map { SnapshotNote.group($0, members: members.map(\.mirror.globalID)) }
+        let taken = try await Images.mirroring(as: .control) { () throws(RBDError) in
+            try await images.takeSealedSnapshots(of: members.map(\.info), as: name ?? newRoundName()) { _, snapshot in
+                note.map { [$0.step(for: snapshot)] } ?? []
+            }
+        }
+        for member in members { try await member.announce() }
+        return taken
+    }
+
+    /// The primary images whose rounds are taken together with this one, in the order of their ids.
+    private func group(of image: MirroredImage) async throws(RBDError) -> (name: Name?, members: [MirroredImage]) {
+        guard let group = try await ImageGroups(images, pool: images.poolID).group(of: image.info),
+            group.images.contains(image.info.id)
+        else { return (nil, [image]) }
+        var members: [MirroredImage] = []
+        for id in group.images {
+            let member = id == image.info.id ? image : MirroredImage(try await images.info(ofID: id), in: images)
+            if let member, member.mirror.role == .primary { members.append(member) }
+        }
+        return (group.name, members)
+    }
+
+    /// Removes the rounds that the other site does not need any more.
+    func pruneRounds(of image: MirroredImage) async throws(RBDError) {
+        guard let base = image.round(try await exchange(image).report(by: .peer)?.base) else { return }
+        try await image.remove(image.rounds(before: base))
+    }
+
+    /// Takes a round if one is due and none is on its way. Returns when the next one is due, in seconds since 1970; nil
+    /// while that depends on the other site or on another image of the group.
+    func takeRoundIfDue(of image: MirroredImage) async throws(RBDError) -> UInt64? {
+        let (group, members) = try await group(of: image)
+        guard members.first?.info.id == image.info.id || image.rounds.isEmpty else { return nil }
+        var due = UInt64.max
+        let now = UInt64(images.now().seconds)
+        for member in members {
+            guard let newest = member.rounds.last else {
+                due = 0
+                break
+            }
+            guard try await exchange(member).report(by: .peer)?.newest == newest.name else { return nil }
+            // A round from the future was taken by a wrong clock.
+            let time = UInt64(newest.created.seconds)
+            for schedule in try await directory.schedules(applyingTo: member.info.id) {
+                due = min(due, time > now + schedule.interval ? 0 : schedule.next(after: time))
+            }
+        }
+        guard due <= now else { return due }
+        try await takeRound(of: members, in: group)
+        return nil
+    }
+}

@@ -1,0 +1,127 @@
+import Protocol
+import RADOS
+import RBD
+import Reports
+import Sites
+import Storage
+import Wire
+
+/// A former primary, after the other site was promoted.
+extension PoolMirror {
+    /// Makes a primary or demoted image give way if the other site has a later term. It becomes a copy if the other
+    /// site has all its writes. Otherwise it is split, and keeps them until a person decides.
+    func yieldIfSuperseded(_ image: MirroredImage, by source: MirroredImage?, fence: SiteTerm?) async throws(RBDError)
+        -> MirroredImage
+    {
+        let own = image.mirror
+        guard image.isSource else { return image }
+        let isOvertaken = source.map { $0.isSource && $0.mirror.term > own.term } ?? false
+        let next: MirroredImage
+        if own.role == .demoted, isOvertaken, let source, let last = image.round(own.base),
+            source.counterpart(of: last) != nil
+        {
+            next = try await image.transition(excluding: .everybody, isWitnessed: false) {
+                ($0.role, $0.term, $0.content) = (.secondary, source.mirror.term, .equal(last.created))
+                $0.witness = source.mirror.witness
+            }
+        } else {
+            let isFenced = !SiteTerm(image: own.globalID, number: own.term, site: try await network.site()).passes(
+                fence)
+            // A demoted image takes no writes, so it can wait to see what the other site has.
+            guard isOvertaken || isFenced && own.role == .primary else { return image }
+            next = try await image.transition { ($0.role, $0.base) = (.split, nil) }
+        }
+        try await next.announce()
+        return next
+    }
+
+    /// Makes an image a copy of the other site's primary again. Only the difference travels. Returns the snapshot that
+    /// keeps what only this site had, if there is one.
+    package func resync(_ name: Name) async throws(RBDError) -> Name? {
+        let peer = try await pairedLink().peer
+        var image = try await MirroredImage(name, in: images)
+        let found: MirroredImage?
+        do {
+            found = try await ListedImage(image.mirror.globalID, in: try await sites.remote(at: peer.address).images)
+                .image
+        } catch {
+            throw error.at(peer.name)
+        }
+        guard let source = found, source.isSource, !source.rounds.isEmpty else {
+            throw .invalid(
+                "image '\(image.label)' is not primary at \(peer.name): promote it at the site whose data counts")
+        }
+        image = try await yieldIfSuperseded(image, by: source, fence: nil)
+        let kept: Name?
+        switch image.mirror.role {
+        case .primary, .demoted:
+            throw .invalid("image '\(image.label)' is the primary: run the command at \(peer.name)")
+        case .takingOver:
+            throw .invalid("image '\(image.label)' is being promoted: repeat 'rbd mirror image promote --force'")
+        case .split: kept = try await resync(split: image, from: source)
+        case .secondary: kept = try await resync(copy: image, from: source)
+        }
+        try await image.announce()
+        return kept
+    }
+
+    private func resync(split seen: MirroredImage, from source: MirroredImage) async throws(RBDError) -> Name {
+        try await images.refuseOpeners(of: seen.info, .everybody)
+        let image = try await withoutOwnRounds(seen, source)
+        let (name, next) = (keptName(in: image), Self.copyRecord(image, of: source))
+        let notes = keepingSteps(image, source)
+        try await Images.mirroring(as: .control) { () throws(RBDError) in
+            _ = try await images.takeSealedSnapshots(of: [image.info], as: name) { _, snapshot in
+                image.steps(storing: next) + notes + [SnapshotNote.kept.step(for: snapshot)]
+            }
+        }
+        return name
+    }
+
+    /// A copy whose base the source has lost may be newer than the source. It keeps that base.
+    private func resync(copy: MirroredImage, from source: MirroredImage) async throws(RBDError) -> Name? {
+        let image = try await withoutOwnRounds(try await copy.transition { $0.worker = 0 }, source)
+        guard var base = image.round(image.mirror.base), source.counterpart(of: base) == nil else {
+            try await image.store { ($0.term, $0.content) = (source.mirror.term, .unknown) }
+            return nil
+        }
+        let key = ImageNaming.snapshotKey(base.id),
+            isSame = ObjectOperation.compareOmap(key: key, expected: base.encoded)
+        base.name = keptName(in: image)
+        let steps = [isSame, .setOmap(entries: [KeyValue(key, base.encoded)]), SnapshotNote.kept.step(for: base)]
+        try await image.store(with: steps + keepingSteps(image, source)) { $0 = Self.copyRecord(image, of: source) }
+        return base.name
+    }
+
+    /// Removes the rounds that the source lacks, except the base. A promotion must not begin with them.
+    private func withoutOwnRounds(_ image: MirroredImage, _ source: MirroredImage) async throws(RBDError)
+        -> MirroredImage
+    {
+        func own(_ image: MirroredImage) -> [ImageSnapshot] {
+            image.rounds.filter { $0.name != image.mirror.base && source.counterpart(of: $0) == nil }
+        }
+        try await image.remove(own(image))
+        let now = try await image.reloaded()
+        guard now.mirror == image.mirror, own(now).isEmpty else { throw .contended(image.label) }
+        return now
+    }
+
+    private static func copyRecord(_ image: MirroredImage, of source: MirroredImage) -> ImageMirror {
+        var next = ImageMirror(globalID: image.mirror.globalID, role: .secondary, term: source.mirror.term)
+        next.base = image.rounds.last { source.counterpart(of: $0) != nil }?.name
+        return next
+    }
+
+    /// The steps that keep the users' snapshots that the source lacks.
+    private func keepingSteps(_ image: MirroredImage, _ source: MirroredImage) -> [ObjectOperation] {
+        let own = image.snapshots.filter { $0.service == nil && source.counterpart(of: $0) == nil }
+        return [.setOmap(entries: own.map { KeyValue(ImageNaming.noteKey($0.id), SnapshotNote.kept.encoded) })]
+    }
+
+    /// `only-here-2026-12-22`, with a number if that is taken.
+    private func keptName(in image: MirroredImage) -> Name {
+        let stem = "only-here-" + Text.time(UInt64(images.now().seconds)).prefix(10)
+        let taken = Set(image.info.header.snapshots.map(\.name))
+        return (1...).lazy.map { Name($0 == 1 ? stem : "\(stem)-\($0)") }.first { !taken.contains($0) } ?? Name(stem)
+    }
+}

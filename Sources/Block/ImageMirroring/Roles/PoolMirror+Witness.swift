@@ -1,0 +1,150 @@
+import Protocol
+import RADOS
+import RBD
+import Sites
+import Wire
+
+/// The peer and the witness of a pool.
+extension PoolMirror {
+    /// Throws unless the site of a token can become the peer. `siteName` is a new name for this site.
+    package func check(_ peer: SiteToken, forSite siteName: String?) async throws(RBDError) {
+        let link = try await network.link()
+        guard peer.address.pool != nil else {
+            throw .invalid("this is the token of a witness: see 'rbd mirror pool witness'")
+        }
+        guard peer.address.cluster != (try await network.site()) else {
+            throw .invalid("this cluster has made the token: import it at the other site")
+        }
+        guard peer.name != siteName ?? link?.siteName else {
+            throw .invalid("both sites are called '\(peer.name)': give another --site-name")
+        }
+        if let known = link?.peer,
+            known.address.cluster != peer.address.cluster || known.address.pool != peer.address.pool
+        {
+            throw RBDError(
+                errno: Errno.exists, "'\(images.pool.name)' has the peer \(known.name) already: remove that peer first")
+        }
+        do { _ = try await network.link(.voters, at: peer.address) } catch { throw error.at(peer.name) }
+    }
+
+    /// Makes two sites peers. `own` is the token that the other site gets.
+    package func pair(with peer: SiteToken, as own: SiteToken) async throws(RBDError) {
+        do { _ = try await network.send(.setPeer(own), to: peer.address) } catch { throw error.at(peer.name) }
+        _ = try await network.send(.setPeer(peer), to: nil)
+    }
+
+    /// Makes both sites use a witness, or none. Both must answer.
+    package func setWitness(_ token: SiteToken?) async throws(RBDError) {
+        let (link, peer) = try await pairedLink()
+        if let token {
+            guard token.address.pool == nil, token.address.cluster != peer.address.cluster,
+                token.address.cluster != (try await network.site())
+            else { throw .invalid("the witness must be a third cluster: see 'nacre rbd mirror witness token'") }
+            // Find out now whether it answers. It knows no enrolment yet.
+            do { _ = try await network.send(.askWitness(newID(), []), to: token.address) } catch {
+                guard error.errno == Errno.notConnected else { throw error.at("the witness") }
+            }
+        }
+        let there: MirrorLink?
+        do { there = try await network.link(.voters, at: peer.address) } catch { throw error.at(peer.name) }
+        var choice = WitnessChoice(
+            generation: max(link.witness.generation, there?.witness.generation ?? 0) + 1, enrolment: newID(),
+            token: token ?? link.witness.token)
+        let fences = try await agree(on: choice, with: peer)
+        if let token {
+            let request = MirrorRequest.enrol(choice.enrolment, fences, replacing: link.witness.enrolment)
+            do { _ = try await network.send(request, to: token.address) } catch { throw error.at("the witness") }
+        } else {
+            // Nobody can fence under an enrolment that the witness does not know. Only now may writers stop asking.
+            (choice.generation, choice.token) = (choice.generation + 1, nil)
+            _ = try await agree(on: choice, with: peer)
+        }
+    }
+
+    /// Stores a choice at both sites, and returns their fences.
+    private func agree(on choice: WitnessChoice, with peer: SiteToken) async throws(RBDError) -> [SiteTerm] {
+        let theirs: [SiteTerm]
+        do { theirs = try await network.fences(.setWitness(choice), at: peer.address) } catch {
+            throw error.at(peer.name)
+        }
+        return theirs + (try await network.fences(.setWitness(choice), at: nil))
+    }
+
+    /// Throws EBUSY if a Ceph client has a primary image open.
+    package func refuseCephClients() async throws(RBDError) {
+        for image in try await mirroredImages() { try await images.refuseOpeners(of: image.info, .cephClients) }
+    }
+
+    /// Makes the writers of all primary images here ask the pool's witness, or stop asking.
+    package func followWitness() async throws(RBDError) {
+        let choice = try await network.link(.voters)?.witness
+        for image in try await mirroredImages() where image.mirror.role == .primary {
+            // The service does the same.
+            for attempt in 1... {
+                do {
+                    try await follow(choice, try await image.reloaded())
+                    break
+                } catch { guard error.errno == Errno.busy, attempt < 3 else { throw error } }
+            }
+        }
+    }
+
+    /// Makes the writers of a primary image ask the pool's witness, or stop asking. The header names the witness only
+    /// when all of them do, because a forced promotion relies on that.
+    @discardableResult
+    func follow(_ choice: WitnessChoice?, _ primary: MirroredImage) async throws(RBDError) -> MirroredImage {
+        let generation = choice?.token == nil ? 0 : choice?.generation ?? 0
+        guard primary.mirror.witness != generation || primary.info.header.isWitnessed != (generation != 0) else {
+            return primary
+        }
+        // A choice that was read long ago must not undo a later one.
+        guard try await network.link(.voters)?.witness.generation == choice?.generation else {
+            throw .contended(primary.label)
+        }
+        var image = try await primary.transition(
+            excluding: generation == 0 ? .nobody : .cephClients, isWitnessed: generation != 0
+        ) {
+            $0.witness = 0
+        }
+        image = try await image.store { $0.witness = generation }
+        try await image.announce()
+        return image
+    }
+
+    /// Lets this site write without votes until the other site answers again.
+    package func resume(siteIsOff name: String) async throws(RBDError) {
+        try Self.check(name, try await pairedLink().peer)
+        _ = try await network.send(.resume(true), to: nil)
+    }
+
+    /// Forgets the other site. With a witness, that needs a person's word, because this site stops asking.
+    package func removePeer(_ name: String, siteIsOff: String?, withdrawKeys: () async throws -> Void) async throws {
+        let (link, peer) = try await pairedLink()
+        guard [peer.name, peer.address.cluster.description].contains(name) else {
+            throw RBDError(
+                errno: Errno.noEntry,
+                "the peer of '\(images.pool.name)' is \(peer.name), not '\(ImageSpec.shown(name))'")
+        }
+        if let siteIsOff { try Self.check(siteIsOff, peer) }
+        guard link.witness.token == nil || siteIsOff != nil else {
+            throw RBDError(
+                errno: Errno.busy,
+                "'\(images.pool.name)' has a witness: run 'rbd mirror pool witness --remove' first, or give --site-is-off \(peer.name)"
+            )
+        }
+        try await withdrawKeys()
+        _ = try await network.send(.removePeer, to: nil)
+    }
+
+    /// Throws EINVAL unless a person has named the other site.
+    static func check(_ name: String, _ peer: SiteToken) throws(RBDError) {
+        guard name == peer.name else {
+            throw .invalid("the other site is \(peer.name), not '\(ImageSpec.shown(name))': correct --site-is-off")
+        }
+    }
+}
+
+extension RBDError {
+    /// The same error, as one of another site or of the witness.
+    func at(_ site: String) -> RBDError { RBDError(errno: errno, "\(site): \(description)") }
+}

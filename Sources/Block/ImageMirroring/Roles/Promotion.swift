@@ -1,0 +1,240 @@
+import Protocol
+import RADOS
+import RBD
+import Reports
+import Sites
+import Wire
+
+/// Makes images the primaries of their mirrors.
+///
+/// If the other site does not answer, that needs force. With a witness, the other site is then fenced at both voters
+/// that it can ask, and its votes expire before this site writes. Without one, a person says that the site is off.
+package struct Promotion {
+    private let mirror: PoolMirror
+    private let isForced: Bool
+    /// The name of the other site, if a person says that it is off.
+    private let siteIsOff: String?
+    private let say: (String) -> Void
+    private var link: MirrorLink?
+    /// The other site; nil if it does not answer.
+    private var remote: Images?
+    private var silence = ""
+
+    /// `say` receives lines about what is lost, and about the wait.
+    package init(_ mirror: PoolMirror, isForced: Bool, siteIsOff: String?, say: @escaping (String) -> Void) {
+        (self.mirror, self.isForced, self.siteIsOff, self.say) = (mirror, isForced, siteIsOff, say)
+    }
+
+    private var peerName: String { link?.peer?.name ?? "the other site" }
+
+    /// Promotes the images, and waits only once for all of them. Returns the failures of single images.
+    package mutating func promote(_ images: [MirroredImage]) async throws(RBDError) -> [RBDError] {
+        guard isForced || siteIsOff == nil else { throw .invalid("--site-is-off needs --force") }
+        link = try await mirror.network.link()
+        if let peer = link?.peer, let siteIsOff { try PoolMirror.check(siteIsOff, peer) }
+        await connect()
+        var (failures, forced): ([RBDError], [MirroredImage]) = ([], [])
+        for image in images where !forced.contains(where: { $0.info.id == image.info.id }) {
+            do throws(RBDError) {
+                guard try await needsForce(image) else { continue }
+                forced += try await withGroup(image).filter { new in !forced.contains { $0.info.id == new.info.id } }
+            } catch { failures.append(error) }
+        }
+        return forced.isEmpty ? failures : failures + (try await force(forced))
+    }
+
+    private mutating func connect() async {
+        guard let peer = link?.peer else { return }
+        do { remote = try await mirror.sites.remote(at: peer.address).images } catch {
+            (remote, silence) = (nil, " (\(error))")
+        }
+    }
+
+    /// The image at the other site; nil if that has none, or does not answer.
+    private mutating func source(of image: MirroredImage) async -> MirroredImage? {
+        guard let remote else { return nil }
+        do { return try await ListedImage(image.mirror.globalID, in: remote).image } catch {
+            (self.remote, silence) = (nil, " (\(error))")
+            return nil
+        }
+    }
+
+    // MARK: Without force
+
+    /// Promotes an image in order if that is possible. True if it must be forced, and may be.
+    private mutating func needsForce(_ image: MirroredImage) async throws(RBDError) -> Bool {
+        switch image.mirror.role {
+        case .primary: throw .invalid("image '\(image.label)' is the primary already")
+        case .demoted: if try await mirror.promoteAgain(image) { return false }
+        case .secondary, .split, .takingOver: break
+        }
+        let source = await source(of: image)
+        if image.mirror.role == .secondary, let source, source.mirror.role == .demoted,
+            source.mirror.term >= image.mirror.term
+        {
+            try await mirror.promote(image, after: source, at: peerName)
+            return false
+        }
+        // An interrupted promotion may have fenced the other site, so it must be completed.
+        if image.mirror.role != .takingOver, source?.mirror.role == .primary {
+            throw RBDError(errno: Errno.busy, "image '\(image.label)' is primary at \(peerName): demote it there first")
+        }
+        guard isForced else {
+            let reason =
+                link?.peer == nil
+                ? "the pool has no peer"
+                : remote == nil ? "\(peerName) does not answer\(silence)" : "\(peerName) has not handed it over"
+            throw RBDError(
+                errno: Errno.busy, "image '\(image.label)' cannot be promoted, because \(reason): give --force")
+        }
+        return true
+    }
+
+    /// The copies whose disks must agree with this one. Throws if any of them has no complete state.
+    private func withGroup(_ image: MirroredImage) async throws(RBDError) -> [MirroredImage] {
+        guard image.mirror.isCopy else { return [image] }
+        var all = [image]
+        if let base = try await mirror.newestCompleteRound(of: image),
+            case .group(_, let members)? = try await image.note(of: base)
+        {
+            for id in members where id != image.mirror.globalID {
+                if let member = try await ListedImage(id, in: mirror.images).image, member.mirror.isCopy {
+                    all.append(member)
+                }
+            }
+        }
+        for member in all where try await mirror.newestCompleteRound(of: member) == nil {
+            throw RBDError(
+                errno: Errno.busy, "image '\(member.label)' cannot be promoted: its first copy is not complete")
+        }
+        return all
+    }
+
+    // MARK: With force
+
+    private mutating func force(_ chosen: [MirroredImage]) async throws(RBDError) -> [RBDError] {
+        let site = try await mirror.network.site(), ids = chosen.map(\.mirror.globalID)
+        var fences = try await mirror.network.fences(.ask(ids, by: nil), at: nil)
+        let witness = try await askWitness(about: chosen, adding: &fences)
+        try await describeLoss(chosen)
+        if siteIsOff != nil, remote == nil, link?.peer != nil { try await confirmSilence(chosen) }
+
+        // All jobs stop before any base is chosen, so that the images of a group get the same one.
+        var (images, terms): ([MirroredImage], [SiteTerm]) = ([], [])
+        for image in chosen {
+            images.append(try await stopCopying(image))
+            terms.append(try await nextTerm(of: images[images.count - 1], at: site, after: fences))
+        }
+        let atFence = try await mirror.network.link(.fence(terms))
+        guard atFence?.witness == link?.witness else {
+            throw RBDError(errno: Errno.busy, "the witness has been changed meanwhile: repeat the command")
+        }
+        if let witness, let address = witness.token?.address {
+            do { _ = try await mirror.network.send(.fenceAtWitness(witness.enrolment, terms), to: address) } catch {
+                throw RBDError(errno: error.errno, "the witness: \(error): repeat the command")
+            }
+            if siteIsOff == nil {
+                say("\(peerName) may not write any more (witness). Waiting \(MirrorTimes.fenceSeconds) s ...")
+                try await mirror.wait(.seconds(MirrorTimes.fenceSeconds))
+            }
+        }
+        if siteIsOff != nil, link?.peer != nil { _ = try await mirror.network.send(.resume(true), to: nil) }
+        return await finish(images, terms)
+    }
+
+    /// Adds the witness's fences, and returns the witness if it answers. Throws if only a person's word can help.
+    private func askWitness(about images: [MirroredImage], adding fences: inout [SiteTerm]) async throws(RBDError)
+        -> WitnessChoice?
+    {
+        guard let link, link.peer != nil else { return nil }
+        func needsWord(_ reason: String) throws(RBDError) {
+            guard siteIsOff == nil else { return }
+            throw RBDError(
+                errno: Errno.notPermitted,
+                "\(reason), so \(peerName) may still be writing: make sure that it is not, and add --site-is-off \(peerName)"
+            )
+        }
+        guard let address = link.witness.token?.address else {
+            try needsWord("'\(mirror.images.pool.name)' has no witness")
+            return nil
+        }
+        if let image = images.first(where: { $0.mirror.witness != link.witness.generation }) {
+            try needsWord("the writers of '\(image.label)' are not known to ask the witness")
+        }
+        do {
+            fences += try await mirror.network.fences(
+                .askWitness(link.witness.enrolment, images.map(\.mirror.globalID)), at: address)
+            return link.witness
+        } catch {
+            try needsWord("the witness gives no vote (\(error))")
+            return nil
+        }
+    }
+
+    private func describeLoss(_ images: [MirroredImage]) async throws(RBDError) {
+        for image in images where image.mirror.isCopy {
+            guard let base = try await mirror.newestCompleteRound(of: image) else { continue }
+            say(
+                "\(image.label): this copy is of \(Self.text(UInt64(base.created.seconds))). What was written at \(peerName) since then is not here."
+            )
+        }
+        if remote == nil, let contact = try await mirror.directory.contact() {
+            say("\(peerName) was last heard at \(Self.text(contact.time)).")
+        }
+    }
+
+    private static func text(_ seconds: UInt64) -> String { Layout.time(seconds) }
+
+    /// Waits until the other site has been away for so long that it asks before it writes again.
+    private mutating func confirmSilence(_ images: [MirroredImage]) async throws(RBDError) {
+        say("Waiting \(MirrorTimes.absenceSeconds) s, in case \(peerName) is only restarting ...")
+        try await mirror.wait(.seconds(MirrorTimes.absenceSeconds))
+        await connect()
+        for image in images where image.mirror.role != .takingOver {
+            guard await source(of: image)?.mirror.role == .primary else { continue }
+            throw RBDError(
+                errno: Errno.busy,
+                "\(peerName) answers again, and '\(image.label)' is primary there: demote it there first")
+        }
+    }
+
+    private func stopCopying(_ seen: MirroredImage) async throws(RBDError) -> MirroredImage {
+        guard seen.mirror.isCopy else { return seen }
+        for attempt in 1... {
+            let image = try await seen.reloaded()
+            guard image.mirror.isCopy else { break }
+            do { return try await image.transition { ($0.role, $0.worker) = (.takingOver, 0) } } catch {
+                guard error.errno == Errno.busy, attempt < ImageLimits.attempts else { throw error }
+            }
+        }
+        throw .contended(seen.label)
+    }
+
+    /// A term above all that the other site can have. An interrupted promotion keeps the term that it has fenced.
+    private func nextTerm(of image: MirroredImage, at site: UniqueID, after fences: [SiteTerm]) async throws(RBDError)
+        -> SiteTerm
+    {
+        // The successor of a demoted image has the next term.
+        var number = image.mirror.term + (image.mirror.role == .demoted ? 2 : 1)
+        for fence in fences where fence.image == image.mirror.globalID {
+            number = max(number, fence.site == site ? fence.number : fence.number + 1)
+        }
+        return SiteTerm(image: image.mirror.globalID, number: number, site: site)
+    }
+
+    private func finish(_ images: [MirroredImage], _ terms: [SiteTerm]) async -> [RBDError] {
+        var failures: [RBDError] = []
+        for (var image, term) in zip(images, terms) {
+            do throws(RBDError) {
+                if image.mirror.isCopy {
+                    guard let base = try await mirror.newestCompleteRound(of: image) else {
+                        throw .contended(image.label)
+                    }
+                    image = try await image.reset(to: base, as: .control)
+                }
+                try await mirror.becomePrimary(image, term: term.number)
+            } catch { failures.append(RBDError(errno: error.errno, "\(error); then repeat the promotion")) }
+        }
+        return failures
+    }
+}

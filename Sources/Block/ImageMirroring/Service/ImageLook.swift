@@ -1,0 +1,193 @@
+import Protocol
+import RADOS
+import RBD
+import Sites
+import Wire
+
+/// One look of the service at one image: it does what the roles at both sites call for, and reports the result.
+struct ImageLook: Sendable {
+    /// What the look has found.
+    struct Outcome: Sendable {
+        /// Nil if this site has nothing to show for the image.
+        var report: MirrorReport?
+        var name: Name?
+        /// The time of the newest complete copy at either site, or of the first round if there is none.
+        var copiedTime: UInt64?
+        /// The seconds between rounds.
+        var interval: UInt64 = 0
+        /// True if the other site did not answer.
+        var isCutOff = false
+        /// True if there is data to copy.
+        var isBehind = false
+        /// When the next round is due.
+        var due: UInt64?
+        var bytes: UInt64 = 0
+    }
+
+    let mirror: PoolMirror
+    let globalID: UniqueID
+    let link: MirrorLink
+    /// Nil while the other site does not answer.
+    let remote: (any MirrorSite)?
+    let fence: SiteTerm?
+    /// True if the look may copy data, which can take hours.
+    let copies: Bool
+
+    private var exchange: ImageExchange { ImageExchange(of: globalID, in: mirror.images) }
+
+    func run() async -> Outcome {
+        var outcome = Outcome(isCutOff: remote == nil)
+        let stored = try? await exchange.report(by: .own)
+        var report = stored ?? MirrorReport()
+        (report.problem, report.percent) = ("", nil)
+        outcome.report = report
+        do { try await look(&outcome) } catch {
+            outcome.report?.problem = error.description
+            outcome.isBehind = false
+        }
+        guard outcome.report != nil, !Task.isCancelled else { return outcome }
+        if let image = try? await ListedImage(globalID, in: mirror.images).image {
+            outcome.report?.follow(image)
+            outcome.name = image.info.name
+        }
+        guard let final = outcome.report else { return outcome }
+        let isOld = mirror.directory.age(of: final.time) >= MirrorLimits.silenceSeconds - 5
+        if final != stored || isOld || copies {
+            let isPublished = await publish(final)
+            // The primary takes its next round when it sees the report.
+            if isPublished, final.newest != stored?.newest || final.base != stored?.base {
+                try? await ListedImage(globalID, in: mirror.images).image?.announce()
+            }
+        }
+        return outcome
+    }
+
+    /// Stores a report at both sites. False if the other site has not got it.
+    @discardableResult
+    private func publish(_ report: MirrorReport) async -> Bool {
+        try? await exchange.store(report, by: .own)
+        guard let remote else { return false }
+        return (try? await ImageExchange(of: globalID, in: remote.images).store(report, by: .peer)) != nil
+    }
+
+    private func look(_ outcome: inout Outcome) async throws(RBDError) {
+        let own = try await ListedImage(globalID, in: mirror.images)
+        var theirs = ListedImage.unknown
+        // The header here is read first, so that the source has every snapshot that the copy has, unless it was removed.
+        if let remote {
+            do { theirs = try await ListedImage(globalID, in: remote.images) } catch {
+                // A primary does not depend on the other site.
+                guard own.image?.isSource == true else { throw error.at(link.peer?.name ?? "") }
+            }
+        }
+        switch own {
+        case .removed(let entry, let info):
+            outcome.report = nil
+            guard try await mirror.clean(info, of: globalID) else { return }
+            // The other site must see the entry before it gives up its copy.
+            let hasCopy = link.peer != nil && (remote == nil || theirs.image?.mirror.role == .secondary)
+            if !hasCopy { try await mirror.forget(entry, of: globalID) }
+        case .unknown:
+            guard let source = theirs.image, source.isSource else {
+                outcome.report = nil
+                return try await exchange.remove()
+            }
+            outcome.report?.role = nil
+            try await lookAtCopy(nil, of: source, &outcome)
+        case .present(var image):
+            image = try await mirror.yieldIfSuperseded(image, by: theirs.image, fence: fence)
+            switch image.mirror.role {
+            case .primary, .demoted: try await lookAtSource(image, &outcome)
+            case .split, .takingOver: break
+            case .secondary:
+                outcome.copiedTime = image.round(image.mirror.base).map { UInt64($0.created.seconds) }
+                if case .removed = theirs {
+                    try await mirror.discard(image)
+                    outcome.report = nil
+                    try await image.announce()
+                } else if let source = theirs.image, source.isSource {
+                    try await lookAtCopy(image, of: source, &outcome)
+                }
+            }
+        }
+    }
+
+    private func lookAtSource(_ seen: MirroredImage, _ outcome: inout Outcome) async throws(RBDError) {
+        var image = seen
+        try await mirror.pruneRounds(of: image)
+        guard image.mirror.role == .primary else {
+            try await mirror.completeDemotion(image)
+            return
+        }
+        if link.peer != nil {
+            let base = image.round(try await exchange.report(by: .peer)?.base) ?? image.rounds.first
+            outcome.copiedTime = base.map { UInt64($0.created.seconds) }
+            outcome.interval =
+                try await mirror.directory.schedules(applyingTo: image.info.id).map(\.interval).min() ?? 0
+        }
+        // Rounds go on while a Ceph client keeps the witness out.
+        var failure: RBDError?
+        do { image = try await mirror.follow(link.witness, image) } catch { failure = error }
+        outcome.due = try await mirror.takeRoundIfDue(of: image)
+        if let failure { throw failure }
+    }
+
+    private func lookAtCopy(_ seen: MirroredImage?, of source: MirroredImage, _ outcome: inout Outcome)
+        async throws(RBDError)
+    {
+        outcome.name = source.info.name
+        outcome.report?.sourceTime = UInt64(source.rounds.last?.created.seconds ?? 0)
+        outcome.copiedTime = outcome.copiedTime ?? source.rounds.first.map { UInt64($0.created.seconds) }
+        // A demoted source gets no more rounds.
+        let schedules = try await MirrorDirectory(source.images).schedules(applyingTo: source.info.id)
+        outcome.interval = source.mirror.role == .demoted ? 0 : schedules.map(\.interval).min() ?? 0
+        var copy: MirroredImage
+        if let seen {
+            copy = seen
+        } else {
+            guard !source.rounds.isEmpty else { return }
+            copy = try await mirror.createCopy(
+                await CopyDescription(of: source), of: try await mirror.parentCopy(for: source))
+        }
+        try PoolMirror.refuseOlder(source, than: copy)
+        if PoolMirror.isBehind(copy, source) {
+            outcome.isBehind = !copies
+            guard copies, let remote else { return }
+            // Snapshots that the source has removed or renamed give up their names first.
+            try? await mirror.follow(source, copy)
+            copy = try await receive(source, at: remote, into: try await copy.reloaded(), &outcome)
+        } else {
+            copy = try await mirror.advanceBase(of: copy)
+        }
+        outcome.copiedTime = copy.round(copy.mirror.base).map { UInt64($0.created.seconds) } ?? outcome.copiedTime
+        try await mirror.follow(try await source.reloaded(), copy)
+    }
+
+    private func receive(
+        _ source: MirroredImage, at remote: any MirrorSite, into copy: MirroredImage, _ outcome: inout Outcome
+    ) async throws(RBDError) -> MirroredImage {
+        let began = mirror.images.now().inSeconds
+        func elapsed() -> UInt64 { UInt64(max(0, mirror.images.now().inSeconds - began) * 1000) }
+        var report = outcome.report ?? MirrorReport()
+        report.follow(copy)
+        let (received, bytes) = try await mirror.receive(source, at: remote, into: copy) { offset, size, bytes in
+            (report.percent, report.bytes, report.milliseconds) = (
+                UInt8(clamping: offset / (size / 100 + 1)), bytes, elapsed()
+            )
+            await publish(report)
+        }
+        outcome.report?.bytes = bytes
+        outcome.report?.milliseconds = elapsed()
+        outcome.bytes = bytes
+        // The other images of a group may have waited for this one.
+        if let newest = received.rounds.last, case .group(_, let members)? = try await received.note(of: newest) {
+            for id in members { try await ListedImage(id, in: mirror.images).image?.announce() }
+        }
+        return received
+    }
+}
+
+extension MirroredImage {
+    /// True if the other site may copy from this image.
+    var isSource: Bool { mirror.role == .primary || mirror.role == .demoted }
+}

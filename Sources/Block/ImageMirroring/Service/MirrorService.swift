@@ -1,0 +1,101 @@
+import ClusterMap
+import RADOS
+import RBD
+import Reports
+import Wire
+
+/// The service that runs the mirrors of a cluster: it takes the rounds of primary images, and pulls those of the other
+/// site. It is idle while no pool is mirrored.
+package struct MirrorService: Sendable {
+    private struct Place: Hashable {
+        var pool: PoolID
+        var namespace: Name
+    }
+
+    private struct Running {
+        var worker: PlaceWorker
+        var task: Task<Void, Never>
+        var connections: SiteConnections
+
+        /// Requests to a site that does not answer may end much later, so this does not wait for the task.
+        func stop() async {
+            task.cancel()
+            await worker.leave()
+            Task { [task, connections] in
+                await task.value
+                await connections.close()
+            }
+        }
+    }
+
+    private let cluster: Cluster
+    private let name: String
+    private let log: @Sendable (String) -> Void
+
+    /// `name` tells this instance from the others of the cluster.
+    package init(_ cluster: Cluster, name: String, log: @escaping @Sendable (String) -> Void) {
+        (self.cluster, self.name, self.log) = (cluster, name, log)
+    }
+
+    /// Works until the task is cancelled.
+    package func run() async {
+        var running: [Place: Running] = [:]
+        var lastReport: ContinuousClock.Instant?
+        repeat {
+            if let places = try? await mirroredPlaces() {
+                for (place, pool) in places where running[place] == nil { running[place] = start(pool) }
+                for place in running.keys where places[place] == nil {
+                    await running.removeValue(forKey: place)?.stop()
+                }
+            }
+            if lastReport.map({ .now - $0 >= ServiceReport.period }) ?? true {
+                lastReport = .now
+                await report(running.values.map(\.worker))
+            }
+        } while (try? await Task.sleep(for: .seconds(2))) != nil
+        for one in running.values { await one.stop() }
+        var last = ServiceReport(.mirror, name: name)
+        last.isLeaving = true
+        _ = try? await cluster.command(ServiceReport.words, input: last.encoded, timeout: .seconds(2))
+    }
+
+    private func start(_ pool: RADOSPool) -> Running {
+        let connections = SiteConnections(pool)
+        let worker = PlaceWorker(ClusterSites(pool, connections), name: name, log: log)
+        return Running(worker: worker, task: Task { await worker.run() }, connections: connections)
+    }
+
+    private func mirroredPlaces() async throws -> [Place: RADOSPool] {
+        var places: [Place: RADOSPool] = [:]
+        for known in try await cluster.pools() {
+            let whole = try await cluster.pool(named: known.name)
+            // Only the monitors are asked, because a pool that is not mirrored may be unavailable.
+            guard try await SiteConnections(whole).link() != nil else { continue }
+            for namespace in try await [""] + Namespaces(pool: whole).list() {
+                let pool = try await whole.sibling(known.id, namespace: namespace)
+                if try await MirrorDirectory(Images(pool: pool)).mode() != nil {
+                    places[Place(pool: known.id, namespace: namespace)] = pool
+                }
+            }
+        }
+        return places
+    }
+
+    private func report(_ workers: [PlaceWorker]) async {
+        var (report, bytes) = (ServiceReport(.mirror, name: name), UInt64(0))
+        for worker in workers {
+            let found = await worker.findings(isSpaceShort: isSpaceShort)
+            report.problems += found.problems
+            report.samples += found.samples
+            bytes += found.bytes
+        }
+        report.samples.append(.init(.mirrorReceived, bytes))
+        _ = try? await cluster.command(ServiceReport.words, input: report.encoded, timeout: ServiceReport.period)
+    }
+
+    private func isSpaceShort() async -> Bool {
+        guard let reply = try? await cluster.command(["health"]), let health = try? HealthReport(json: reply.output)
+        else { return false }
+        return health.checks.keys.contains { $0.uppercased().hasSuffix("FULL") }
+    }
+}

@@ -1,0 +1,97 @@
+import Protocol
+import RADOS
+import RBD
+import Reports
+import Wire
+
+/// The state of a mirrored image at one site, in the words of `rbd mirror`.
+package struct SiteState: Sendable {
+    package enum Activity: String, Sendable, CaseIterable {
+        case unknown, error, syncing, replaying, stopped
+        case starting = "starting_replay"
+    }
+
+    /// True if a service runs there, and was heard lately.
+    package var isUp: Bool
+    package var activity: Activity
+    package var description: String
+    /// When the service last reported; 0 for never.
+    package var time: UInt64
+
+    /// `up+replaying`.
+    package var text: String { (isUp ? "up+" : "down+") + activity.rawValue }
+
+    init(_ report: MirrorReport?, isUp: Bool, peerRole: ImageMirror.Role?) {
+        (self.isUp, time) = (isUp, report?.time ?? 0)
+        (activity, description) = report.map { Self.describe($0, peerRole) } ?? (.unknown, "status not found")
+    }
+
+    private static func describe(_ report: MirrorReport, _ peerRole: ImageMirror.Role?) -> (Activity, String) {
+        guard report.role != .split else { return (.error, "split-brain") }
+        guard report.problem.isEmpty else { return (.error, Text.clean(report.problem)) }
+        switch report.role {
+        case .primary: return (.stopped, "local image is primary")
+        case .demoted: return (.unknown, "local image is demoted")
+        case .takingOver: return (.error, "a forced promotion is not complete")
+        case .split, .secondary, nil:
+            guard report.baseTime != 0 else {
+                return report.percent.map { (.syncing, "bootstrapping, IMAGE_SYNC/COPY_IMAGE \($0)%") } ?? (
+                    .starting, "starting replay"
+                )
+            }
+            let isComplete = report.percent == nil && report.baseTime >= report.sourceTime
+            if peerRole == .demoted, isComplete { return (.unknown, "remote image demoted") }
+            return (.replaying, "replaying, " + figures(report))
+        }
+    }
+
+    /// The JSON that ceph-csi and other programs read from a description.
+    private static func figures(_ report: MirrorReport) -> String {
+        let rate = report.bytes / max(1, report.milliseconds) * 1000
+        var fields = [
+            "bytes_per_second": "\(rate).0", "bytes_per_snapshot": "\(report.bytes).0",
+            "last_snapshot_bytes": "\(report.bytes)", "last_snapshot_sync_seconds": "\(report.milliseconds / 1000)",
+            "local_snapshot_timestamp": "\(report.baseTime)",
+            "remote_snapshot_timestamp": "\(max(report.sourceTime, report.baseTime))",
+            "replay_state": report.percent == nil ? "\"idle\"" : "\"syncing\"",
+        ]
+        if let percent = report.percent {
+            (fields["syncing_percent"], fields["syncing_snapshot_timestamp"]) = ("\(percent)", "\(report.sourceTime)")
+        }
+        return "{" + fields.sorted { $0.key < $1.key }.map { "\"\($0.key)\":\($0.value)" }.joined(separator: ",") + "}"
+    }
+}
+
+/// The state of a mirrored image at both sites. It is read here alone, so it is available while the link is cut.
+package struct MirrorStatus: Sendable {
+    package var image: MirroredImage
+    package var own: SiteState
+    /// Nil without a peer.
+    package var peer: SiteState?
+    /// The time of the newest complete copy; nil if there is none.
+    package var copiedTime: UInt64?
+
+    /// The state that counts for the pool: that of the site with the copy, unless this site has a problem.
+    package var summary: SiteState { image.mirror.role == .primary && own.activity != .error ? peer ?? own : own }
+}
+
+extension PoolMirror {
+    package func statuses(of all: [MirroredImage]) async throws(RBDError) -> [MirrorStatus] {
+        let (isUp, hasPeer) = (try await !directory.services().isEmpty, try await network.link(.voters)?.peer != nil)
+        let isPeerUp = try await directory.contact().map {
+            $0.hasService && directory.age(of: $0.time) < MirrorLimits.silenceSeconds
+        }
+        return try await concurrently(all) { image async throws(RBDError) in
+            var own = try await exchange(image).report(by: .own) ?? MirrorReport()
+            // The service may not have seen a change of the role yet.
+            if own.role != image.mirror.role { (own.problem, own.percent) = ("", nil) }
+            own.follow(image)
+            let theirs = try await exchange(image).report(by: .peer)
+            let copy = image.mirror.isCopy ? own : theirs?.role == .secondary ? theirs : nil
+            return MirrorStatus(
+                image: image, own: SiteState(own, isUp: isUp, peerRole: theirs?.role),
+                peer: hasPeer ? SiteState(theirs, isUp: isPeerUp ?? false, peerRole: own.role) : nil,
+                copiedTime: copy.flatMap { $0.baseTime == 0 ? nil : $0.baseTime })
+        }
+    }
+}

@@ -1,0 +1,258 @@
+import Protocol
+import RADOS
+import RBD
+import Reports
+import Sites
+import Synchronization
+import Wire
+
+/// One service's work on the mirror of one pool or namespace.
+///
+/// The services of a site share the images by a hash of their names. Two of them may briefly work on the same image.
+/// That is safe, because the header names the only job that may write to a copy.
+package final class PlaceWorker: Sendable {
+    private struct State {
+        var link: MirrorLink?
+        var services: [String] = []
+        /// The other site, with its entries, and when they were read.
+        var remote: (site: any MirrorSite, entries: [UniqueID: MirrorDirectory.Entry], time: UInt64)?
+        var peerProblem = ""
+        var witnessProblem = ""
+        /// The fences of the witness and of the other site.
+        var fences: [Bool: [SiteTerm]] = [:]
+        var enablingProblems: [String] = []
+        var queue = LookQueue()
+    }
+
+    private let sites: any MirrorSites
+    private let name: String
+    private let log: @Sendable (String) -> Void
+    private let images: Images
+    private let started: UInt64
+    private let state = Mutex(State())
+
+    /// `name` is that of the service.
+    package init(_ sites: any MirrorSites, name: String, log: @escaping @Sendable (String) -> Void) {
+        (self.sites, self.name, self.log, images) = (sites, name, log, sites.local().images)
+        started = UInt64(images.now().seconds)
+    }
+
+    private var now: UInt64 { UInt64(images.now().seconds) }
+    private var directory: MirrorDirectory { MirrorDirectory(images) }
+
+    /// Works until the task is cancelled. Each loop waits for other daemons, so that none delays another.
+    package func run() async {
+        await withDiscardingTaskGroup { tasks in
+            await beat()
+            tasks.addTask {
+                await self.repeating(every: MirrorLimits.heartbeatSeconds, startsWithPause: true, self.beat)
+            }
+            tasks.addTask { await self.repeating(every: MirrorLimits.pollSeconds, self.pollPeer) }
+            tasks.addTask { await self.repeating(every: MirrorLimits.heartbeatSeconds, self.askPeer) }
+            tasks.addTask { await self.repeating(every: MirrorLimits.heartbeatSeconds, self.askWitness) }
+            tasks.addTask { await self.repeating(every: MirrorLimits.heartbeatSeconds, self.enableNewImages) }
+            while !Task.isCancelled {
+                for look in await dueLooks() { tasks.addTask { await self.perform(look) } }
+                await images.pause(.seconds(MirrorLimits.pollSeconds))
+            }
+        }
+    }
+
+    /// Lets the other services take over at once.
+    package func leave() async { try? await directory.leave(name) }
+
+    private func repeating(every seconds: Int, startsWithPause: Bool = false, _ body: () async -> Void) async {
+        if startsWithPause { await images.pause(.seconds(seconds)) }
+        while !Task.isCancelled {
+            await body()
+            await images.pause(.seconds(seconds))
+        }
+    }
+
+    // MARK: This site
+
+    private func beat() async {
+        let time = images.now()
+        try? await directory.beat(name)
+        if (try? await images.isSitePresent()) == true { try? await directory.notePresence(at: time) }
+    }
+
+    private func isResponsible(for key: String) -> Bool {
+        func weight(_ service: String) -> UInt64 {
+            // CRCs are linear, so the product mixes them.
+            UInt64(Checksum.crc32c(Bytes(key)) ^ Checksum.crc32c(Bytes(service))) &* 0x9e37_79b9_7f4a_7c15
+        }
+        return state.withLock { ($0.services + [name]).max { (weight($0), $0) < (weight($1), $1) } } == name
+    }
+
+    private func enableNewImages() async {
+        guard (try? await directory.mode()) == .pool, let all = try? await images.identities(),
+            let listed = try? await Set(directory.entries().values.map(\.id))
+        else { return state.withLock { $0.enablingProblems = [] } }
+        var problems: [String] = []
+        for (name, id) in all where !listed.contains(id) && isResponsible(for: id) && !Task.isCancelled {
+            do { try await PoolMirror(sites).enable(name) } catch {
+                // An image that is being created or removed does not exist.
+                if error.errno != Errno.noEntry { problems.append("'\(images.shown(name))' is not mirrored: \(error)") }
+            }
+        }
+        state.withLock { $0.enablingProblems = problems }
+    }
+
+    // MARK: The other site and the witness
+
+    /// The other site, if it has answered lately.
+    private var remote: (site: any MirrorSite, entries: [UniqueID: MirrorDirectory.Entry], time: UInt64)? {
+        state.withLock { $0.remote }.flatMap {
+            directory.age(of: $0.time) < UInt64(MirrorLimits.heartbeatSeconds) ? $0 : nil
+        }
+    }
+
+    private func pollPeer() async {
+        guard let peer = state.withLock({ $0.link?.peer }) else { return state.withLock { $0.remote = nil } }
+        do {
+            let site = try await sites.remote(at: peer.address)
+            let entries = try await MirrorDirectory(site.images).entries(), isBack = remote == nil
+            state.withLock { ($0.remote, $0.peerProblem) = ((site, entries, now), "") }
+            if isBack { await askPeer() }
+        } catch { state.withLock { $0.peerProblem = error.description } }
+    }
+
+    /// Gets the other site's fences. Once all images that it has taken over are marked, this site is present.
+    private func askPeer() async {
+        guard let link = state.withLock({ $0.link }), let peer = link.peer, let remote else { return }
+        let (mirror, time) = (PoolMirror(sites), images.now())
+        do throws(RBDError) {
+            try await directory.noteContact(hasService: !MirrorDirectory(remote.site.images).services().isEmpty)
+            let ids = Array(try await directory.entries().keys)
+            let fences = try await sites.network.fences(.ask(ids, by: try await sites.network.site()), at: peer.address)
+            state.withLock { $0.fences[false] = fences }
+            guard try await !images.isSitePresent() || link.isResumed else { return }
+            for fence in fences {
+                guard let image = try await ListedImage(fence.image, in: mirror.images).image else { continue }
+                _ = try await mirror.yieldIfSuperseded(image, by: nil, fence: fence)
+            }
+            try await directory.notePresence(at: time)
+            if link.isResumed { _ = try await sites.network.send(.resume(false), to: nil) }
+        } catch { state.withLock { $0.peerProblem = error.description } }
+    }
+
+    private func askWitness() async {
+        guard let witness = state.withLock({ $0.link?.witness }), let address = witness.token?.address else {
+            return state.withLock { ($0.fences[true], $0.witnessProblem) = (nil, "") }
+        }
+        do throws(RBDError) {
+            let ids = Array(try await directory.entries().keys)
+            let fences = try await sites.network.fences(.askWitness(witness.enrolment, ids), at: address)
+            state.withLock { ($0.fences[true], $0.witnessProblem) = (fences, "") }
+            // A witness whose directory was copied back has lost fences without knowing it.
+            let known = Dictionary(fences.map { ($0.image, $0.number) }) { $1 }
+            let lost = try await sites.network.fences(.ask(ids, by: nil), at: nil).filter {
+                $0.number > known[$0.image] ?? 0
+            }
+            if !lost.isEmpty { _ = try await sites.network.send(.fenceAtWitness(witness.enrolment, lost), to: address) }
+        } catch { state.withLock { $0.witnessProblem = error.description } }
+    }
+
+    // MARK: Looks
+
+    private func dueLooks() async -> [ImageLook] {
+        do throws(RBDError) {
+            guard let link = try await sites.network.link() else { return [] }
+            let (entries, services) = (try await directory.entries(), try await directory.services())
+            var hasher = Hasher()
+            hasher.combine(try await directory.schedules())
+            hasher.combine(link.witness)
+            let settings = hasher.finalize(), remote = remote
+            let (all, known) = state.withLock { state in
+                (state.link, state.services) = (link, services)
+                return (state.fences.values.flatMap(\.self), state.remote?.entries ?? [:])
+            }
+            let fences = Dictionary(all.map { ($0.image, $0) }) { $0.number > $1.number ? $0 : $1 }
+            var marks: [UniqueID: LookQueue.Marks] = [:]
+            for id in Set(entries.keys).union(known.keys) where isResponsible(for: id.description) {
+                marks[id] = LookQueue.Marks(
+                    own: entries[id], theirs: remote?.entries[id], fence: fences[id], settings: settings)
+            }
+            return state.withLock { [now] in $0.queue.start(marks, now: now) }.map {
+                ImageLook(
+                    mirror: PoolMirror(sites), globalID: $0.image, link: link, remote: remote?.site,
+                    fence: fences[$0.image],
+                    copies: $0.copies)
+            }
+        } catch { return [] }
+    }
+
+    /// Runs a look. A copy is cancelled when the other site falls silent, or another service gets the image.
+    private func perform(_ look: ImageLook) async {
+        let outcome = await withTaskGroup(of: ImageLook.Outcome?.self) { tasks in
+            tasks.addTask { await look.run() }
+            if look.copies {
+                tasks.addTask {
+                    while !Task.isCancelled, self.remote != nil, self.isResponsible(for: look.globalID.description) {
+                        await self.images.pause(.seconds(MirrorLimits.pollSeconds))
+                    }
+                    return nil
+                }
+            }
+            var outcome = ImageLook.Outcome()
+            for await result in tasks {
+                tasks.cancelAll()
+                outcome = result ?? outcome
+            }
+            return outcome
+        }
+        let before = state.withLock { [now] state in
+            defer { state.queue.end(look.globalID, outcome, now: now) }
+            return state.queue.problem(of: look.globalID)
+        }
+        if let problem = outcome.report?.problem, !problem.isEmpty, problem != before, !Task.isCancelled {
+            log(problem)
+        }
+    }
+
+    // MARK: Health
+
+    /// What the monitors should know. `isSpaceShort` is asked only while rounds wait for the other site.
+    func findings(isSpaceShort: () async -> Bool) async -> (
+        problems: [ServiceReport.Problem], samples: [ServiceReport.Sample], bytes: UInt64
+    ) {
+        let (now, place) = (now, images.pool.name)
+        let state = state.withLock { $0 }
+        var problems = state.enablingProblems.map { ServiceReport.Problem(.mirrorFailed, $0) }
+        var (samples, isWaiting): ([ServiceReport.Sample], Bool) = ([], false)
+        if let link = state.link, let peer = link.peer {
+            if directory.age(of: state.remote?.time ?? started) >= MirrorLimits.silenceSeconds {
+                let reason = state.peerProblem.isEmpty ? "" : ": \(state.peerProblem)"
+                problems.append(.init(.mirrorPeerAway, "\(place): \(peer.name) does not answer\(reason)"))
+                if !state.witnessProblem.isEmpty, !link.isResumed {
+                    problems.append(
+                        .init(.mirrorPeerAway, "\(place): writes wait, because the witness gives no vote either"))
+                }
+            }
+            if link.witness.token == nil, images.namespace.isEmpty {
+                problems.append(.init(.mirrorNoWitness, "\(place) has no witness"))
+            } else if !state.witnessProblem.isEmpty, images.namespace.isEmpty {
+                problems.append(.init(.mirrorNoWitness, "\(place): the witness gives no vote: \(state.witnessProblem)"))
+            }
+        }
+        for (outcome, failingSeconds) in state.queue.outcomes(now: now) {
+            guard let report = outcome.report, let label = outcome.name.map(images.shown) else { continue }
+            if report.role == .split {
+                problems.append(.init(.mirrorSplit, "\(label) has writes that the other site lacks"))
+            }
+            if failingSeconds >= MirrorLimits.silenceSeconds {
+                problems.append(.init(.mirrorFailed, "\(label): \(report.problem)"))
+            }
+            guard let time = outcome.copiedTime else { continue }
+            samples.append(.init(.mirrorLag, image: label, now - min(now, time)))
+            guard outcome.interval > 0, now > time + 3 * outcome.interval else { continue }
+            problems.append(.init(.mirrorLag, "the copy of \(label) lacks what was written since \(Layout.time(time))"))
+            isWaiting = isWaiting || report.role == .primary
+        }
+        if isWaiting, await isSpaceShort() {
+            problems.append(.init(.mirrorSpace, "\(place): snapshots that wait for the other site hold space"))
+        }
+        return (problems, samples, state.queue.receivedBytes)
+    }
+}
