@@ -51,6 +51,16 @@ struct SourceOptions: ParsableArguments {
         return try await BackupTarget.open(settings)
     }
 
+    /// Opens the target, and lists it. A failure names what the command was looking for.
+    func catalog(for scope: BackupScope, _ clientOptions: ClientOptions) async throws -> (BackupTarget, BackupCatalog) {
+        do {
+            let target = try await open(clientOptions)
+            return (target, try await target.catalog())
+        } catch let error as BackupError {
+            throw error.about(scope.subject)
+        }
+    }
+
     private func refuse(_ options: [(String, String?)], _ reason: String) throws {
         guard let (name, _) = options.first(where: { $0.1 != nil }) else { return }
         throw CommandError(errno: EINVAL, "--\(name) has no effect, because \(reason)")
@@ -93,6 +103,17 @@ struct ScopeOptions: ParsableArguments {
         case (nil, let group?, nil): return .group(try ImageSpec(withoutSnapshot: group))
         case (nil, nil, let pool?): return .pool(try PoolSpec(word: pool, option: nil))
         default: throw CommandError(errno: EINVAL, "name one thing: [pool/]image, --group [pool/]group or --pool POOL")
+        }
+    }
+}
+
+extension BackupScope {
+    /// Its backup, in messages.
+    var subject: String {
+        switch self {
+        case .image(let spec): "backup of '\(spec)'"
+        case .group(let spec): "backup of group '\(spec)'"
+        case .pool(let place): "backup of pool '\(place)'"
         }
     }
 }

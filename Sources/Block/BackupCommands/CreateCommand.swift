@@ -32,7 +32,14 @@ struct CreateCommand: BackupSubcommand {
     func perform() async throws {
         let scope = try scope.scope(image: spec)
         try await clientOptions.withCluster { connection in
-            let backups = Backups(connection.cluster, try await connection.openTarget(to))
+            let backups: Backups
+            do {
+                let target = try await connection.openTarget(to)
+                try await target.requireWritable()
+                backups = Backups(connection.cluster, target)
+            } catch let error as BackupError {
+                throw error.about(scope.subject)
+            }
             let results = try await progress.result(of: "Backing up") { [backupName] in
                 try await backups.create(scope, name: backupName, progress: $0)
             }

@@ -34,8 +34,8 @@ struct RestoreCommand: BackupSubcommand {
 
     func perform() async throws {
         let scope = try scope.scope(image: spec)
-        let target = try await source.open(clientOptions)
-        let (all, group) = try plan(scope, try await target.catalog())
+        let (target, catalog) = try await source.catalog(for: scope, clientOptions)
+        let (all, group) = try plan(scope, catalog)
         try await clientOptions.withCluster { connection in
             try await progress.runInterruptible("Restoring") { [dataPool] report in
                 try await Backups(connection.cluster, target).restore(
@@ -118,9 +118,9 @@ struct ExportCommand: BackupSubcommand {
     @OptionGroup var clientOptions: ClientOptions
 
     func perform() async throws {
-        let image = try Name(ofImage: spec)
-        let target = try await source.open(clientOptions)
-        let backup = try await target.catalog().backup(of: image, name: choice.at, id: choice.imageId)
+        let image = try ImageSpec(withoutSnapshot: spec)
+        let (target, catalog) = try await source.catalog(for: .image(image), clientOptions)
+        let backup = try catalog.backup(of: Name(image.description), name: choice.at, id: choice.imageId)
         try await progress.runInterruptible("Exporting backup") { [file] report in
             let output = try OutputFile(file)
             try await target.read(backup, progress: { report?($0 << 20, $1 << 20) }) { offset, content in

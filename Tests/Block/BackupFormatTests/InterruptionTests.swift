@@ -99,6 +99,36 @@ import Testing
         }
     }
 
+    /// A worker must not undo an attempt whose commit may still arrive.
+    @Test func failedRequestArrivesLater() async throws {
+        let seed = Seeded.ofThisRun("failedRequestArrivesLater")
+        let start = try await world(seed)
+        for steps in 0... {
+            let world = start.copy()
+            let worker = await Worker { try await world.backUp($0) }
+            for _ in 0..<steps { await worker.step() }
+            guard worker.isRunning else { break }
+            for fate in [Worker.Fate.delayed, .normal, .normal, .normal] { await worker.step(fate) }
+            worker.deliver()
+            await worker.finish()
+            try await world.check("seed \(seed), after \(steps) steps")
+        }
+    }
+
+    @Test(arguments: [0, 1]) func baseOrSnapshotIsRemovedAtEveryStep(index: Int) async throws {
+        let seed = Seeded.ofThisRun("baseOrSnapshotIsRemovedAtEveryStep")
+        let start = try await world(seed)
+        for steps in 0... {
+            let world = start.copy()
+            let worker = await Worker { try await world.backUp($0) { $0.content[0] = 77 } }
+            for _ in 0..<steps { await worker.step() }
+            guard worker.isRunning else { break }
+            world.image.change { _ = $0.snapshots.remove(at: index) }
+            await worker.finish()
+            try await world.check("seed \(seed), after \(steps) steps")
+        }
+    }
+
     @Test(arguments: [Action.backUp, .prune, .removeNewest]) func powerFailsAtEveryStep(action: Action) async throws {
         let seed = Seeded.ofThisRun("powerFailsAtEveryStep")
         var random = Seeded(seed: seed)

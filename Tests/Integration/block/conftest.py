@@ -1,6 +1,7 @@
 """Fixtures for tests of images."""
 
 import pytest
+from harness.backups import Target
 from harness.images import Images
 from harness.workspace import Workspace
 
@@ -34,3 +35,17 @@ def second_pool(cluster, pool):
     cluster.create_pool(name)
     yield name
     cluster.nacre("osd", "pool", "delete", name, name, "--yes-i-really-really-mean-it")
+
+
+@pytest.fixture
+def add_target(images):
+    """A function that adds a backup target to the shared cluster, for this test."""
+    targets = []
+
+    def add(location, *options):
+        targets.append(Target(images, location, *options))
+        return targets[-1]
+
+    yield add
+    for target in targets:
+        target.backup.attempt("target", "rm", target.name, "--yes-i-really-mean-it")

@@ -55,7 +55,9 @@ package struct Manifest: Sendable {
         guard json.count <= BackupLimits.headBytes else {
             throw BackupError(errno: EFBIG, "the metadata exceeds \(BackupLimits.headBytes >> 20) MiB: remove some")
         }
-        let (packedHead, packedTable) = (packing.pack(json, label: label + "#head"), packing.pack(table, label: label + "#table"))
+        let (packedHead, packedTable) = (
+            packing.pack(json, label: label + "#head"), packing.pack(table, label: label + "#table")
+        )
         let front = Bytes.encoding {
             $0.writeRaw(Self.magic)
             $0.writeRaw(packing.keyCheck)

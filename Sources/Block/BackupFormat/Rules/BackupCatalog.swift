@@ -142,7 +142,7 @@ extension BackupTarget {
         if chains.isEmpty { _ = try await marker() }
         let catalog = try await catalog(of: chains)
         if catalog.backups.isEmpty, let refused = catalog.damaged.first(where: { $0.error.kind == .wrongKey }) {
-            throw refused.error.about("backup \(refused.number) in \(refused.chain) at \(label)")
+            throw refused.error.about(label)
         }
         return catalog
     }

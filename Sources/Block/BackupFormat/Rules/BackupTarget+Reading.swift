@@ -44,7 +44,8 @@ extension BackupTarget {
                 var results: [BlockEntry: BackupError?] = [:]
                 try await pipeline(blocks, width: environment.width) { [known] block -> BackupError? in
                     if let result = known[block] { return result }
-                    do { _ = try await chain.read(block, count: head.range(ofBlock: block.index).count) } catch let error
+                    do { _ = try await chain.read(block, count: head.range(ofBlock: block.index).count) } catch let
+                        error
                         as BackupError where error.kind == .damaged
                     { return error }
                     return nil

@@ -60,9 +60,11 @@ package final class BackupTarget: Sendable {
             // Checks the key.
             _ = try await catalog()
         }
-        // A server that ignores the condition replaces the marker with the same bytes.
+        // A server that ignores the condition replaces the marker with the same bytes. With versioning, radosgw ignores
+        // it. That is safe there, because the oldest version of a commit wins.
         let marker = found ?? Marker.encoded(for: packing)
-        if try await store.claim(Marker.name, with: marker), try await store.claim(Marker.name, with: marker) {
+        let isWritten = try await store.claim(Marker.name, with: marker)
+        if isWritten, !protection.isVersioned, try await store.claim(Marker.name, with: marker) {
             if found == nil { _ = try? await store.remove(Marker.name) }
             throw BackupError(
                 errno: EOPNOTSUPP,

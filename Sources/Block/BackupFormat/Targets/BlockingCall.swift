@@ -13,7 +13,9 @@ final class BlockingCall<Output: Sendable>: Sendable {
     private let state = Mutex(State.new)
 
     /// `body` gets a function that tells whether its result is no longer wanted.
-    static func run(_ body: @escaping @Sendable (_ isCancelled: @escaping @Sendable () -> Bool) throws -> Output) async throws -> Output {
+    static func run(_ body: @escaping @Sendable (_ isCancelled: @escaping @Sendable () -> Bool) throws -> Output)
+        async throws -> Output
+    {
         let call = BlockingCall()
         return try await withTaskCancellationHandler {
             try await withCheckedThrowingContinuation { waiter in

@@ -135,7 +135,9 @@ struct BucketStore: BackupStore {
         for query in queries {
             let response = try await client.send(.init(method: "DELETE", key: prefix + name, query: query))
             if response.isSuccess || Self.isMissing(response) { continue }
-            if hasObjectLock, ["AccessDenied", "InvalidRequest", "ObjectLocked"].contains(response.code) { return false }
+            if hasObjectLock, ["AccessDenied", "InvalidRequest", "ObjectLocked"].contains(response.code) {
+                return false
+            }
             throw client.failure(response, "to delete \(name)")
         }
         return true

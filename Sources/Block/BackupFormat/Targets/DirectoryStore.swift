@@ -17,7 +17,8 @@ final class DirectoryStore: BackupStore {
         let root = Glibc.open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard root >= 0 else {
             guard errno == ENOENT else { throw Self.failure(label, "the directory \(path) cannot be opened") }
-            throw BackupError(errno: ENOENT, "\(label): the directory \(path) does not exist: mount its share", kind: .away)
+            throw BackupError(
+                errno: ENOENT, "\(label): the directory \(path) does not exist: mount its share", kind: .away)
         }
         var status = stat()
         owner = geteuid() == 0 && fstat(root, &status) == 0 ? (status.st_uid, status.st_gid) : nil
@@ -65,7 +66,8 @@ final class DirectoryStore: BackupStore {
             guard isNew || errno == EEXIST else {
                 guard errno == EPERM || errno == EOPNOTSUPP else { throw failure("writing", name) }
                 throw BackupError(
-                    errno: EOPNOTSUPP, "\(label): its file system has no hard links, which backups need: choose another")
+                    errno: EOPNOTSUPP, "\(label): its file system has no hard links, which backups need: choose another"
+                )
             }
             for folder in Self.folders(above: name).reversed() + ["."] { try sync(folder: folder) }
             return isNew

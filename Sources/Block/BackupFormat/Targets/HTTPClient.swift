@@ -62,7 +62,9 @@ final class HTTPClient: Sendable {
             let texts = [method, url, certificates, headers.map { $0 + "\0" }.joined()].map { $0 + "\0" }
             let status = Array(texts.joined().utf8CString).withUnsafeBufferPointer { all in
                 let starts = texts.indices.map { all.baseAddress?.advanced(by: texts[..<$0].joined().utf8.count) }
-                (request.method, request.url, request.certificates, request.headers) = (starts[0], starts[1], starts[2], starts[3])
+                (request.method, request.url, request.certificates, request.headers) = (
+                    starts[0], starts[1], starts[2], starts[3]
+                )
                 return (body ?? .empty).withUnsafeBytes { bytes in
                     if body != nil { (request.body, request.body_count) = (bytes.baseAddress, bytes.count) }
                     return Int(nacre_http_perform(connection.handle, &request))

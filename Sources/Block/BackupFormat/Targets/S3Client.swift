@@ -73,17 +73,21 @@ struct S3Client: Sendable {
         for round in 0..<tries {
             if round > 0 { try await Task.sleep(for: .milliseconds(Int.random(in: 50...75) << round)) }
             let headers = signedHeaders(request, path)
-            switch try await http.send(request.method, url, headers: headers, body: request.body, limit: request.limit) {
+            switch try await http.send(request.method, url, headers: headers, body: request.body, limit: request.limit)
+            {
             case .response(let status, let body):
                 let response = Response(status: status, body: body)
                 guard response.isTemporary else { return response }
                 reason = Self.words(response)
             case .failure(let text, let isFinal):
                 reason = Self.clean(text)
-                if isFinal { throw BackupError(errno: EPROTO, "\(label): \(endpoint.origin) cannot be used: \(reason)") }
+                if isFinal {
+                    throw BackupError(errno: EPROTO, "\(label): \(endpoint.origin) cannot be used: \(reason)")
+                }
             }
         }
-        throw BackupError(errno: EHOSTUNREACH, "\(label) is not available at \(endpoint.origin): \(reason)", kind: .away)
+        throw BackupError(
+            errno: EHOSTUNREACH, "\(label) is not available at \(endpoint.origin): \(reason)", kind: .away)
     }
 
     /// The signature covers the body through `Content-MD5`, which saves a third digest of each block.
