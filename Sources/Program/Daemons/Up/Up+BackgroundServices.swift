@@ -4,6 +4,7 @@ import Commands
 import Glibc
 import Logging
 import MonitorCommands
+import Protocol
 import RADOS
 import Reports
 
@@ -54,8 +55,15 @@ extension Up {
     {
         let words = ServiceReport.neededCommand.split(separator: " ").map(String.init)
         while true {
+            // Without a quorum the answer takes long. A cancelled task does not wait for it, so the host stops at once.
+            let (answers, sink) = AsyncThrowingStream.makeStream(of: CommandReply.self)
+            Task {
+                do { sink.yield(try await cluster.command(words)) } catch { sink.finish(throwing: error) }
+            }
+            let answer: CommandReply?
+            do { answer = try await answers.first { _ in true } } catch { throw CommandError(error) }
+            guard let reply = answer else { throw .interrupted }
             // Monitors of earlier releases refuse the command.
-            let reply = try await ClusterConnection(cluster: cluster).send(words, [:], .empty)
             if (try? [String](json: reply.output))?.contains(service.rawValue) == true { return }
             do { try await Task.sleep(for: servicePeriod) } catch { throw .interrupted }
         }

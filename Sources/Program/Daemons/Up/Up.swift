@@ -113,9 +113,10 @@ package struct Up: Sendable {
         }
         MountPoints.writeMarker(for: directory)
         try await clusterContext.settled()
-        if isSetup { try finishSetup() }
+        // The process ends now, and with it the connection that the tasks below would use.
+        if isSetup { return try finishSetup() }
         if let cluster {
-            for service in ServiceReport.Service.allCases where !isSetup {
+            for service in ServiceReport.Service.allCases {
                 serving(.background(ready: nil) { await run(service, clusterContext, askingThrough: cluster) })
             }
             keepMonitors(of: cluster)
