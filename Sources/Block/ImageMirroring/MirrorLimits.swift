@@ -23,6 +23,8 @@ package enum MirrorLimits {
     static let forgetSeconds: UInt64 = 86_400
     /// An image is looked at again after this long, even without a new revision, and sooner after a failure.
     static let (lookSeconds, retrySeconds): (UInt64, UInt64) = (30, 5)
+    /// How long a conflict with a command may last before it is reported, and how soon the look is repeated.
+    static let (conflictSeconds, conflictRetrySeconds): (UInt64, UInt64) = (10, 2)
     /// How often a copy stores its offset.
     static let checkpointSeconds = 5.0
     /// How long a clone waits for the copy of its parent, before it is copied with all its data.

@@ -10,7 +10,8 @@ package enum BackupKeyFile {
         guard keys.count == 1, let key = keys.first else {
             throw CommandError(
                 errno: EINVAL,
-                "\(path) has \(keys.count) keys: give a file with the 64 digits that `backup target add --encrypt` printed")
+                "\(path) has \(keys.count) keys: give a file with the 64 digits that `backup target add --encrypt` printed"
+            )
         }
         return key
     }

@@ -72,7 +72,7 @@ def test_all_alerts_are_evaluated(prometheus):
         return [rule["health"] for group in groups for rule in group["rules"]]
 
     wait_until("each rule has run", lambda: "unknown" not in states())
-    assert states() == ["ok"] * 16
+    assert states() == ["ok"] * 17
 
 
 def test_dashboards_of_ceph_have_data(host, prometheus):

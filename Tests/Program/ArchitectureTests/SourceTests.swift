@@ -53,6 +53,7 @@ import Testing
         "Sources/Block/BackupScheduling/BackupJob.swift": "the spec of an image",
         "Sources/Block/BackupScheduling/BackupSurvey.swift": "the spec of an image",
         "Sources/Block/ImageCommands/Naming.swift": "the spec of an image",
+        "Sources/Block/ImageCommands/Mirror/MirrorScheduleCommands.swift": "the spec of an image",
         "Sources/Block/ImageCommands/Images/RBDCommands.swift": "the spec of an image",
         "Sources/Block/ImageCommands/Images/SnapshotScheduleCommands.swift": "the spec of an image",
         "Sources/Monitor/MonitorCommands/Reports/GatewayReports.swift": "the spec of an image",

@@ -29,9 +29,9 @@ extension Cluster {
         let monitor =
             (["profile rbd-mirror-peer"] + commands.map { "allow command '\($0.rawValue)' with poolid=\(pool)" })
         let quote = name.contains("'") ? "\"" : "'"
-        let key = try await key(
-            Self.entities(of: pool).peer,
-            ["mon": monitor.joined(separator: ", "), "osd": "profile rbd-mirror-peer pool=\(quote)\(name)\(quote)"])
+        // The data and the parents of images can be in any pool.
+        let osd = "profile rbd-mirror-peer pool=\(quote)\(name)\(quote), allow r class-read object_prefix rbd_"
+        let key = try await key(Self.entities(of: pool).peer, ["mon": monitor.joined(separator: ", "), "osd": osd])
         return SiteToken(
             name: try await mirror.network.link()?.siteName ?? "",
             address: try await address(of: pool, key, reachedAt: try options.cluster.monitors),

@@ -91,7 +91,7 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
         if user.yields, home.snapshot == nil {
             let images = Images(pool: home.connection)
             do throws(RBDError) { try await images.refuseUsers(of: home.info, but: cookie, for: user) } catch {
-                await Images(pool: home.pool).unwatch(home.info, cookie: cookie)
+                await Images(pool: home.pool).unwatch(home.info, cookie: cookie, atSnapshot: snapshot != nil)
                 throw error
             }
         }
@@ -101,7 +101,7 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
             }.get()
         } catch {
             let images = Images(pool: home.pool)
-            await images.unwatch(home.info, cookie: cookie)
+            await images.unwatch(home.info, cookie: cookie, atSnapshot: snapshot != nil)
             throw RBDError(errno: Errno.timedOut, "image '\(images.shown(name))' cannot be opened: \(error)")
         }
     }
@@ -124,7 +124,7 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
                 // The new image may have just taken the name. Only its id distinguishes it from the old one, whose data
                 // is being removed.
                 if leading.id != info.id {
-                    await images.unwatch(info, cookie: cookie)
+                    await images.unwatch(info, cookie: cookie, atSnapshot: snapshot != nil)
                     return try await find(leading.name, at: nil, in: other, cookie: cookie, as: opener)
                 }
             }
@@ -143,7 +143,7 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
                 info: info, snapshot: found, pool: connection.forInstance(cookie), connection: connection, data: data,
                 ancestorPools: ancestorPools)
         } catch {
-            await images.unwatch(info, cookie: cookie)
+            await images.unwatch(info, cookie: cookie, atSnapshot: snapshot != nil)
             if let error = error as? RBDError { throw error }
             throw RBDError(errno: Errno.timedOut, "image '\(images.shown(name))' cannot be opened: \(error)")
         }

@@ -63,14 +63,19 @@ extension Images {
             if snapshot == nil { try? await evictExcessStaleOpeners(of: info, by: client) }
             return (info, there)
         } catch {
-            await unwatch(found, cookie: cookie)
+            await unwatch(found, cookie: cookie, atSnapshot: snapshot != nil)
             throw error
         }
     }
 
-    func unwatch(_ info: ImageInfo, cookie: UInt64) async {
+    func unwatch(_ info: ImageInfo, cookie: UInt64, atSnapshot: Bool) async {
         _ = try? await pool.perform(
-            [.assertExists, .unwatch(cookie: cookie), .removeOmap(keys: [ImageNaming.openerKey(cookie)])],
-            on: ImageNaming.header(info.id))
+            Self.unwatchSteps(cookie: cookie, atSnapshot: atSnapshot), on: ImageNaming.header(info.id))
+    }
+
+    /// The reader of a snapshot has no key among the openers, and may lack the right to remove one.
+    static func unwatchSteps(cookie: UInt64, atSnapshot: Bool) -> [ObjectOperation] {
+        [.assertExists, .unwatch(cookie: cookie)]
+            + (atSnapshot ? [] : [.removeOmap(keys: [ImageNaming.openerKey(cookie)])])
     }
 }

@@ -34,7 +34,8 @@ extension ImageSession {
                         try await Self.find(name, at: home.snapshot?.name, in: pool, cookie: cookie, as: opener)
                     }
                     guard next.info.id == place.id else {
-                        await Images(pool: next.pool).unwatch(next.info, cookie: cookie)
+                        await Images(pool: next.pool).unwatch(
+                            next.info, cookie: cookie, atSnapshot: next.snapshot != nil)
                         continue
                     }
                     return loop.execute { [weak self] in self?.follow(to: next) }
@@ -57,7 +58,9 @@ extension ImageSession {
 
     private func follow(to next: Backing) {
         guard closing == nil else {
-            Task { [cookie] in await Images(pool: next.pool).unwatch(next.info, cookie: cookie) }
+            Task { [cookie] in
+                await Images(pool: next.pool).unwatch(next.info, cookie: cookie, atSnapshot: next.snapshot != nil)
+            }
             return
         }
         self.next = next

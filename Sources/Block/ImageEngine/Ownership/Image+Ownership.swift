@@ -158,9 +158,7 @@ extension Image {
     /// may come back. Then only the time is recorded.
     var closeSteps: [ObjectOperation] {
         let (mine, leftAt) = (follower.ownership.ownEntry, follower.watch.leftAt)
-        let plain: [ObjectOperation] = [
-            .tryWhenFull, .assertExists, .unwatch(cookie: cookie), .removeOmap(keys: [ImageNaming.openerKey(cookie)]),
-        ]
+        let plain = [.tryWhenFull] + Images.unwatchSteps(cookie: cookie, atSnapshot: snapshot != nil)
         // Another client may be taking the image over right now. If so, it has taken it from a client that is leaving.
         let ownership = follower.ownership
         let first = ownership.mayBeRecordedOwner && !mine.isShared ? 0 : ownership.wasRefused ? 1 : 2

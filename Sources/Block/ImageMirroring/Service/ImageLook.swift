@@ -22,6 +22,8 @@ struct ImageLook: Sendable {
         /// When the next round is due.
         var due: UInt64?
         var bytes: UInt64 = 0
+        /// True if the look met the work of a command or of another look.
+        var hasConflict = false
     }
 
     let mirror: PoolMirror
@@ -32,6 +34,8 @@ struct ImageLook: Sendable {
     let fence: SiteTerm?
     /// True if the look may copy data, which can take hours.
     let copies: Bool
+    /// True if the last looks have all had conflicts, for longer than a command takes.
+    let isConflictOld: Bool
 
     private var exchange: ImageExchange { ImageExchange(of: globalID, in: mirror.images) }
 
@@ -42,8 +46,12 @@ struct ImageLook: Sendable {
         (report.problem, report.percent) = ("", nil)
         outcome.report = report
         do { try await look(&outcome) } catch {
-            outcome.report?.problem = error.description
             outcome.isBehind = false
+            outcome.hasConflict = error.errno == Errno.busy || error.errno == Errno.tryAgain
+            // Programs act on the state `error`, so a conflict that passes is not reported. The wait for a
+            // parent (EAGAIN) has a limit of its own.
+            let isQuiet = outcome.hasConflict && (!isConflictOld || error.errno == Errno.tryAgain)
+            outcome.report?.problem = isQuiet ? "" : error.description
         }
         guard outcome.report != nil, !Task.isCancelled else { return outcome }
         if let image = try? await ListedImage(globalID, in: mirror.images).image {
@@ -125,6 +133,8 @@ struct ImageLook: Sendable {
             outcome.interval =
                 try await mirror.directory.schedules(applyingTo: image.info.id).map(\.interval).min() ?? 0
         }
+        // The command that enables an image takes its first round, unless it has died.
+        guard !image.rounds.isEmpty || isConflictOld else { throw .contended(image.label) }
         // Rounds go on while a Ceph client keeps the witness out.
         var failure: RBDError?
         do { image = try await mirror.follow(link.witness, image) } catch { failure = error }

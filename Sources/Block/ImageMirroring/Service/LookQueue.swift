@@ -12,6 +12,13 @@ struct LookQueue {
         var settings: Int
     }
 
+    /// A look that is due. `ImageLook` explains the fields.
+    struct Start {
+        var image: UniqueID
+        var copies: Bool
+        var isConflictOld: Bool
+    }
+
     private struct Image {
         /// The marks when the last look began.
         var marks: Marks?
@@ -22,6 +29,8 @@ struct LookQueue {
         var outcome = ImageLook.Outcome()
         /// When the present problem first occurred.
         var failingSince: UInt64?
+        /// Since when each look has had a conflict.
+        var conflictSince: UInt64?
     }
 
     private var images: [UniqueID: Image] = [:]
@@ -29,7 +38,7 @@ struct LookQueue {
 
     /// The looks to start, given the marks of the images that this service is responsible for. Among the images that
     /// have data to copy, those that are furthest behind go first.
-    mutating func start(_ marks: [UniqueID: Marks], now: UInt64) -> [(image: UniqueID, copies: Bool)] {
+    mutating func start(_ marks: [UniqueID: Marks], now: UInt64) -> [Start] {
         images = images.filter { marks[$0.key] != nil || $0.value.copies != nil }
         var idle: [(id: UniqueID, key: (UInt64, UInt64, UInt64))] = []
         for id in marks.keys where images[id]?.copies == nil {
@@ -43,14 +52,15 @@ struct LookQueue {
         }
         var free = [true: MirrorLimits.copies, false: MirrorLimits.looks]
         for case let copies? in images.values.map(\.copies) { free[copies, default: 0] -= 1 }
-        var started: [(image: UniqueID, copies: Bool)] = []
+        var started: [Start] = []
         for (id, _) in idle.sorted(by: { $0.key < $1.key }) {
             let copies = images[id]?.outcome.isBehind ?? false
             guard free[copies, default: 0] > 0 else { continue }
             free[copies, default: 0] -= 1
             images[id, default: Image()].copies = copies
             images[id]?.marks = marks[id]
-            started.append((id, copies))
+            let isConflictOld = images[id]?.conflictSince.map { now >= $0 + MirrorLimits.conflictSeconds } ?? false
+            started.append(Start(image: id, copies: copies, isConflictOld: isConflictOld))
         }
         return started
     }
@@ -64,7 +74,11 @@ struct LookQueue {
         image.failingSince = hasFailed ? image.failingSince ?? now : nil
         // A problem that lasts is not retried at the short interval for ever.
         let isNew = hasFailed && now < (image.failingSince ?? 0) + 4 * MirrorLimits.lookSeconds
-        image.next = min(outcome.due ?? .max, now + (isNew ? MirrorLimits.retrySeconds : MirrorLimits.lookSeconds))
+        image.conflictSince = outcome.hasConflict ? image.conflictSince ?? now : nil
+        let isWaiting = outcome.hasConflict && !hasFailed
+        let pause =
+            isWaiting ? MirrorLimits.conflictRetrySeconds : isNew ? MirrorLimits.retrySeconds : MirrorLimits.lookSeconds
+        image.next = min(outcome.due ?? .max, now + pause)
         (image.copies, image.outcome, image.lastLook) = (nil, outcome, now)
         images[id] = image
         receivedBytes += outcome.bytes

@@ -47,7 +47,7 @@ package struct SiteState: Sendable {
 
     /// The JSON that ceph-csi and other programs read from a description.
     private static func figures(_ report: MirrorReport) -> String {
-        let rate = report.bytes / max(1, report.milliseconds) * 1000
+        let rate = UInt64(Double(report.bytes) * 1000 / Double(max(1, report.milliseconds)))
         var fields = [
             "bytes_per_second": "\(rate).0", "bytes_per_snapshot": "\(report.bytes).0",
             "last_snapshot_bytes": "\(report.bytes)", "last_snapshot_sync_seconds": "\(report.milliseconds / 1000)",

@@ -178,7 +178,7 @@ package final class PlaceWorker: Sendable {
                 ImageLook(
                     mirror: PoolMirror(sites), globalID: $0.image, link: link, remote: remote?.site,
                     fence: fences[$0.image],
-                    copies: $0.copies)
+                    copies: $0.copies, isConflictOld: $0.isConflictOld)
             }
         } catch { return [] }
     }

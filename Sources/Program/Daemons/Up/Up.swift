@@ -203,8 +203,9 @@ package struct Up: Sendable {
         let isAlone = token == nil && member?.isSingleHost != false
         let hasNoDisks = disks.disks.isEmpty && named.isEmpty
         let osds = osds ?? member?.osds ?? (hasNoDisks ? (isAlone ? Self.defaultOSDCount : 1) : 0)
-        // A host without OSDs is only useful beside other hosts. The ones that it had may all have been removed.
-        let least = isAlone && hasNoDisks && self.osds != nil ? 1 : 0
+        // A host without OSDs is only useful to other hosts, as a witness is. The ones that it had may all have been
+        // removed.
+        let least = isAlone && hasNoDisks && self.osds != nil && monitorListen == nil ? 1 : 0
         guard (least...Self.osdLimit).contains(osds) else {
             throw CommandError(errno: EINVAL, "\(osds) OSDs are asked for: give \(least) to \(Self.osdLimit)")
         }
