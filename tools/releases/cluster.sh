@@ -23,13 +23,14 @@ start_up() {
 # n ARGUMENT...: a command to it.
 n() { bounded 60 "$NACRE" "$@" -m "$mon_addr"; }
 
-# results record|compare FILE: tools/releases/results.py on a new cluster.
+# results record|compare FILE: tools/releases/results.py on a new cluster, beside an empty directory `backups`.
 results() {
-  rm -rf --one-file-system "$work/new"
+  rm -rf --one-file-system "$work/new" "$work/files"
+  mkdir -p "$work/files/backups"
   start_up "$work/new" >&2
   # The names of device classes are keys in some answers, and a detected class depends on the machine.
   n osd crush rm-device-class 0 1 2 >&2
-  NACRE_MON=$mon_addr bounded 600 /usr/bin/python3 "$here/results.py" "$1" "$NACRE" "$2"
+  NACRE_MON=$mon_addr bounded 600 env -C "$work/files" /usr/bin/python3 "$here/results.py" "$1" "$NACRE" "$2"
   halt up >&2
 }
 
