@@ -8,7 +8,6 @@ from .commands import Command
 from .disks import assert_same
 from .hosts import Hosts
 from .processes import wait_until
-from .workspace import NACRE
 
 
 class Site:
@@ -108,26 +107,16 @@ class Sites:
         """Starts an empty witness with keys. Its token is in the file `witness.token`."""
         host = self.witness
         shutil.rmtree(host.path, ignore_errors=True)
-        host.path.mkdir()
-        self._start_witness("127.0.0.1")
-        host.run(NACRE, "auth", "enable", "--keyring", host.path / "keyring")
-        host.process.stop()
-        self._start_witness(host.address)
-        token = host.run(NACRE, "rbd", "mirror", "witness", "token", "-m", host.address, "-k", host.path / "keyring")
-        (self.workspace / "witness.token").write_text(token)
-
-    def _start_witness(self, address):
-        host = self.witness
-        host.process = host.run.spawn(
-            "witness", NACRE, "mon", "--data", host.path / "mon", "--listen", f"{address}:6789"
-        )
-        host.process.wait_for_output("^ready")
+        host.up("--osds", 0, "--mon-listen", host.address)
+        (self.workspace / "witness.token").write_text(host.nacre("rbd", "mirror", "witness", "token"))
 
     def enable(self, pool, mode="image"):
         """Creates a pool at both sites, and enables mirroring there."""
         for site in self.a, self.b:
             site.create_pool(pool)
             site.mirror("pool", "enable", pool, mode, "--site-name", site.name)
+            # The default schedule would take snapshots in the middle of a test.
+            site.mirror("snapshot", "schedule", "add", "--pool", pool, "52w")
 
     def exchange_token(self, pool):
         """Makes the sites peers. The token of site a is in the file `POOL.token`."""

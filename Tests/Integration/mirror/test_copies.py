@@ -53,15 +53,15 @@ def test_copy_follows_data_snapshots_size_name_metadata_and_removal(sites, pool)
     a.rbd("rm", image)
     [entry] = wait_until("the copy is in the trash", lambda: b.rbd.json("trash", "ls", pool))
     wait_until("the mirror forgets it", lambda: b.mirror.json("pool", "status", pool)["summary"]["states"] == {})
-    b.rbd("trash", "restore", f"{pool}/{entry['id']}")
+    wait_until("it can be restored", lambda: b.rbd.succeeds("trash", "restore", f"{pool}/{entry['id']}"))
     b.check(image, third)
-    wait_until("the restored image is an ordinary one", lambda: "mirroring" not in b.rbd.json("info", image))
+    assert "mirroring" not in b.rbd.json("info", image)
     assert b.try_write(image)
 
 
 def test_pool_mode_mirrors_clones_namespaces_and_data_pools(sites, pool):
     a, b = sites.a, sites.b
-    sites.pair(pool, "pool")
+    sites.pair(pool)
     for site in a, b:
         ErasurePool(site.nacre, f"{pool}-data", groups=4)
         site.rbd("namespace", "create", f"{pool}/tenant")
@@ -72,6 +72,8 @@ def test_pool_mode_mirrors_clones_namespaces_and_data_pools(sites, pool):
     a.rbd("snap", "create", f"{pool}/gold@base")
     a.rbd("clone", f"{pool}/gold@base", clone := f"{pool}/clone")
     data[clone] = data[f"{pool}/gold"]
+    # The service finds the clone and its parent at the same time.
+    a.mirror("pool", "enable", pool, "pool")
     for image in data:
         wait_for_copy(a, image)
     for image, content in data.items():
@@ -86,14 +88,14 @@ def test_pool_mode_mirrors_clones_namespaces_and_data_pools(sites, pool):
 
 
 def start_slow_copy(sites, pool):
-    """Returns an image and its data, when about 60 % have arrived. The rest has no rate limit after a restart."""
+    """Returns an image and its data, when about a third has arrived. The rest has no rate limit after a restart."""
     a, b, image = sites.a, sites.b, f"{pool}/disk"
     data = random_bytes(32 * MIB)
     sites.pair(pool)
-    b.rbd("config", "pool", "set", pool, "rbd_mirror_bps_limit", "1500K")
+    b.rbd("config", "pool", "set", pool, "rbd_mirror_bps_limit", "2M")
     a.create(image, data, "--object-size", "1M")
     a.mirror("image", "enable", image)
-    wait_until("most of the data has arrived", lambda: b.first_copy_percent(image) >= 50)
+    wait_until("a part has arrived", lambda: b.first_copy_percent(image) >= 25)
     b.rbd("config", "pool", "remove", pool, "rbd_mirror_bps_limit")
     return image, data
 
@@ -102,7 +104,7 @@ def finish_slow_copy(sites, image, data, resume):
     """Only the rest may travel after `resume`."""
     b = sites.b
     percent = b.first_copy_percent(image)
-    assert 50 <= percent < 90
+    assert 25 <= percent < 90
     before = b.received_bytes()
     resume()
     wait_for_copy(sites.a, image)

@@ -3,6 +3,7 @@
 import json
 import os
 import re
+import time
 
 import pytest
 from harness.commands import Command
@@ -10,7 +11,7 @@ from harness.disks import MIB, assert_same, random_bytes
 from harness.processes import wait_until
 from harness.qemu import BootSectorMachine
 from harness.s3 import S3Gateway
-from harness.sites import Sites, send, wait_for_copy
+from harness.sites import Sites, wait_for_copy
 from harness.workspace import NACRE, TOP
 
 BACKUPS = ["Make backups", "Restore in an empty cluster"]
@@ -97,23 +98,23 @@ def test_machine_boots_at_the_second_site_and_returns(workspace, hosts):
     wait_until("the image is mirrored", lambda: a.status(image)["snapshots"])
     page.run()
     page.run(setup[2:])
-    for prompt, line in page.blocks.pop(0):
-        if line.startswith("nacre mon "):
-            if witness.process:
-                witness.process.stop()
-            witness.process = page.shells[prompt].spawn("witness", f"exec {line}")
-            witness.process.wait_for_output("^ready")
-        else:
-            page.run([(prompt, line)])
+    (prompt, start), *enrolment = page.blocks.pop(0)
+    witness.process = page.shells[prompt].spawn("witness", f"exec {start}")
+    witness.wait_until_ready()
+    page.run(enrolment)
     page.run()
     wait_until("site a asks for votes again", lambda: not a.mirror.json("pool", "info", "vms")["resumed"])
 
     machine, gateway = boot(a, workspace)
-    send(a, image)
+    booted = time.time()
+    wait_until(
+        "the schedule has sent a later state", lambda: b.progress(image).get("local_snapshot_timestamp", 0) > booted
+    )
     a.host.process.kill()
     gateway.kill()
     machine.process.kill()
     page.run()
+    assert any(b.content(image)[3 * 512 : 4 * 512]), "the machine's writes are missing"
     machine, gateway = boot(b, workspace)
     machine.finish()
     gateway.stop()

@@ -46,7 +46,12 @@ def test_handover_loses_nothing_and_has_one_winner(sites, pool, workspace):
     assert "in use" in a.mirror.error("image", "demote", image, status=errno.EBUSY)
     for force in (), ("--force",):
         assert "demote it there" in b.mirror.error("image", "promote", *force, image, status=errno.EBUSY)
+    sites.cut_link()
     writer.wait_for_progress()
+    a.mirror("image", "snapshot", image)
+    writer.wait_for_progress()
+    sites.repair()
+    wait_for_copy(a, image)
     writer.finish()
     expected = bytes(writer.expected)
 
