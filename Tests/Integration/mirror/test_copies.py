@@ -112,6 +112,7 @@ def finish_slow_copy(sites, image, data, resume):
     b.check(image, data)
 
 
+@pytest.mark.soak
 def test_copy_continues_after_the_link_was_cut(sites, pool):
     image, data = start_slow_copy(sites, pool)
     sites.cut_link()
@@ -132,6 +133,7 @@ def test_copy_continues_after_its_service_was_killed(own_sites):
     own_sites.b.check(image, data)
 
 
+@pytest.mark.soak
 def test_first_copy_travels_as_a_file(sites, pool):
     a, b, image, files = sites.a, sites.b, f"{pool}/disk", sites.workspace
     sites.enable(pool)

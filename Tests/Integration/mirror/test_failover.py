@@ -20,14 +20,16 @@ def mirrored(site, image, data, *options):
 
 
 class Attempts(Loop):
-    """Tries a change again and again. `accepted` has the times at which it was acknowledged."""
+    """Tries a change again and again. `accepted` has the times at which it was acknowledged, `begun` their starts."""
 
     def __init__(self, workspace, change):
-        self.change, self.accepted = change, []
+        self.change, self.begun, self.accepted = change, [], []
         super().__init__(workspace, self._try)
 
     def _try(self):
+        start = time.monotonic()
         if self.change(len(self.accepted) + 1):
+            self.begun.append(start)
             self.accepted.append(time.monotonic())
         time.sleep(0.2)
 
@@ -130,7 +132,10 @@ def test_force_with_a_witness_ends_the_old_writers_first_and_resync_keeps_their_
         attempts.wait_for_progress(2)
     for attempts in old_writes, old_commands, new_writes:
         attempts.finish()
-    assert max(old_writes.accepted + old_commands.accepted) < min(new_writes.accepted)
+    for kind, old in ("write", old_writes), ("command", old_commands):
+        start, end = (times[-1] - new_writes.accepted[0] for times in (old.begun, old.accepted))
+        print(f"the last {kind} at site a ran from {start:.1f} s to {end:.1f} s after the first write at site b")
+        assert end < 0
     assert "taken over" in a.rbd.error("snap", "create", f"{busy}@late", status=errno.EROFS)
     contents = b.content(db), b.content(log)
     ahead, behind = map(Counter.number, contents)
@@ -224,6 +229,7 @@ def test_resume_lets_a_site_write_until_the_other_one_answers(own_sites):
     with connect(a.uri(image)) as handle:
         write = handle.aio_pwrite(nbd.Buffer.from_bytearray(bytearray(b"1" * 512)), 0)
         assert "resume" in a.rbd.error("resize", "--size", "2M", image, status=errno.ETIMEDOUT)
+        assert "resume" in a.rbd.error("image-meta", "set", image, "key", "value", status=errno.ETIMEDOUT)
         handle.poll(0)
         assert not handle.aio_command_completed(write)
         a.mirror("pool", "resume", "--site-is-off", "site-b", "vms")
