@@ -26,6 +26,9 @@ struct CreateCommand: BackupSubcommand {
             backup of a group or a pool.
             """, valueName: "name"))
     var backupName: Name?
+    @Flag(
+        help: "Send all data again, and share no block with earlier backups. Use this after `verify` has found damage.")
+    var full = false
     @OptionGroup var progress: ProgressOptions
     @OptionGroup var clientOptions: ClientOptions
 
@@ -40,8 +43,8 @@ struct CreateCommand: BackupSubcommand {
             } catch let error as BackupError {
                 throw error.about(scope.subject)
             }
-            let results = try await progress.result(of: "Backing up") { [backupName] in
-                try await backups.create(scope, name: backupName, progress: $0)
+            let results = try await progress.result(of: "Backing up") { [backupName, full] in
+                try await backups.create(scope, name: backupName, isFull: full, progress: $0)
             }
             if results.allSatisfy(\.wasDone), let backup = results.first?.backup {
                 throw CommandError(errno: EEXIST, "\(backup) already exists: choose another name")

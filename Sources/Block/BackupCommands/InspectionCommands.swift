@@ -50,8 +50,15 @@ struct VerifyCommand: BackupSubcommand {
         clientOptions.output.show(rows, as: XMLNames("backups")) { rows in
             "\(rows.count { $0.error == nil }) of \(rows.count) backups can be restored"
         }
+        let newest = Set(Dictionary(catalog.backups.map { ($0.head.id, $0) }) { $1 }.values)
+        func failure(of backup: StoredBackup) -> BackupError? {
+            guard let error = failures[backup], newest.contains(backup) else { return failures[backup] }
+            return BackupError(
+                errno: error.errno,
+                "\(error); later backups can inherit this: make one with 'nacre backup create --full'")
+        }
         try fail(
-            with: chosen.backups.compactMap { failures[$0] }
+            with: chosen.backups.compactMap(failure)
                 + chosen.damaged.map { $0.error.about("backup '\($0.name)' of '\(catalog.image(of: $0))'") })
     }
 }

@@ -22,15 +22,17 @@ extension Backups {
     private static let tries = 3
 
     /// Makes backups. One image's failure does not stop the others. Without a name, a backup is named by its time. An
-    /// image that has a backup of this name gets no other, so an interrupted call can be repeated.
+    /// image that has a backup of this name gets no other, so an interrupted call can be repeated. With `isFull`, all
+    /// data is sent again.
     package func create(
-        _ scope: BackupScope, name: Name?, run: ScheduledRun? = nil, progress: Progress? = nil
+        _ scope: BackupScope, name: Name?, run: ScheduledRun? = nil, isFull: Bool = false, progress: Progress? = nil
     ) async throws -> [BackupResult] {
         if let name { try Self.check(name) }
         try await requireLevel()
         let found = try await Self.images(in: scope, of: cluster, for: target.name)
         try await target.requireWritable()
         var job = Job(name: name, run: run, time: target.environment.now(), progress: progress, count: found.count)
+        job.isFull = isFull
         if case .group(let spec) = scope {
             guard !found.isEmpty else { throw BackupError.invalid("group '\(spec)' has no images: add some first") }
             return try await backUpGroup(Name(spec.description), try found.map { try $0.image.get() }, job)
@@ -63,6 +65,7 @@ extension Backups {
         /// How many images it has, and which one is next.
         var count: Int
         var position = 0
+        var isFull = false
         var snapshot: Name?
         var group: BackedUpGroup?
 
@@ -156,9 +159,11 @@ extension Backups {
         var subject = BackupSubject(
             name: name, time: job.time, image: try await image.properties(at: snapshot, in: cluster))
         (subject.token, subject.snapshot, subject.group, subject.run) = (token, job.snapshot, job.group, job.run)
+        if job.snapshot != nil { subject.snapshotTime = UInt64(snapshot.created.seconds) }
         let written = try await SnapshotSource.with(snapshot, of: image) { source in
             try await ImageBackups(of: image, at: target).write(
-                subject, from: source, isDone: { job.hasMade($0) && (job.group == nil || $0.token == token) },
+                subject, from: source, isFull: job.isFull,
+                isDone: { job.hasMade($0) && (job.group == nil || $0.token == token) },
                 progress: job.report, sent: { result.bytesSent += UInt64($0) })
         }
         (result.backup, result.wasDone, result.findings) = (written.backup, written.wasDone, written.findings)

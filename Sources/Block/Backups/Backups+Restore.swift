@@ -21,14 +21,15 @@ extension Backups {
     private static let blocksPerRecord = 128
 
     /// Creates images from backups. An image cannot be opened before it is complete, and none is overwritten. Repeating
-    /// an interrupted call continues it.
+    /// an interrupted call continues it. A damaged backup does not stop the others.
     ///
     /// - Parameters:
     ///   - group: a group that is created with these images.
     ///   - dataPool: the pool for their data, instead of the one that they had.
+    /// - Returns: the backups that are damaged. If there is one, the group is not created.
     package func restore(
         _ all: [Restoration], into group: ImageSpec? = nil, dataPool: Name? = nil, progress: Progress? = nil
-    ) async throws {
+    ) async throws -> [StoredBackup: BackupError] {
         try await requireLevel()
         var missing: [Restoration] = []
         var existing: RBDError?
@@ -49,14 +50,18 @@ extension Backups {
         if let existing, missing.isEmpty, unjoined.isEmpty { throw existing }
         let total = missing.reduce(0) { $0 + UInt64($1.backup.head.blocks) }
         var before: UInt64 = 0
+        var damaged: [StoredBackup: BackupError] = [:]
         for one in missing {
-            try await restore(one, dataPool: dataPool) { done, _ in progress?((before + done) << 20, total << 20) }
+            do {
+                try await restore(one, dataPool: dataPool) { done, _ in progress?((before + done) << 20, total << 20) }
+            } catch let error as BackupError where error.kind == .damaged { damaged[one.backup] = error }
             before += UInt64(one.backup.head.blocks)
         }
-        guard let group else { return }
+        guard let group, damaged.isEmpty else { return damaged }
         let groups = try await groups(beside: group)
         if try await !groups.list().contains(group.image) { try await groups.create(group.image) }
         for name in unjoined { try await groups.add(name, to: group.image) }
+        return [:]
     }
 
     /// Nil if the image does not exist. Throws if its pool does not.

@@ -305,6 +305,63 @@ def test_damage_is_named_and_never_restored(images, target, workspace):
     assert_same(content(images, "copy"), content(images, "db"))
 
 
+@pytest.mark.parametrize("is_unreadable", [False, True])
+def test_damaged_block_is_skipped_on_request_and_a_full_backup_heals(images, target, workspace, is_unreadable):
+    images.create("db", "7M", random_bytes(7 * MIB))
+    target.create("db", "first")
+    spec, block, expected = target.spec("db"), target.files("blocks")[1], content(images, "db")
+    block.unlink()
+    if is_unreadable:
+        # Reading fails, as with a bad sector.
+        (block / "entry").mkdir(parents=True)
+    target.create("db", "second")
+    lines = target.backup.refused("verify", target.name, status=errno.EIO)
+    assert "0 of 2" in lines and lines.count("--full") == 1
+    line = target.backup.error("export", target.name, spec, "disk", "--skip-damaged", status=errno.EIO)
+    assert f"{BLOCK} zeros at offset {BLOCK}" in line
+    assert_same((workspace / "disk").read_bytes(), expected[:BLOCK] + bytes(BLOCK) + expected[2 * BLOCK :])
+    target.backup("create", spec, "--to", target.name, "--as", "third", "--full")
+    assert target.create("db", "fourth")["added_bytes"] == 0 and hidden_snapshots(images, "db") == 1
+    assert_same(target.backup("export", target.name, spec, "-", "--skip-damaged", text=False), expected)
+
+
+def test_pool_is_restored_apart_from_its_bad_images(images, second_pool, target):
+    chains = {}
+    for name in ("damaged", "good", "old", "twice", "unreadable"):
+        images.create(name, "1M", random_bytes(KIB, name))
+        chains[name] = target.location / target.create(name, "first")["chain"]
+    next(chains["damaged"].glob("blocks/*/*")).unlink()
+    images.rbd("rename", "old", "renamed")
+    wait_until("the image is closed", lambda: images.rbd.succeeds("rm", "twice"))
+    for name in ("old", "twice"):
+        images.create(name, "2M")
+    for name in ("old", "renamed", "twice", "unreadable"):
+        target.create(name, "second")
+    manifest = max(chains["unreadable"].glob("manifests/*"))
+    manifest.unlink()
+    (manifest / "entry").mkdir(parents=True)
+    lines = target.backup.refused("restore", target.name, "--pool", images.pool, "--as", second_pool, status=errno.EIO)
+    assert all(text in lines for text in ("is missing", "--image-id", "may be the newest", "3 of 6 images"))
+    assert images.rbd.json("ls", second_pool) == ["good", "old", "renamed"]
+    for name in ("good", "old", "renamed"):
+        assert_same(images.cluster.content(f"{second_pool}/{name}"), content(images, name))
+
+
+def test_backup_of_an_old_snapshot_is_not_the_newest_state(images, target):
+    images.create("db", "1M", random_bytes(KIB))
+    images.rbd("snap", "create", "db@old")
+    taken, export = time.time(), ("export", target.name, target.spec("db"), "-")
+    images.io("db", "write -P 1 0 4k")
+    wait_until("the next second begins", lambda: int(time.time()) > taken)
+    target.create("db", "first")
+    target.create("db@old", "archive")
+    assert_same(target.backup(*export, text=False), content(images, "db"))
+    images.io("db", "write -P 2 0 4k")
+    images.rbd("snap", "create", "db@new")
+    target.create("db@new", "second")
+    assert_same(target.backup(*export, text=False), content(images, "db"))
+
+
 @pytest.mark.skipif(os.geteuid() != 0, reason="mounts a file system")
 def test_full_and_unmounted_share(images, add_target, workspace):
     share, run = workspace / "share", Command(workspace)

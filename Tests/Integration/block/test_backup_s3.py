@@ -91,12 +91,12 @@ def test_slow_downs_and_lost_answers_are_repeated(gateway, images, add_target, w
         count = tries[request.command, request.path] = tries.get((request.command, request.path), 0) + 1
         if request.command == "PUT":
             assert request.headers["Content-MD5"]
-            return {1: (503, "SlowDown"), 2: "lose"}.get(count)
+            return {1: (503, "SlowDown"), 2: (200, "InternalError"), 3: (400, "BadDigest"), 4: "lose"}.get(count)
         return (500, "InternalError") if count == 1 else None
 
     relay.fault = fault
     assert target.create("db", "first")["number"] == 1
-    assert [count for (method, _), count in tries.items() if method == "PUT"] == [3] * 5
+    assert [count for (method, _), count in tries.items() if method == "PUT"] == [5] * 5
     assert_same(target.content("db", "first"), images.read("db"))
 
 
@@ -110,7 +110,7 @@ def test_bad_servers_and_credentials(gateway, images, add_target, workspace):
     assert "does not exist" in backup.error("ls", "s3://no-such-bucket", *good, status=errno.ENOENT)
     nobody = s3_options(workspace, f"http://{workspace.address()}", gateway.key)
     assert "not available" in backup.error(*add, *nobody, status=errno.EHOSTUNREACH)
-    relay.fault = lambda request: (200, "") if "If-None-Match" in request.headers else None
+    relay.fault = lambda request: b"" if "If-None-Match" in request.headers else None
     assert "If-None-Match" in backup.error(*add, *good, status=errno.EOPNOTSUPP)
     relay.fault = lambda _: None
     target = add_target(f"s3://{bucket}", *good)
@@ -121,6 +121,22 @@ def test_bad_servers_and_credentials(gateway, images, add_target, workspace):
     line = backup.error("create", target.spec("db"), "--to", target.name, status=errno.EDQUOT)
     assert target.spec("db") in line and "is full" in line
     assert all_keys(gateway.client(), bucket) == ["nacre-backups"]
+
+
+@pytest.mark.soak
+def test_incomplete_listing_and_archived_blocks(gateway, images, add_target, workspace):
+    relay = Relay(workspace, gateway.address)
+    target = add_target(f"s3://{new_bucket(gateway)}", *s3_options(workspace, relay.url, gateway.key))
+    contents, spec = make_history(images, target), target.spec("db")
+    target.remove("db", "third")
+    empty = b"<ListBucketResult><IsTruncated>false</IsTruncated></ListBucketResult>"
+    relay.fault = lambda request: empty if "manifests%2F" in request.path else None
+    assert "incomplete" in target.backup.error("rm", target.name, spec, "--at", "first", status=errno.EBUSY)
+    relay.fault = lambda request: (403, "InvalidObjectState") if "/blocks/" in request.path else None
+    assert "archive" in target.backup.error("export", target.name, spec, "disk", status=errno.ENODATA)
+    relay.fault = lambda _: None
+    for name in ("first", "second"):
+        assert_same(target.content("db", name), contents[name])
 
 
 def test_certificate_is_checked(gateway, images, add_target, workspace):

@@ -64,7 +64,7 @@ def s3_options(workspace, url, key):
 
 class Relay(http.server.ThreadingHTTPServer):
     """Passes requests to an S3 server. `fault(request)` may return the status and the code of another answer.
-    If it returns "lose", the server's answer is dropped."""
+    If it returns bytes, they are the answer. If it returns "lose", the server's answer is dropped."""
 
     def __init__(self, workspace, upstream, tls=None):
         host, port = workspace.address().split(":")
@@ -92,6 +92,8 @@ class RelayHandler(http.server.BaseHTTPRequestHandler):
         fault = self.server.fault(self)
         if isinstance(fault, tuple):
             status, answer = fault[0], f"<Error><Code>{fault[1]}</Code></Error>".encode()
+        elif isinstance(fault, bytes):
+            status, answer = 200, fault
         else:
             with contextlib.closing(http.client.HTTPConnection(self.server.upstream)) as server:
                 headers = {name: value for name, value in self.headers.items() if name != "Expect"}

@@ -52,6 +52,8 @@ package struct BackupSubject: Codable, Hashable, Sendable {
     package var token: String?
     /// The user's snapshot that it shows.
     package var snapshot: Name?
+    /// When that was taken, in seconds since 1970.
+    package var snapshotTime: UInt64?
     package var group: BackedUpGroup?
     package var run: ScheduledRun?
 

@@ -85,14 +85,30 @@ package struct BackupCatalog: Sendable {
         return BackupError(errno: ENOENT, "\(label) has no \(what)\(unknown): see 'nacre backup ls'")
     }
 
-    /// The backup of an image with a name, or its newest. Throws if a damaged one may be newer.
+    /// The backup of an image with a name, or the one with its newest state. Throws if a damaged one may be newer.
     package func backup(of image: Name, name: Name?, id: String?) throws -> StoredBackup {
         let found = try ofOneImage(image, name: name, id: id)
-        guard let newest = found.backups.last else {
+        guard let newest = Self.newestState(of: found.backups) else {
             throw found.damaged[0].error.about("backup '\(found.damaged[0].name)' of '\(image)'")
         }
         if name == nil { try requireNoNewerDamage(than: newest) }
         return newest
+    }
+
+    /// The last of one image's backups, apart from those of a snapshot that is older than what an earlier one shows.
+    private static func newestState(of backups: [StoredBackup]) -> StoredBackup? {
+        backups.reduce(nil) { newest, next in
+            guard let newest, let taken = next.head.snapshotTime else { return next }
+            return taken < newest.head.snapshotTime ?? newest.head.time ? newest : next
+        }
+    }
+
+    /// The names of the images that have backups. One that was renamed counts only with the name of its last backup.
+    /// The id is nil if several images have the name.
+    package var lastNames: [(image: Name, id: String?)] {
+        let last = Dictionary(backups.map { ($0.head.id, $0.head.image.name) }) { $1 }
+        return Dictionary(last.map { ($0.value, Optional($0.key)) }) { _, _ in nil }.sorted { $0.key < $1.key }
+            .map { ($0.key, $0.value) }
     }
 
     private func requireNoNewerDamage(than backup: StoredBackup) throws {

@@ -4,9 +4,9 @@ import Wire
 /// Reading the data of backups. Every block is compared with its digest before anyone gets it.
 extension BackupTarget {
     /// Passes the blocks of a backup that are not zeros to `body`, in order, from the one at `offset` on. `progress`
-    /// counts blocks.
+    /// counts blocks. With `skip`, a damaged block is no failure: `skip` gets its bytes of the image, and the reason.
     package func read(
-        _ backup: StoredBackup, from offset: UInt64 = 0,
+        _ backup: StoredBackup, from offset: UInt64 = 0, skip: ((Range<UInt64>, BackupError) -> Void)? = nil,
         progress: (_ done: UInt64, _ total: UInt64) -> Void = { _, _ in },
         _ body: (_ offset: UInt64, Bytes) async throws -> Void
     ) async throws {
@@ -16,9 +16,18 @@ extension BackupTarget {
             let remaining = blocks.drop { head.range(ofBlock: $0.index).upperBound <= offset }
             var done = UInt64(blocks.count - remaining.count)
             try await pipeline(remaining, width: environment.width) {
-                try await chain.read($0, count: head.range(ofBlock: $0.index).count)
-            } take: { block, content in
-                try await body(head.range(ofBlock: block.index).lowerBound, content)
+                try await chain.readOrDamage($0, count: head.range(ofBlock: $0.index).count)
+            } take: { block, result in
+                let range = head.range(ofBlock: block.index)
+                switch result {
+                case .success(let content): try await body(range.lowerBound, content)
+                case .failure(let error):
+                    // The blocks of a backup that is being removed are not damaged.
+                    guard let skip, case let failure = await explained(error, backup), failure.errno != ENOENT else {
+                        throw error
+                    }
+                    skip(range, failure)
+                }
                 done += 1
                 progress(done, UInt64(blocks.count))
             }
@@ -44,11 +53,9 @@ extension BackupTarget {
                 var results: [BlockEntry: BackupError?] = [:]
                 try await pipeline(blocks, width: environment.width) { [known] block -> BackupError? in
                     if let result = known[block] { return result }
-                    do { _ = try await chain.read(block, count: head.range(ofBlock: block.index).count) } catch let
-                        error
-                        as BackupError where error.kind == .damaged
-                    { return error }
-                    return nil
+                    let result = try await chain.readOrDamage(block, count: head.range(ofBlock: block.index).count)
+                    guard case .failure(let error) = result else { return nil }
+                    return error
                 } take: { block, result in
                     results[block] = .some(result)
                     done += 1
@@ -86,5 +93,15 @@ extension BackupTarget {
             // The first error says more.
         }
         return error.about(backup.description)
+    }
+}
+
+extension Chain {
+    /// Like `read`, but throws only if the target fails.
+    fileprivate func readOrDamage(_ block: BlockEntry, count: Int) async throws -> Result<Bytes, BackupError> {
+        do { return .success(try await read(block, count: count)) } catch let error as BackupError {
+            guard error.kind == .damaged else { throw error }
+            return .failure(error)
+        }
     }
 }

@@ -34,23 +34,38 @@ extension Chain {
                 // It is removed only after a higher commit, which the next round finds.
                 if missing == highest { return DamagedBackup(chain: name, number: highest, error: .missingManifest) }
                 missing = highest
-            case .complete(let needed, let lost):
+            case .complete(let needed, let lost, let listed):
                 // A manifest whose removal a power cut undoes would come back without its blocks.
                 try await store.sync([path("commits"), path("manifests")])
                 for attempt in lost { _ = try await store.remove(path(attempt.manifest)) }
                 let written = try await store.list(path("blocks")).sorted().compactMap(Attempt.init)
-                for attempt in written where attempt.number <= highest {
+                    .filter { $0.number <= highest }
+                guard try await !hasManifest(written.filter { !listed.contains($0) }) else { continue }
+                for attempt in written {
                     try await deleteBlocks(of: attempt, except: needed[attempt] ?? [])
                 }
                 return nil
             }
         }
-        throw BackupError(errno: EBUSY, "\(target.label): others keep changing \(name): try again")
+        throw BackupError(
+            errno: EBUSY, "\(target.label): the listings of \(name) keep changing, or are incomplete: try again")
+    }
+
+    /// A share that has just come back may list a folder as empty, so the names are asked for one by one.
+    private func hasManifest(_ attempts: [Attempt]) async throws -> Bool {
+        var isFound = false
+        try await pipeline(attempts, width: target.environment.width) {
+            try await store.read(path($0.manifest), first: 1) != nil
+        } take: { _, exists in
+            if exists { isFound = true }
+        }
+        return isFound
     }
 
     private enum Survey {
-        /// The indices of the blocks that backups name, and the attempts that have a manifest but lost their number.
-        case complete(needed: [Attempt: Set<UInt64>], lost: [Attempt])
+        /// The indices of the blocks that backups name, the attempts that have a manifest but lost their number, and
+        /// all that have a manifest.
+        case complete(needed: [Attempt: Set<UInt64>], lost: [Attempt], listed: Set<Attempt>)
         /// A manifest was listed, and has vanished.
         case changed
         case newestMissing
@@ -60,7 +75,8 @@ extension Chain {
     private func survey(upTo highest: UInt64) async throws -> Survey {
         var needed: [Attempt: Set<UInt64>] = [:]
         var lost: [Attempt] = []
-        for (number, attempts) in try await numbers(upTo: highest) {
+        let numbers = try await numbers(upTo: highest)
+        for (number, attempts) in numbers {
             do {
                 let commit = try await commit(number)
                 lost += attempts.filter { commit.isEnd || $0 != commit.attempt }
@@ -75,7 +91,7 @@ extension Chain {
                 return .damaged(DamagedBackup(chain: name, number: number, error: error))
             }
         }
-        return .complete(needed: needed, lost: lost)
+        return .complete(needed: needed, lost: lost, listed: Set(numbers.flatMap(\.attempts)))
     }
 
     /// The numbers up to the highest that have manifests, and the highest itself.

@@ -26,9 +26,9 @@ extension ImageBackups {
     }
 
     /// Makes a backup, unless the image has one that `isDone` accepts. `progress` gets the blocks that are done and all
-    /// that have to be read, and `sent` the bytes of each upload.
+    /// that have to be read, and `sent` the bytes of each upload. With `isFull`, it shares no block with another.
     package func write(
-        _ subject: BackupSubject, from source: any BackupSource, isDone: (BackupHead) -> Bool,
+        _ subject: BackupSubject, from source: any BackupSource, isFull: Bool = false, isDone: (BackupHead) -> Bool,
         progress: (_ done: UInt64, _ total: UInt64) -> Void = { _, _ in }, sent: (Int) -> Void = { _ in }
     ) async throws -> Written {
         guard ChainName.isPart(keeper.imageID) else {
@@ -38,7 +38,7 @@ extension ImageBackups {
             // The record is read first, and replaced only if it is unchanged. So it has every attempt of this cluster
             // that can have won one of the commits which are read in between.
             let old = try await keeper.record()
-            var (record, base) = try await next(after: try old.map(ImageRecord.init))
+            var (record, base) = try await next(after: try old.map(ImageRecord.init), isFull: isFull)
             if let done = try await catalog(record).backups.last(where: { isDone($0.head) }) {
                 return Written(backup: done, wasDone: true)
             }
@@ -63,11 +63,11 @@ extension ImageBackups {
 
     /// The record whose last chain gets the next backup, and the newest backup of that chain.
     private func next(
-        after record: ImageRecord?
+        after record: ImageRecord?, isFull: Bool
     ) async throws -> (ImageRecord, (attempt: Attempt, manifest: Manifest)?) {
         let fresh = target.environment.random().digits
         guard var record else { return (ImageRecord(firstChain: fresh), nil) }
-        switch try await state(of: record, needsManifest: true) {
+        switch try await state(of: record, needsManifest: !isFull) {
         case .empty: return (record, nil)
         case .open(let attempt, let manifest?)
         where manifest.head.blockSize == target.environment.blockBytes && isLockedLongEnough(manifest.head):

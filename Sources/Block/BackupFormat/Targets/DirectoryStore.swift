@@ -45,7 +45,7 @@ final class DirectoryStore: BackupStore {
                 while done < buffer.count {
                     let more = Glibc.read(file, buffer.baseAddress?.advanced(by: done), buffer.count - done)
                     if more == 0 { return }
-                    guard more > 0 || errno == EINTR else { throw failure("reading", name) }
+                    guard more > 0 || errno == EINTR else { throw failure(ofContents: name) }
                     done += max(0, more)
                 }
             }
@@ -168,6 +168,12 @@ final class DirectoryStore: BackupStore {
     }
 
     private func failure(_ action: String, _ name: String) -> BackupError { Self.failure(label, "\(action) \(name)") }
+
+    /// A bad sector damages one file. It must not keep the other backups from being listed and restored.
+    private func failure(ofContents name: String) -> BackupError {
+        let error = failure("reading", name)
+        return [EIO, EBADMSG, EUCLEAN, EISDIR].contains(error.errno) ? .damaged(error.description) : error
+    }
 
     /// The error for the current `errno`.
     private static func failure(_ label: String, _ what: @autoclosure () -> String) -> BackupError {

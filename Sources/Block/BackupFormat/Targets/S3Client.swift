@@ -29,6 +29,8 @@ struct S3Client: Sendable {
         fileprivate var isTemporary: Bool {
             (status >= 500 && status != 501 && !isFull) || status == 408 || status == 429
                 || ["SlowDown", "RequestTimeout", "ConditionalRequestConflict", "OperationAborted"].contains(code)
+                // The body was damaged on its way.
+                || ["BadDigest", "IncompleteBody"].contains(code)
         }
     }
 
@@ -76,7 +78,10 @@ struct S3Client: Sendable {
             switch try await http.send(request.method, url, headers: headers, body: request.body, limit: request.limit)
             {
             case .response(let status, let body):
-                let response = Response(status: status, body: body)
+                var response = Response(status: status, body: body)
+                // A server may fail after it has sent its status. Only an object can have any contents.
+                let isObject = request.method == "GET" && request.key != nil
+                if response.isSuccess, !isObject, response.document?.name == "Error" { response.status = 500 }
                 guard response.isTemporary else { return response }
                 reason = Self.words(response)
             case .failure(let text, let isFinal):
@@ -118,9 +123,14 @@ struct S3Client: Sendable {
             return BackupError(errno: EACCES, "\(label) refuses the credentials (\(code)): check both keys")
         case "NoSuchBucket":
             return BackupError(errno: ENOENT, "\(label): the bucket '\(bucket)' does not exist: create it first")
+        case "InvalidObjectState":
+            return BackupError(
+                errno: ENODATA,
+                "\(label) refuses \(action), which is in an archive: thaw the bucket's objects, and remove the "
+                    + "lifecycle rule that moves them there")
         case "RequestTimeTooSkewed":
             return BackupError(errno: EACCES, "\(label): its clock differs too much from this host's: set the clocks")
-        case "AuthorizationHeaderMalformed", "PermanentRedirect":
+        case "AuthorizationHeaderMalformed", "PermanentRedirect", "TemporaryRedirect":
             let right = response.document?["Region"].map { " It is in '\(Self.clean($0.text))'." } ?? ""
             return .invalid("\(label) refuses the region '\(region)' (\(code)): check --region and --endpoint.\(right)")
         default:
