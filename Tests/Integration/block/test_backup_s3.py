@@ -110,6 +110,8 @@ def test_bad_servers_and_credentials(gateway, images, add_target, workspace):
     assert "does not exist" in backup.error("ls", "s3://no-such-bucket", *good, status=errno.ENOENT)
     nobody = s3_options(workspace, f"http://{workspace.address()}", gateway.key)
     assert "not available" in backup.error(*add, *nobody, status=errno.EHOSTUNREACH)
+    relay.fault = lambda _: (403, "PathStyleDomainForbidden")
+    assert "by path" in backup.error(*add, *good, status=errno.EOPNOTSUPP)
     relay.fault = lambda request: b"" if "If-None-Match" in request.headers else None
     assert "If-None-Match" in backup.error(*add, *good, status=errno.EOPNOTSUPP)
     relay.fault = lambda _: None

@@ -128,6 +128,10 @@ struct S3Client: Sendable {
                 errno: ENODATA,
                 "\(label) refuses \(action), which is in an archive: thaw the bucket's objects, and remove the "
                     + "lifecycle rule that moves them there")
+        case "SecondLevelDomainForbidden", "PathStyleDomainForbidden":
+            return BackupError(
+                errno: EOPNOTSUPP, "\(label) does not let buckets be addressed by path (\(code)): choose another server"
+            )
         case "RequestTimeTooSkewed":
             return BackupError(errno: EACCES, "\(label): its clock differs too much from this host's: set the clocks")
         case "AuthorizationHeaderMalformed", "PermanentRedirect", "TemporaryRedirect":
