@@ -9,13 +9,17 @@ package struct SiteTerm: Hashable, Sendable {
     package var number: UInt64
     /// The cluster that is the primary.
     package var site: UniqueID
+    /// True if the site ends the mirroring of the image. It then writes without votes, so no fence can stop it.
+    package var isFinal: Bool
 
-    package init(image: UniqueID, number: UInt64, site: UniqueID) {
-        (self.image, self.number, self.site) = (image, number, site)
+    package init(image: UniqueID, number: UInt64, site: UniqueID, isFinal: Bool = false) {
+        (self.image, self.number, self.site, self.isFinal) = (image, number, site, isFinal)
     }
 
     /// Whether this term may write, given the image's fence.
-    package func passes(_ fence: SiteTerm?) -> Bool { fence.map { number > $0.number || self == $0 } ?? true }
+    package func passes(_ fence: SiteTerm?) -> Bool {
+        fence.map { number > $0.number || number == $0.number && site == $0.site } ?? true
+    }
 
     package static func list(decoding bytes: Bytes) throws(WireError) -> [SiteTerm] {
         var reader = ByteReader(bytes)
@@ -24,7 +28,9 @@ package struct SiteTerm: Hashable, Sendable {
 
     static func list(from reader: inout ByteReader) throws(WireError) -> [SiteTerm] {
         try reader.readArray(atMost: SiteLimits.images) { r throws(WireError) in
-            SiteTerm(image: try UniqueID(from: &r), number: try r.readU64(), site: try UniqueID(from: &r))
+            SiteTerm(
+                image: try UniqueID(from: &r), number: try r.readU64(), site: try UniqueID(from: &r),
+                isFinal: try r.readBool())
         }
     }
 }
@@ -36,6 +42,7 @@ extension [SiteTerm] {
                 term.image.encode(into: &w)
                 w.writeU64(term.number)
                 term.site.encode(into: &w)
+                w.writeBool(term.isFinal)
             }
         }
     }

@@ -136,6 +136,9 @@ package struct Voter {
             guard term.passes(fence) else {
                 throw Refusal(errno: Errno.busy, message: "the other site has been promoted by force meanwhile")
             }
+            if let fence, fence.isFinal, fence.site != term.site, !term.isFinal {
+                throw Refusal(errno: Errno.busy, message: "the other site has ended the mirroring meanwhile")
+            }
             if term != fence { changes.append((key, [term].encoded)) }
         }
     }

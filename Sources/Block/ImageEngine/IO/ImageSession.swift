@@ -1,3 +1,4 @@
+import Glibc
 import NIOCore
 import Protocol
 import RADOS
@@ -315,7 +316,12 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
 
     public var hasRoom: Bool { dataChannel?.hasRoom ?? channel.hasRoom }
 
-    public var now: UInt64 { NIODeadline.now().uptimeNanoseconds }
+    /// This clock also runs while the host is suspended, so that a vote of the mirror expires meanwhile.
+    public var now: UInt64 {
+        var time = timespec()
+        clock_gettime(CLOCK_BOOTTIME, &time)
+        return UInt64(truncatingIfNeeded: time.tv_sec &* 1_000_000_000 &+ time.tv_nsec)
+    }
 
     public func sizeChanged(to size: ByteCount) {}
 

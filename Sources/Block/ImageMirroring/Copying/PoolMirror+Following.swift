@@ -10,7 +10,7 @@ extension PoolMirror {
     /// Makes a copy follow its source. Throws the first failure after it has tried everything.
     func follow(_ source: MirroredImage, _ seen: MirroredImage) async throws(RBDError) {
         try Self.refuseOlder(source, than: seen)
-        let copy = try await seen.store(with: try await settingSteps(of: source, for: seen)) {
+        let copy = try await followSettings(source, seen).store {
             // A job compares the whole record, so it is left alone while one runs.
             if $0.worker == 0 || $0.witness != source.mirror.witness {
                 ($0.term, $0.witness) = (source.mirror.term, source.mirror.witness)
@@ -27,26 +27,28 @@ extension PoolMirror {
         if let failure { throw failure }
     }
 
-    /// The steps that give a copy the metadata and the snapshot limit of its source.
-    private func settingSteps(of source: MirroredImage, for copy: MirroredImage) async throws(RBDError)
-        -> [ObjectOperation]
-    {
-        let wanted = try await source.images.metadata(of: source.info, beginningWith: "")
-        let present = try await images.metadata(of: copy.info, beginningWith: "")
-        let gone = Set(present.map(\.key)).subtracting(wanted.map(\.key)).sorted()
-        // A request has a limited size. The next look does the rest.
-        let changed = Set(wanted).subtracting(present).sorted { $0.key < $1.key }.prefix(8)
-        var steps: [ObjectOperation] = []
-        if !gone.isEmpty { steps.append(.removeOmap(keys: gone.prefix(1024).map(ImageNaming.metadataKey))) }
-        if !changed.isEmpty {
-            steps.append(.setOmap(entries: changed.map { KeyValue(ImageNaming.metadataKey($0.key), Bytes($0.value)) }))
+    /// Gives a copy the metadata and the snapshot limit of its source.
+    func followSettings(_ source: MirroredImage, _ seen: MirroredImage) async throws(RBDError) -> MirroredImage {
+        let (wanted, limit) = (
+            try await source.images.metadata(of: source.info, beginningWith: ""), source.info.header.snapshotLimit
+        )
+        let present = try await images.metadata(of: seen.info, beginningWith: "")
+        let gone = Set(present.map(\.key)).subtracting(wanted.map(\.key)).sorted().map(ImageNaming.metadataKey)
+        let changed = Set(wanted).subtracting(present).sorted { $0.key < $1.key }
+            .map { KeyValue(ImageNaming.metadataKey($0.key), Bytes($0.value)) }
+        // A request has a limited size.
+        var steps: [ObjectOperation] = stride(from: 0, to: gone.count, by: 1024).map {
+            .removeOmap(keys: Array(gone[$0...].prefix(1024)))
         }
-        if case let limit = source.info.header.snapshotLimit, limit != copy.info.header.snapshotLimit {
+        steps += stride(from: 0, to: changed.count, by: 8).map { .setOmap(entries: Array(changed[$0...].prefix(8))) }
+        if limit != seen.info.header.snapshotLimit {
             steps.append(
                 limit.map { .setOmap(entries: [KeyValue(ImageNaming.snapshotLimit, ImageNaming.number($0))]) }
                     ?? .removeOmap(keys: [ImageNaming.snapshotLimit]))
         }
-        return steps
+        var copy = seen
+        for step in steps { copy = try await copy.store(with: [step]) { _ in } }
+        return copy
     }
 
     private func followSnapshots(_ source: MirroredImage, _ copy: MirroredImage) async throws(RBDError) {
@@ -102,6 +104,7 @@ extension PoolMirror {
 
     private func followName(_ source: MirroredImage, _ copy: MirroredImage) async throws(RBDError) {
         guard source.info.name != copy.info.name else { return }
+        try await freeName(of: source)
         do { try await images.rename(copy.info.name, to: source.info.name) } catch {
             guard error.errno == Errno.exists else { throw error }
             throw RBDError(
@@ -109,6 +112,18 @@ extension PoolMirror {
                 "the other site has renamed '\(copy.label)', but another image is called '\(source.label)' here: rename or remove that"
             )
         }
+    }
+
+    /// Renames another copy that still has the name of this source. Otherwise, two images could not swap their names.
+    private func freeName(of source: MirroredImage) async throws(RBDError) {
+        guard let other = try? await MirroredImage(source.info.name, in: images), other.mirror.role == .secondary,
+            let theirs = try await ListedImage(other.mirror.globalID, in: source.images).image,
+            theirs.info.name != other.info.name
+        else { return }
+        try await Images.mirroring(as: .worker(other.mirror.worker)) { () throws(RBDError) in
+            try await images.rename(other.info.name, to: Name("renaming-\(other.info.id)"))
+        }
+        try await other.announce()
     }
 
     // MARK: Removal

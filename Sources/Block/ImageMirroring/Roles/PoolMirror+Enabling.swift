@@ -40,9 +40,15 @@ extension PoolMirror {
 
     /// Makes an image the primary of a new mirror, and takes its first round.
     package func enable(_ name: Name) async throws(RBDError) {
-        try await requireMode()
+        let mode = try await requireMode()
         let info = try await images.info(name)
         if info.header.mirror == nil {
+            // The copy of a clone shares the data of its parent only if that is mirrored first.
+            if mode == .pool, let parent = info.header.parent, parent.pool == images.poolID,
+                parent.namespace == images.namespace, let name = try await images.name(of: parent.id)
+            {
+                try? await enable(name)
+            }
             try images.refuseMoving(info.header, name)
             try await removeRounds(of: info)
             let hasWitness = try await network.link(.voters)?.witness.token != nil
@@ -71,10 +77,13 @@ extension PoolMirror {
                 "all images of '\(images.pool.name)' are mirrored: run 'rbd mirror pool enable \(images.pool.name) image' first"
             )
         }
-        if !isForced { try await images.confirmPrimary(info) }
+        if !isForced { try await endTerm(of: image) }
         if image.mirror.isCopy { image = try await settle(image) }
         try await images.storeMirror(nil, of: image.info)
-        try await removeRounds(of: try await images.info(ofID: info.id))
+        do { try await removeRounds(of: try await images.info(ofID: info.id)) } catch {
+            // The service does the same.
+            guard error.errno == Errno.busy else { throw error }
+        }
         guard let entry = try await directory.entry(of: image.mirror.globalID) else { return }
         // Only a primary leaves its entry, as the note that makes the other site give up its copy.
         if isPrimary { try await image.announce() } else { try await forget(entry, of: image.mirror.globalID) }

@@ -61,6 +61,7 @@ extension PoolMirror {
             image = try await image.reloaded()
             guard image.mirror.role == .secondary else { throw .contended(image.label) }
         }
+        image = try await followLastState(of: source, image)
         guard try await exchange(source).claim(source, for: try await network.site()) else {
             throw RBDError(
                 errno: Errno.busy, "image '\(image.label)' has been promoted at \(site) again: demote it there first")
@@ -78,6 +79,22 @@ extension PoolMirror {
                 image = now
             }
         }
+    }
+
+    /// The demoted site will follow this one, so it would lose each setting that has not arrived here.
+    private func followLastState(of source: MirroredImage, _ copy: MirroredImage) async throws(RBDError)
+        -> MirroredImage
+    {
+        // A name that is taken here must not prevent the promotion.
+        try? await follow(source, copy)
+        for _ in 0..<ImageLimits.attempts {
+            let now = try await copy.reloaded()
+            guard now.mirror.role == .secondary, now.mirror.content == copy.mirror.content else { break }
+            do { return try await followSettings(source, now) } catch {
+                guard error.errno == Errno.busy else { throw error }
+            }
+        }
+        throw .contended(copy.label)
     }
 
     func becomePrimary(_ image: MirroredImage, term: UInt64, isWitnessed: Bool = false) async throws(RBDError) {

@@ -111,6 +111,20 @@ extension PoolMirror {
         return image
     }
 
+    /// Tells the witness that a primary stops asking for votes. It then refuses to fence that image for the other site.
+    func endTerm(of primary: MirroredImage) async throws(RBDError) {
+        guard primary.info.header.isWitnessed, let witness = try await network.link()?.witness,
+            let address = witness.token?.address
+        else { return try await images.confirmPrimary(primary.info) }
+        let term = SiteTerm(
+            image: primary.mirror.globalID, number: primary.mirror.term, site: try await network.site(), isFinal: true)
+        do { _ = try await network.send(.fenceAtWitness(witness.enrolment, [term]), to: address) } catch {
+            throw RBDError(
+                errno: error.errno,
+                "the witness does not let '\(primary.label)' leave the mirror (\(error)): try again, or give --force")
+        }
+    }
+
     /// Lets this site write without votes until the other site answers again.
     package func resume(siteIsOff name: String) async throws(RBDError) {
         try Self.check(name, try await pairedLink().peer)

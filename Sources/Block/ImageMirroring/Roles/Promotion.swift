@@ -164,11 +164,14 @@ package struct Promotion {
         do {
             fences += try await mirror.network.fences(
                 .askWitness(link.witness.enrolment, images.map(\.mirror.globalID)), at: address)
-            return link.witness
         } catch {
             try needsWord("the witness gives no vote (\(error))")
             return nil
         }
+        let ended = Set(fences.filter { $0.isFinal && $0.site == link.peer?.address.cluster }.map(\.image))
+        guard let image = images.first(where: { ended.contains($0.mirror.globalID) }) else { return link.witness }
+        try needsWord("the mirroring of '\(image.label)' was disabled at the other site")
+        return nil
     }
 
     private func describeLoss(_ images: [MirroredImage]) async throws(RBDError) {

@@ -69,7 +69,7 @@ extension Images {
 
     /// Changes entries of an image's header other than size and snapshots. Throws when the image is being removed.
     package func changeHeader(of info: ImageInfo, _ steps: [ObjectOperation]) async throws(RBDError) {
-        try refuseNonPrimary(info)
+        try await confirmPrimary(info)
         var guards: [ObjectOperation] = [.assertExists, .compareOmap(key: ImageNaming.removing, expected: nil)]
         if let move = info.header.move {
             // A migration copies the old image's entries to the new one under a hold, just before the switch. Entries
