@@ -26,7 +26,7 @@ final class ImageWorld: @unchecked Sendable {
     static let groups: UInt32 = 4
     private static let monitors = Int(groups)
 
-    let time = VirtualTime()
+    let time: VirtualTime
     private var random: SeededGenerator
     private var objects = MemoryObjects()
     private var snapshots = PoolSnapshots()
@@ -48,7 +48,8 @@ final class ImageWorld: @unchecked Sendable {
     private(set) var failure: String?
     private var notes: [String] = []
 
-    init(seed: UInt64) { random = SeededGenerator(seed: seed) }
+    /// The sites of a mirror share their time.
+    init(seed: UInt64, time: VirtualTime = VirtualTime()) { (random, self.time) = (SeededGenerator(seed: seed), time) }
 
     func draw(_ count: Int) -> Int { Int(random.next() % UInt64(count)) }
     func oneIn(_ count: Int) -> Bool { draw(count) == 0 }
@@ -57,7 +58,12 @@ final class ImageWorld: @unchecked Sendable {
         lastNumber += 1
         return lastNumber
     }
-    var timestamp: Timestamp { Timestamp(seconds: UInt32(1_000_000 + time.now / 1000), nanoseconds: 0) }
+    /// No two readings are equal, as with a real clock.
+    var timestamp: Timestamp {
+        Timestamp(
+            seconds: UInt32(1_000_000 + time.now / 1000),
+            nanoseconds: UInt32(time.now % 1000 * 1_000_000 + time.nextReading() % 1_000_000))
+    }
     /// The names of all objects, sorted.
     var names: [String] { objects.names }
 

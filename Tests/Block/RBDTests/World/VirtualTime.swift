@@ -9,6 +9,13 @@ final class VirtualTime: TaskExecutor, @unchecked Sendable {
     /// A hash of the times of all events.
     private(set) var digest: UInt64 = 0
 
+    private var readings = 0
+
+    func nextReading() -> Int {
+        readings += 1
+        return readings
+    }
+
     func after(_ milliseconds: Int, _ body: @escaping () -> Void) {
         let at = now + milliseconds
         var (low, high) = (0, events.count)
@@ -20,7 +27,10 @@ final class VirtualTime: TaskExecutor, @unchecked Sendable {
     }
 
     /// Starts a task on this executor.
-    func begin(_ body: @escaping @Sendable () async -> Void) { Task(executorPreference: self, operation: body) }
+    @discardableResult
+    func begin(_ body: @escaping @Sendable () async -> Void) -> Task<Void, Never> {
+        Task(executorPreference: self, operation: body)
+    }
 
     func pause(_ milliseconds: Int) async {
         await withCheckedContinuation { continuation in after(milliseconds) { continuation.resume() } }

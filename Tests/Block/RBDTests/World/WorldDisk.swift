@@ -207,6 +207,18 @@ final class WorldDisk: ImageObjects, @unchecked Sendable {
         }
     }
 
+    func askVoters() -> Bool {
+        guard let network = host.network, let term = image.termInQuestion else { return false }
+        let images = host.images(as: cookie)
+        world.time.begin { [self] in
+            var poll = VotePoll(images, network)
+            let vote = await poll.votes(on: [term])[0]
+            world.count("a vote was \(vote)")
+            if !host.isDead { image.voted(vote) }
+        }
+        return true
+    }
+
     func ownership(_ update: OwnershipEvent) {
         world.note("\(host.name) hears of \(info.id) as \(cookie): \(update)")
         isOver = true

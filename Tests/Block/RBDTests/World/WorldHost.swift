@@ -18,6 +18,8 @@ final class WorldHost: @unchecked Sendable {
     var stalled: [Int] = []
     var isCut = false
     private(set) var isDead = false
+    /// The monitors of a mirror, as this process reaches them.
+    var network: (any SiteNetwork)?
     /// The images that it has open, by the cookies of their watches.
     var disks: [UInt64: WorldDisk] = [:]
     /// Pending requests, with the handlers to call if the process ends.
@@ -72,7 +74,7 @@ final class WorldHost: @unchecked Sendable {
 }
 
 /// The world's pool, as one client instance uses it.
-final class WorldPool: ObjectPool, @unchecked Sendable {
+final class WorldPool: ObjectPool, SitePool, @unchecked Sendable {
     let name: Name = "rbd"
     let id = PoolID(1)
     let namespace: Name = ""
@@ -84,6 +86,7 @@ final class WorldPool: ObjectPool, @unchecked Sendable {
 
     func neighbour(_ id: PoolID, namespace: Name) async throws(RADOSError) -> any ObjectPool { self }
     func number(ofPool name: Name) async throws(RADOSError) -> PoolID { id }
+    func openNetwork() -> any SiteNetwork { host.network! }
     func groupCount() async throws(RADOSError) -> UInt32 { ImageWorld.groups }
     func client() async throws(RADOSError) -> UInt64 { instance }
 
