@@ -78,6 +78,52 @@ def test_handover_loses_nothing_and_has_one_winner(sites, pool, workspace):
     loser.check(image, patched(expected, 0, b"wins"))
 
 
+def test_handover_keeps_all_metadata(sites, pool):
+    a, b, image = sites.a, sites.b, f"{pool}/disk"
+    sites.pair(pool)
+    mirrored(a, image, random_bytes(MIB))
+    # The keys must arrive at once.
+    sites.cut_link()
+    expected = {f"key{number}": "value" for number in range(30)}
+    for key, value in expected.items():
+        a.rbd("image-meta", "set", image, key, value)
+    a.mirror("image", "demote", image)
+    sites.repair()
+    wait_until("site b is promoted", lambda: b.mirror.succeeds("image", "promote", image))
+    assert b.rbd.json("image-meta", "list", image) == expected
+
+
+def test_copies_follow_two_images_that_swap_their_names(sites, pool):
+    a, b, one, other = sites.a, sites.b, f"{pool}/one", f"{pool}/other"
+    sites.pair(pool)
+    for image in one, other:
+        mirrored(a, image, random_bytes(MIB, image))
+    sites.cut_link()
+    for old, new in (one, f"{pool}/third"), (other, one), (f"{pool}/third", other):
+        a.rbd("rename", old, new)
+    for image in one, other:
+        a.mirror("image", "snapshot", image)
+    sites.repair()
+
+    def ids(site):
+        return {
+            image["name"]: image["global_id"]
+            for image in site.mirror.json("pool", "status", "--verbose", pool)["images"]
+        }
+
+    wait_until("the names have followed", lambda: ids(b) == ids(a))
+
+
+def test_witness_refuses_to_promote_an_image_that_has_left_the_mirror(sites, pool):
+    a, b, image = sites.a, sites.b, f"{pool}/disk"
+    sites.pair(pool, witness=True)
+    mirrored(a, image, random_bytes(MIB))
+    sites.cut_link()
+    a.mirror("image", "disable", image)
+    assert "disabled at the other site" in b.mirror.error("image", "promote", "--force", image, status=errno.EPERM)
+    assert a.try_write(image) and not b.try_write(image)
+
+
 def test_force_with_a_witness_ends_the_old_writers_first_and_resync_keeps_their_writes(sites, pool, workspace):
     a, b = sites.a, sites.b
     sites.pair(pool, witness=True)
