@@ -67,7 +67,7 @@ package struct CommandName {
         "--long", "--merge-snapshots", "--new-format", "--no-cleanup", "--no-mon", "--no-progress", "--only-exports",
         "--prepare", "--pretty-format", "--quick", "--quiesce", "--read-only", "--recursive", "--setup", "--shared",
         "--include-all", "--show-cookie", "--skip-quiesce", "--sticky", "--undo",
-        "--no-read-only", "--remove", "--verbose",
+        "--full", "--no-read-only", "--remove", "--skip-damaged", "--verbose",
         "--encrypt", "--no-encrypt", "--services", "--start-services", "--wipe",
         "--thick-provision", "--tls-verify-peer", "--version", "--wait", "--whole-object", "--yes-i-really-mean-it",
         "--yes-i-really-really-mean-it", "-R", "-a", "-h", "-l",
