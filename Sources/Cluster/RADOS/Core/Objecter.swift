@@ -278,6 +278,9 @@ public final class Objecter<Environment: ObjecterEnvironment> {
         }
     }
 
+    /// True if a request of this client instance is in flight.
+    func hasRequest(of instance: UInt64) -> Bool { slots.values.contains { requests[Int($0)].client == instance } }
+
     /// Removes all requests of the client instances that are blocklisted now. Those that were sent may or may not have
     /// been executed; the queued ones will not be. Returns the tokens, to be answered with ESHUTDOWN.
     private func fence(_ isBlocklisted: (UInt64) -> Bool) -> [RequestToken] {

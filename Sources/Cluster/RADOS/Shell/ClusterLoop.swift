@@ -288,12 +288,16 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
 
     private func deliver(_ event: WatchEvent) {
         if let listener = listeners[event.cookie] { return listener(.told(event.kind)) }
-        guard case .notification(let number, _, _) = event.kind, let slot = objecter.open(event.object.pool) else {
+        guard case .notification(let number, let notifier, _) = event.kind, let slot = objecter.open(event.object.pool)
+        else {
             return
         }
-        // A client that is only opening an image watches under a separate instance, whose id is the cookie. An
-        // acknowledgement from the wrong one of the two instances has no effect.
-        for instance in [objecter.client, event.cookie] {
+        // A client that is only opening an image watches under a separate instance, whose id is the cookie. Any
+        // other instance may notify an object that it watches itself. An acknowledgement from the wrong instance has
+        // no effect.
+        var instances = [objecter.client, event.cookie]
+        if !instances.contains(notifier), objecter.hasRequest(of: notifier) { instances.append(notifier) }
+        for instance in instances {
             objecter.submit(
                 [.acknowledge(notification: number, cookie: event.cookie, payload: .empty)], on: event.object.name,
                 in: slot, token: RequestToken(owner: 0, value: 0), as: instance)
