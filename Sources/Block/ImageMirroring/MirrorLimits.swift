@@ -15,6 +15,8 @@ package enum MirrorLimits {
     static let (copies, looks) = (4, 16)
     /// How often a service reads the directories of both sites.
     static let pollSeconds = 1
+    /// The shortest time between two readings of its own directory. Events in between are handled together.
+    static let passMilliseconds = 50
     /// How often a service sends its heartbeat, and asks the voters.
     static let heartbeatSeconds = 10
     /// A service or site that has been silent for this long counts as down.

@@ -30,6 +30,8 @@ package final class PlaceWorker: Sendable {
     private let images: Images
     private let started: UInt64
     private let state = Mutex(State())
+    /// Has an element when looks may be due.
+    private let alarm = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
 
     /// `name` is that of the service.
     package init(_ sites: any MirrorSites, name: String, log: @escaping @Sendable (String) -> Void) {
@@ -51,12 +53,15 @@ package final class PlaceWorker: Sendable {
             tasks.addTask { await self.repeating(every: MirrorLimits.heartbeatSeconds, self.askPeer) }
             tasks.addTask { await self.repeating(every: MirrorLimits.heartbeatSeconds, self.askWitness) }
             tasks.addTask { await self.repeating(every: MirrorLimits.heartbeatSeconds, self.enableNewImages) }
-            while !Task.isCancelled {
+            tasks.addTask { await self.repeating(every: MirrorLimits.pollSeconds, self.wake) }
+            for await _ in alarm.stream where !Task.isCancelled {
                 for look in await dueLooks() { tasks.addTask { await self.perform(look) } }
-                await images.pause(.seconds(MirrorLimits.pollSeconds))
+                await images.pause(.milliseconds(MirrorLimits.passMilliseconds))
             }
         }
     }
+
+    private func wake() { alarm.continuation.yield() }
 
     /// Lets the other services take over at once.
     package func leave() async { try? await directory.leave(name) }
@@ -112,9 +117,10 @@ package final class PlaceWorker: Sendable {
         guard let peer = state.withLock({ $0.link?.peer }) else { return state.withLock { $0.remote = nil } }
         do {
             let site = try await sites.remote(at: peer.address)
-            let entries = try await MirrorDirectory(site.images).entries(), isBack = remote == nil
+            let entries = try await MirrorDirectory(site.images).entries(), before = remote
             state.withLock { ($0.remote, $0.peerProblem) = ((site, entries, now), "") }
-            if isBack { await askPeer() }
+            if before == nil { await askPeer() }
+            if entries != before?.entries { wake() }
         } catch { state.withLock { $0.peerProblem = error.description } }
     }
 
@@ -206,6 +212,8 @@ package final class PlaceWorker: Sendable {
             defer { state.queue.end(look.globalID, outcome, now: now) }
             return state.queue.problem(of: look.globalID)
         }
+        // This image needs a copy, or the next one can have its turn.
+        if outcome.isBehind || outcome.bytes > 0 { wake() }
         if let problem = outcome.report?.problem, !problem.isEmpty, problem != before, !Task.isCancelled {
             log(problem)
         }
