@@ -1,6 +1,7 @@
 """A complete copy equals the snapshot that it was made from."""
 
 import errno
+import time
 
 import pytest
 from harness.disks import KIB, MIB, random_bytes
@@ -160,6 +161,20 @@ def test_first_copy_travels_as_a_file(sites, pool):
     send(a, image)
     assert b.received_bytes() - before < len(first) // 2
     b.check(image, patched(first, 0, b"third!"))
+
+
+def test_round_does_not_wait_for_its_own_notification(sites, pool):
+    a, image = sites.a, f"{pool}/disk"
+    sites.pair(pool)
+    a.create(image, bytes(KIB))
+    a.mirror("image", "enable", image)
+    seconds = []
+    for _ in range(5):
+        start = time.monotonic()
+        a.mirror("image", "snapshot", image)
+        seconds.append(time.monotonic() - start)
+    # A notification that a watcher does not answer takes two seconds.
+    assert min(seconds) < 2
 
 
 def test_status_and_health_describe_both_sites(sites, pool):
