@@ -98,6 +98,8 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
     var coalescing = Coalescing()
     /// Whether the current transaction overwrites whole units in place.
     var isOverwritingUnits = false
+    /// Empty between transactions.
+    var directWrite = DirectWrite()
 
     var checkpoint = CheckpointPhase.idle
     /// The last LSN that a checkpoint was asked to cover.
@@ -166,6 +168,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
         guard stopReason == nil else { return }
         do throws(StoreError) {
             let batch = try body()
+            if !directWrite.isEmpty { beginDirectWrite(batch) }
             putChangedRecords(into: batch, &keyWriter)
             add(keyWriter.take(), to: batch)
             if keyWriter.bytesTaken > StoreLimits.keyBufferBytes - StoreLimits.blockSize {

@@ -35,6 +35,22 @@ import Wire
         }
     }
 
+    @Test func adjacentUnitsOfOneTransactionAreOneDeviceWrite() throws {
+        var harness = try Harness(seed: baseSeed, journal: 1 << 20)
+        let id = harness.workload.objects[0], data = harness.workload.bytes(3 * unit)
+        func operations(_ transaction: Transaction) throws -> Int {
+            try harness.settle()
+            let before = harness.device.pendingOperations
+            try harness.submit(transaction)
+            return harness.device.pendingOperations - before
+        }
+        _ = try operations(Transaction([.write(id, offset: 0, data: data)]))
+        let chunks = Transaction(
+            (0..<3).map { .write(id, offset: UInt64($0 * unit), data: data[(2 - $0) * unit..<(3 - $0) * unit]) })
+        // The other write is the record.
+        #expect(try operations(chunks) == 2)
+    }
+
     /// A record that an earlier start found incomplete is never replayed, even if its missing data appears later. That
     /// happens when the write is resent, and its data reaches the disk but its new record does not.
     @Test func recordDiscardedByEarlierReplayIsNeverReplayed() throws {

@@ -329,14 +329,7 @@ extension ObjectStore {
                     object.setUnit(index, unit)
                 }
             }
-            batch.outstanding += 1
-            batch.directBuffers.append(buffer)
-            batch.directBytes += buffer.count
-            counters.directBytes += UInt64(buffer.count)
-            device.write(
-                [UnsafeRawBufferPointer(buffer.bytes)], at: offset(of: firstUnit), durable: true,
-                tag: IOTag(.beside, batch.lsn))
-            if buffer.count >= StoreLimits.eagerDirectWriteBytes { submitToDevice() }
+            writeDirectly(buffer, at: offset(of: firstUnit), batch)
             done += count * unitSize
         }
     }

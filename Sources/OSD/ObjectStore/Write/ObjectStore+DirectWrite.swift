@@ -1,0 +1,34 @@
+/// Adjacent units that a transaction has filled, and that the device has not been given yet. Each durable write needs a
+/// flush of its own, so the chunks of a shard, which are separate operations, become one write.
+struct DirectWrite {
+    /// The batch keeps their buffers.
+    fileprivate var parts: [UnsafeRawBufferPointer] = []
+    fileprivate var offset: UInt64 = 0
+    fileprivate var count = 0
+
+    var isEmpty: Bool { count == 0 }
+}
+
+extension ObjectStore {
+    /// Writes whole units, at the latest when their transaction has been applied.
+    func writeDirectly(_ buffer: BlockBuffer, at offset: UInt64, _ batch: Batch) {
+        let isAdjacent = directWrite.offset + UInt64(directWrite.count) == offset
+        if !directWrite.isEmpty, !isAdjacent || directWrite.count + buffer.count > StoreLimits.largestDirectWrite {
+            beginDirectWrite(batch)
+        }
+        if directWrite.isEmpty { directWrite.offset = offset }
+        directWrite.parts.append(UnsafeRawBufferPointer(buffer.bytes))
+        directWrite.count += buffer.count
+        batch.directBuffers.append(buffer)
+        batch.directBytes += buffer.count
+        counters.directBytes += UInt64(buffer.count)
+        if buffer.count >= StoreLimits.eagerDirectWriteBytes { beginDirectWrite(batch) }
+    }
+
+    func beginDirectWrite(_ batch: Batch) {
+        batch.outstanding += 1
+        device.write(directWrite.parts, at: directWrite.offset, durable: true, tag: IOTag(.beside, batch.lsn))
+        if directWrite.count >= StoreLimits.eagerDirectWriteBytes { submitToDevice() }
+        directWrite = DirectWrite()
+    }
+}
