@@ -74,6 +74,17 @@ public struct Bytes: @unchecked Sendable {
         self.init(count: count) { _ = $0.initializeMemory(as: UInt8.self, repeating: value) }
     }
 
+    /// The pieces one after the other. A single piece is not copied.
+    package init(joining pieces: [Bytes]) {
+        if pieces.count == 1 {
+            self = pieces[0]
+        } else {
+            self = .encoding(capacity: pieces.reduce(0) { $0 + $1.count }) {
+                for piece in pieces { $0.writeRaw(piece) }
+            }
+        }
+    }
+
     @inlinable public var isEmpty: Bool { count == 0 }
 
     /// Passes the bytes to `body`; the pointer is valid for that call only.

@@ -10,7 +10,7 @@ public struct Payload: Sendable {
     /// The minimum length of a run that is referenced instead of copied, and the maximum number of such runs in a
     /// payload.
     public static let shortestRun = 16 << 10
-    public static let mostRuns = 8
+    public static let mostRuns = 16
     /// The copied bytes between two runs are a part too.
     public static let mostParts = 2 * mostRuns + 1
 

@@ -39,6 +39,20 @@ public enum Message: Sendable {
         return writer.finishPayload()
     }
 
+    /// Encodes a reply whose only output consists of these pieces, without joining them first.
+    package static func encoded(_ reply: OperationReply, output pieces: [Bytes]) -> Payload {
+        let length = pieces.reduce(0) { $0 + $1.count }
+        let runs = pieces.map(\.count).filter { $0 >= Payload.shortestRun }.prefix(Payload.mostRuns)
+        var writer = ByteWriter(ofPayload: 128 + length - runs.reduce(0, +))
+        writer.writeU8(Kind.operationReply.rawValue)
+        reply.encode(into: &writer) { writer in
+            writer.writeU32(1)
+            writer.writeU32(UInt32(length))
+            for piece in pieces { writer.writeRaw(piece) }
+        }
+        return writer.finishPayload()
+    }
+
     /// Decodes the output of `encoded`. Throws on malformed input, including trailing bytes.
     public init(decoding bytes: Bytes) throws(WireError) {
         var reader = ByteReader(bytes)

@@ -106,6 +106,8 @@ public protocol PGClients: AnyObject {
     /// The object classes that requests can call.
     var classes: ObjectClasses { get }
     func reply(_ reply: OperationReply, to client: SessionID)
+    /// Answers one of Nacre's clients in an erasure-coded pool. The only output consists of these pieces.
+    func reply(_ reply: OperationReply, output pieces: [Bytes], to client: SessionID)
     /// Records that a client's request has to wait, and why.
     func waits(_ request: OperationRequest, from client: SessionID, for cause: RequestTimes.Cause)
     /// Records that a waiting request has started.

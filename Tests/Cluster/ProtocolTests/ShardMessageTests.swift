@@ -39,6 +39,16 @@ import Wire
             .encoded.joined
     }
 
+    @Test(arguments: [[], [0, 5], [20_000, 7, 4096, 30_000], [Int](repeating: 20_000, count: Payload.mostRuns + 3)])
+    func replyInPiecesIsEncodedLikeAWholeOne(lengths: [Int]) {
+        let pieces = lengths.enumerated().map { Bytes(repeating: UInt8($0 + 1), count: $1) }
+        var reply = OperationReply(number: 5, outcome: .done(errno: 0), version: Version(epoch: Epoch(2), counter: 3))
+        let payload = Message.encoded(reply, output: pieces)
+        reply.outputs = [Bytes(pieces.flatMap(\.array))]
+        #expect(payload.joined == Message.operationReply(reply).encoded.joined)
+        #expect(Bytes(joining: pieces) == reply.outputs[0])
+    }
+
     @Test func everyFieldArrives() throws {
         for sample in Self.samples {
             guard case .group(let message) = try Message(decoding: encoded(sample)),

@@ -122,6 +122,12 @@ final class TestHost: PGHost, KeeperHost {
         cluster.send(decoded, from: self.osd, to: osd)
     }
     func send(_ message: PGMessage, to osds: [OSDID]) { for osd in osds { send(message, to: osd) } }
+    func reply(_ reply: OperationReply, output pieces: [Bytes], to client: SessionID) {
+        var reply = reply
+        reply.outputs = [Bytes(joining: pieces)]
+        self.reply(reply, to: client)
+    }
+
     func reply(_ reply: OperationReply, to client: SessionID) { cluster.replies.append(reply) }
     func commit(_ transaction: Transaction, for group: PGSlot) { store.submit(transaction, for: group) }
     func commit(_ change: Overwrite, for group: PGSlot) { store.submit(change.transaction, for: group) }

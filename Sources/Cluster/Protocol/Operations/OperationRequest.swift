@@ -191,6 +191,11 @@ public struct OperationReply: Sendable {
     }
 
     public func encode(into writer: inout ByteWriter) {
+        encode(into: &writer) { $0.writeArray(outputs) { $0.writeBytes($1) } }
+    }
+
+    @inline(__always)
+    func encode(into writer: inout ByteWriter, outputs: (inout ByteWriter) -> Void) {
         writer.writeU64(number)
         switch outcome {
         case .done(let errno):
@@ -201,7 +206,7 @@ public struct OperationReply: Sendable {
             writer.writeU32(epoch.rawValue)
         }
         version.encode(into: &writer)
-        writer.writeArray(outputs) { $0.writeBytes($1) }
+        outputs(&writer)
         if times.isKnown { times.encode(into: &writer) }
     }
 }

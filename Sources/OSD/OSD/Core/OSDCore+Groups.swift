@@ -75,6 +75,12 @@ extension OSDCore: PGHost {
         send(.operationReply(reply), to: client)
     }
 
+    public func reply(_ reply: OperationReply, output pieces: [Bytes], to client: SessionID) {
+        var reply = reply
+        if let times = requests.ended(reply, to: client, at: id, environment.nowMicroseconds) { reply.times = times }
+        if !hasStopped { environment.send(reply, output: pieces, to: client) }
+    }
+
     public func waits(_ request: OperationRequest, from client: SessionID, for cause: RequestTimes.Cause) {
         requests.waits(request.id.number, on: client, for: cause)
     }

@@ -36,6 +36,8 @@ public protocol OSDEnvironment: AnyObject {
 
     /// Sends a message; it is dropped if the session is gone.
     func send(_ message: Message, to session: SessionID)
+    /// Sends a reply to one of Nacre's clients. Its only output consists of these pieces.
+    func send(_ reply: OperationReply, output pieces: [Bytes], to session: SessionID)
     /// Sends the same message on several sessions, encoding it once.
     func send(_ message: Message, to sessions: [SessionID])
     /// Opens a session to another OSD. Returns at once; the session connects, and reconnects, by itself.
@@ -69,6 +71,12 @@ extension OSDEnvironment {
     public var utcOffset: Int { 0 }
     /// For environments that Ceph clients do not reach.
     public var imageUse: Bytes { .empty }
+    /// For environments that do not encode messages.
+    public func send(_ reply: OperationReply, output pieces: [Bytes], to session: SessionID) {
+        var reply = reply
+        reply.outputs = [Bytes(joining: pieces)]
+        send(.operationReply(reply), to: session)
+    }
 }
 
 /// The peer at the other end of a session that was opened to this OSD.

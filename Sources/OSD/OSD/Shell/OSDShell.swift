@@ -163,6 +163,10 @@ extension OSDShell: OSDEnvironment {
         }
     }
 
+    func send(_ reply: OperationReply, output pieces: [Bytes], to session: SessionID) {
+        messenger.send(Message.encoded(reply, output: pieces), to: session)
+    }
+
     func send(_ message: Message, to sessions: [SessionID]) { messenger.send(message, to: sessions) }
 
     func connect(to endpoint: Endpoint, osd: OSDID, incarnation: UInt64) -> SessionID {

@@ -95,7 +95,10 @@ extension PlacementGroup {
         hold(head)
         read(plan.ranges, of: version, layout, overlayRead: { [unowned self] in unhold(head) }) {
             [unowned self] result in
-            guard case .success(let data) = result, folds[head]?.isCancelled == false else { return endFold(of: head) }
+            guard case .success(let pieces) = result, folds[head]?.isCancelled == false else {
+                return endFold(of: head)
+            }
+            let data = Bytes(joining: pieces)
             // Without clones, the old base is dropped afterwards.
             storeBase(plan, data: data, of: head, for: plan.newestClone == .none ? .reclaim : .write) {
                 [unowned self] base in

@@ -41,7 +41,7 @@ extension PlacementGroup {
         let range = (offset..<offset + UInt64(length)).clamped(to: 0..<layout.summary.size)
         read([range], of: object, layout) { [unowned self] result in
             switch result {
-            case .success(let data): readCompleted(number, .data(data))
+            case .success(let pieces): readCompleted(number, pieces: pieces)
             // A write to other blocks has replaced the base, which may be dropped already.
             case .failure where summary(of: object)?.base != layout.summary.base: restartRead(number)
             case .failure(.unavailable):
@@ -50,6 +50,18 @@ extension PlacementGroup {
             case .failure(.damaged): readCompleted(number, .failed("\(object) cannot be read"))
             }
         }
+    }
+
+    /// A plain read of one of Nacre's clients is answered with the pieces as they are. Others need them joined.
+    private func readCompleted(_ number: UInt32, pieces: [Bytes]) {
+        guard pieces.count > 1, let read = reads[number], !read.isInvalidated,
+            case .request(let request, let client, _, _) = read.purpose, request.steps.count == 1,
+            request.dialect == nil, !scrub.isUnreadable(request.object)
+        else { return readCompleted(number, .data(Bytes(joining: pieces))) }
+        reads[number] = nil
+        let reply = OperationReply(number: request.id.number, outcome: .done(errno: 0), version: info.lastUpdate)
+        host.reply(reply, output: pieces, to: client)
+        endRead(request)
     }
 
     /// Begins a client's request again.
@@ -66,10 +78,10 @@ extension PlacementGroup {
         var pieces: [ObjectLayout.Piece]
     }
 
-    /// Reads ranges of an object into one buffer. `overlayRead` is called as soon as its slots may change again.
+    /// Reads ranges of an object, as consecutive pieces. `overlayRead` is called as soon as its slots may change again.
     func read(
         _ ranges: [Range<UInt64>], of object: ObjectID, _ layout: ObjectLayout, overlayRead: (() -> Void)? = nil,
-        then completion: @escaping ReadCompletion
+        then completion: @escaping (Result<[Bytes], ShardFailure>) -> Void
     ) {
         let (transfers, length) = (transfers(for: ranges, layout), ranges.reduce(0) { $0 + $1.count })
         var results = [Bytes](repeating: .empty, count: transfers.count)
@@ -81,7 +93,7 @@ extension PlacementGroup {
             if isLocal, awaitedHere == 0 { overlayRead?() }
             awaited -= 1
             guard awaited == 0 else { return }
-            completion(failure.map { .failure($0) } ?? .success(Self.assemble(transfers, results, length: length)))
+            completion(failure.map { .failure($0) } ?? .success(Self.arrange(transfers, results, length: length)))
         }
         for (index, transfer) in transfers.enumerated() {
             let done: ReadCompletion = { result in
@@ -134,19 +146,24 @@ extension PlacementGroup {
         }
     }
 
-    private static func assemble(_ transfers: [Transfer], _ results: [Bytes], length: Int) -> Bytes {
-        if transfers.count == 1, transfers[0].pieces[0].length == length { return results[0] }
-        let covered = transfers.reduce(0) { $0 + $1.pieces.reduce(0) { $0 + $1.length } }
-        return Bytes(count: length) { buffer in
-            if covered < length { buffer.initializeMemory(as: UInt8.self, repeating: 0) }
-            for (transfer, data) in zip(transfers, results) {
-                for piece in transfer.pieces {
-                    let start = piece.storedOffset - transfer.range.lowerBound
-                    let target = UnsafeMutableRawBufferPointer(rebasing: buffer[piece.offset...])
-                    data[start..<start + piece.length].withUnsafeBytes { target.copyMemory(from: $0) }
-                }
+    /// The pieces of the results in order, with zeros for holes.
+    private static func arrange(_ transfers: [Transfer], _ results: [Bytes], length: Int) -> [Bytes] {
+        if transfers.count == 1, transfers[0].pieces[0].length == length { return results }
+        var found: [(offset: Int, data: Bytes)] = []
+        for (transfer, data) in zip(transfers, results) {
+            for piece in transfer.pieces {
+                let start = piece.storedOffset - transfer.range.lowerBound
+                found.append((piece.offset, data[start..<start + piece.length]))
             }
         }
+        var (pieces, end) = ([Bytes](), 0)
+        for (offset, data) in found.sorted(by: { $0.offset < $1.offset }) {
+            if offset > end { pieces.append(Bytes(repeating: 0, count: offset - end)) }
+            pieces.append(data)
+            end = offset + data.count
+        }
+        if length > end { pieces.append(Bytes(repeating: 0, count: length - end)) }
+        return pieces
     }
 
     // MARK: Shards
