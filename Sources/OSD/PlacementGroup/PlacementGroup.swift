@@ -89,6 +89,7 @@ public final class PlacementGroup<Host: PGHost> {
     var keeperState = KeeperState()
     var shardCalls = ShardCalls()
     var bases = BaseLedger()
+    var chains = BaseChains()
     var folds = Folds()
     var spaceWait = SpaceWait()
     var audit = Audit()

@@ -84,6 +84,8 @@ public enum RareBranch: String, CaseIterable, Sendable {
     case rolledBack
     /// A write was encoded without passing through the overlay.
     case directWrite
+    /// A direct write used a base that was stored while it waited for its object.
+    case baseStoredAhead
     /// An overlay was folded into a new base.
     case folded
     /// A fold succeeded although clients changed blocks meanwhile.

@@ -26,7 +26,7 @@ import Wire
         .recoveryTooFull, .cloned, .whiteout, .cloneTrimmed, .cloneRecovered, .rolledBack, .split,
         .splitWhileRecovering, .merged, .mergedOutOfStep, .waitedForLoad, .flatWrite, .readFromReplica,
         .refusedByReplica, .directWrite, .folded, .foldedPastWrite, .foldCancelled, .shardRefused, .decodedRead,
-        .readFromFormerKeeper, .shardRebuilt, .orphanDropped,
+        .readFromFormerKeeper, .shardRebuilt, .orphanDropped, .baseStoredAhead,
     ]
 
     @Test func acknowledgedWritesSurviveCrashesMapsAndLostSessions() {

@@ -14,6 +14,8 @@ enum DirectBase {
     case stored(BaseID)
     /// All data goes to the overlay.
     case refused
+
+    init(_ base: BaseID?) { self = base.map { .stored($0) } ?? .refused }
 }
 
 /// Objects as clients see them. In an erasure-coded pool, the store's size and offsets are those of the overlay.
@@ -142,20 +144,6 @@ extension PlacementGroup {
         try edit.write(data[0..<inner.lowerBound], at: offset)
         try edit.write(data[inner.upperBound..<data.count], at: stripes.upperBound)
         return direct == nil ? .base(plan, data: data[inner]) : nil
-    }
-
-    /// Stores the base for a write that holds its object, and then continues the write.
-    func storeDirectBase(_ plan: EncodingPlan, data: Bytes, for execution: Execution) {
-        let head = execution.draft.object
-        storeBase(plan, data: data, of: head, for: .write) { [unowned self] base in
-            var execution = execution
-            (execution.directBase, execution.hasRead) = (base.map { .stored($0) } ?? .refused, true)
-            if let base {
-                host.occurred(.directWrite)
-                bases.awaitWrite(of: head, naming: base)
-            }
-            continueWrite(&execution)
-        }
     }
 
     /// Handles the effects that a write has had on the layouts of these versions.

@@ -60,6 +60,7 @@ extension PlacementGroup {
         }
         host.waits(request, from: client, for: cause(of: request))
         if mayBlock, isBlocked(request) { expedite(request) }
+        if isErasureCoded { storeBasesAhead(of: request.object) }
     }
 
     /// Why a request has to wait, for diagnostics.

@@ -14,16 +14,21 @@ extension PlacementGroup {
 
     /// Encodes the plan's stripes, which `data` has one after the other. The completion gets the base once every keeper that
     /// is up has its shard on disk, or nil. The caller must end with `releaseUnlessNamed`.
+    ///
+    /// - Returns: the base that is being stored; nil if the completion has been called already.
+    @discardableResult
     func storeBase(
-        _ plan: EncodingPlan, data: Bytes, of head: ObjectID, for purpose: ShardPut.Purpose,
+        _ plan: EncodingPlan, data: Bytes, of head: ObjectID, for purpose: ShardPut.Purpose, isAhead: Bool = false,
         then completion: @escaping (BaseID?) -> Void
-    ) {
-        guard hasEnoughKeepers else { return completion(nil) }
-        guard let base = bases.begin(in: host.epoch) else {
+    ) -> BaseID? {
+        guard hasEnoughKeepers, let base = bases.begin(in: host.epoch) else {
             // The monitors answer with a new epoch, which has new numbers.
-            host.requestUpThru(host.epoch)
-            return completion(nil)
+            if hasEnoughKeepers { host.requestUpThru(host.epoch) }
+            completion(nil)
+            return nil
         }
+        // The source of a base that is stored ahead may have been refused or dropped, so its absence is no damage.
+        let source = isAhead ? nil : plan.source
         let puts = zip(keepers, encode(plan, data, as: base, of: head, for: purpose)).filter { $0.0 != .none }
         ask(puts.map { ($0, .put($1)) }) { [unowned self] replies in
             var isStored = true
@@ -31,7 +36,7 @@ extension PlacementGroup {
                 if case .done? = reply { continue }
                 isStored = false
                 if case .noSpace? = reply { noteFullness(ofKeeper: osd, isFull: true) }
-                if case .absent? = reply, let source = plan.source { repairShards(of: source, head, readsData: false) }
+                if case .absent? = reply, let source { repairShards(of: source, head, readsData: false) }
             }
             if !isStored {
                 host.occurred(.shardRefused)
@@ -39,6 +44,7 @@ extension PlacementGroup {
             }
             completion(isStored ? base : nil)
         }
+        return base
     }
 
     private func encode(

@@ -100,6 +100,7 @@ extension PlacementGroup {
         let stalled = keeperState.stalledReads
         keeperState.stalledReads.removeAll()
         stalled.forEach(restartRead)
+        chains.heads.forEach(endUnusedChain)
         auditTick()
         foldTick()
         spaceWait.tick(isFull: isFull).forEach(wake)
@@ -112,12 +113,14 @@ extension PlacementGroup {
         (audit, folds, spaceWait, keeperState) = (Audit(), Folds(), SpaceWait(), KeeperState())
         shardCalls.cancel()
         bases.cancel()
+        chains = BaseChains()
     }
 
     /// A request has ended its use of the object. Call this before waiting requests begin.
     func continueShardWork(on head: ObjectID) {
         guard !requests.isHeld(head) else { return }
         if let base = bases.endWrite(of: head) { releaseUnlessNamed(base, by: head) }
+        endUnusedChain(of: head)
         continueFold(of: head)
     }
 }
