@@ -15,10 +15,10 @@ struct OSDGrant: Hashable, Sendable {
     var allowsSnapshots = true
 
     /// Whether the grant can apply to objects of a pool. An RBD profile that names no pool excludes the S3 pools,
-    /// because they hold the secrets of all S3 users.
+    /// because they hold the secrets of all S3 users. A grant for `s3.data` also covers the further pools of S3 content.
     func covers(pool name: Name, application: String) -> Bool {
         guard let pool else { return !isRBDProfile || application != "s3" }
-        return pool == name
+        return pool == name || application == "s3" && pool == "s3.data" && name != "s3.index"
     }
 
     var isForWholePool: Bool { namespace == nil && prefix.isEmpty }

@@ -82,6 +82,30 @@ public struct S3Timestamp: Hashable, Comparable, Sendable {
         self.init(number(0..<4), number(4..<6), number(6..<8), number(9..<11), number(11..<13), number(13..<15))
     }
 
+    /// Parses ISO 8601, as in documents: a date, and optionally a time with a fraction and a zone.
+    package init?(iso text: String) {
+        let parts = text.split(separator: "T", maxSplits: 1, omittingEmptySubsequences: false)
+        let time = parts.count > 1 ? parts[1] : "00:00:00Z"
+        let clock = time.prefix { $0.isNumber || $0 == ":" }
+        let fraction = time[clock.endIndex...].prefix { $0.isNumber || $0 == "." }
+        let zone = time[fraction.endIndex...]
+        let numbers = (parts[0].split(separator: "-") + clock.split(separator: ":")).map { Int64($0) ?? -1 }
+        guard numbers.count == 6, parts[0].count == 10,
+            let whole = Self(numbers[0], numbers[1], numbers[2], numbers[3], numbers[4], numbers[5]),
+            let thousandths = Int64((fraction.dropFirst() + "000").prefix(3))
+        else { return nil }
+        var minutes: Int64 = 0
+        if !["", "Z"].contains(zone) {
+            let digits = zone.dropFirst().filter { $0 != ":" }
+            guard zone.first == "+" || zone.first == "-", digits.count == 4, let offset = UInt16(digits) else {
+                return nil
+            }
+            minutes = Int64(offset / 100 * 60 + offset % 100) * (zone.first == "-" ? -1 : 1)
+        }
+        guard let utc = UInt64(exactly: Int64(whole.milliseconds) + thousandths - minutes * 60_000) else { return nil }
+        self.init(milliseconds: utc)
+    }
+
     /// Parses the format of headers. The weekday is optional, and the zone must be UTC.
     package init?(header text: String) {
         var words = text.split { " ,-".contains($0) }

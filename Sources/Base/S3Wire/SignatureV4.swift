@@ -53,6 +53,9 @@ package struct SignatureV4: Sendable {
         sign("\(Self.algorithm)-PAYLOAD", date, scope, previous, Self.emptyDigest, digest.hexadecimal)
     }
 
+    /// The signature of a form's policy, which is given in Base64.
+    package func signature(ofPolicy policy: String) -> String { sign(policy) }
+
     /// The signature of the trailers, given as one line per header.
     package func signature(ofTrailers lines: String, after previous: String) -> String {
         sign("\(Self.algorithm)-TRAILER", date, scope, previous, Digest.of(Bytes(lines)).hexadecimal)

@@ -21,7 +21,9 @@ package struct XMLElement: Sendable {
         self = element
     }
 
-    fileprivate init(_ name: String) { self.name = name }
+    package init(_ name: String, _ text: String = "", children: [XMLElement] = []) {
+        (self.name, self.text, self.children) = (name, text, children)
+    }
 }
 
 /// A single-pass parser. Any error makes it return nil.

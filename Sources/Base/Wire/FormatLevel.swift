@@ -28,8 +28,10 @@ public struct FormatLevel: RawRepresentable, Hashable, Comparable, Sendable, Cus
     public static let seventh = FormatLevel(rawValue: 7)
     /// Adds backups and the mirror.
     public static let eighth = FormatLevel(rawValue: 8)
+    /// Adds versions, locks, tags, encryption and settings of buckets, restricted keys, and Swift.
+    public static let ninth = FormatLevel(rawValue: 9)
     /// The newest level that this program reads.
-    public static let newest = eighth
+    public static let newest = ninth
 
     /// The first release that reads the level, for messages.
     public var release: String { "nacre 0.\(rawValue)" }

@@ -78,7 +78,8 @@ struct MetricsOptions: ParsableArguments {
         help: ArgumentHelp(
             """
             The address where Prometheus finds the metrics, at /metrics; none switches them off. Default: port \
-            \(MetricsServer.port), or \(MetricsServer.gatewayPort) for `nacre nbd`, on loopback, unless \
+            \(MetricsServer.port), \(MetricsServer.gatewayPort) for `nacre nbd` or \(MetricsServer.s3Port) for `nacre s3 serve`, on \
+            loopback, unless \
             `nacre config set global metrics_listen` opens it.
             """, valueName: "host:port"))
     var metricsListen: String?

@@ -13,7 +13,7 @@ struct S3Command: AsyncParsableCommand {
 
     struct Serve: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "serve", abstract: "Run an S3 gateway.",
+            commandName: "serve", abstract: "Run a gateway for S3 and Swift.",
             discussion: """
                 Several gateways can serve the same buckets, behind any load balancer. Prints `ready s3 URL` when it \
                 serves. SIGTERM or SIGINT complete the requests in flight, and then stop it.
@@ -24,6 +24,7 @@ struct S3Command: AsyncParsableCommand {
         @OptionGroup var options: S3Options
         @OptionGroup var cluster: ClusterOptions
         @OptionGroup var identity: IdentityOptions
+        @OptionGroup var metrics: MetricsOptions
         @OptionGroup var waiting: PollingOptions
 
         func run() async throws {
@@ -31,7 +32,8 @@ struct S3Command: AsyncParsableCommand {
             let configuration = try options.configuration(listen, waiting)
             let monitors = try cluster.monitors
             let key = identity.key(of: cluster.cluster)
-            try await ProcessRunner.run(announce: announce) { serving in
+            try await ProcessRunner.run(metrics: metrics.listener(port: MetricsServer.s3Port), announce: announce) {
+                serving in
                 serving(try await .s3(configuration, monitors: monitors, key: key))
             }
         }
@@ -53,10 +55,21 @@ struct S3Options: ParsableArguments {
             valueName: "dir"))
     var tlsCertificates: String?
 
+    @Option(help: ArgumentHelp(S3Options.proxyHelp, valueName: "address")) var trustedProxy: [String] = []
+    @Option(help: ArgumentHelp(S3Options.keysHelp, valueName: "file")) var masterKeys: String?
+    @Option(help: ArgumentHelp(S3Options.logHelp, valueName: "file")) var accessLog: String?
+
+    static let proxyHelp =
+        "Believe X-Forwarded-For and X-Forwarded-Proto in S3 requests from this address or network; repeat it for more."
+    static let keysHelp = "Encrypt objects on request, with the keys in this file. After SIGHUP, it is read again."
+    static let logHelp = "Append a line for each S3 or Swift request to this file. After SIGHUP, it is opened again."
+
     func configuration(_ listen: String, _ waiting: PollingOptions) throws(CommandError) -> S3Configuration {
         var configuration = try S3Configuration(listen, waiting)
         configuration.domains = domain
         configuration.certificates = tlsCertificates
+        (configuration.masterKeys, configuration.accessLog) = (masterKeys, accessLog)
+        try configuration.trust(proxies: trustedProxy)
         return configuration
     }
 }

@@ -111,6 +111,9 @@ struct UpCommand: AsyncParsableCommand {
             "Accept S3 requests in which the name of the bucket is part of the host name, before this name.",
             valueName: "name"))
     var s3Domain: [String] = []
+    @Option(help: ArgumentHelp(S3Options.proxyHelp, valueName: "address")) var s3TrustedProxy: [String] = []
+    @Option(help: ArgumentHelp(S3Options.keysHelp, valueName: "file")) var s3MasterKeys: String?
+    @Option(help: ArgumentHelp(S3Options.logHelp, valueName: "file")) var s3AccessLog: String?
     @OptionGroup var identity: IdentityOptions
     @OptionGroup var metrics: MetricsOptions
     @OptionGroup var waiting: PollingOptions
@@ -149,6 +152,8 @@ struct UpCommand: AsyncParsableCommand {
         up.s3 = try s3Listen.map { text throws(CommandError) in
             var s3 = try S3Configuration(text, waiting)
             (s3.certificates, s3.domains) = (s3TlsCertificates, s3Domain)
+            (s3.masterKeys, s3.accessLog) = (s3MasterKeys, s3AccessLog)
+            try s3.trust(proxies: s3TrustedProxy)
             return s3
         }
         up.printMessage = announce

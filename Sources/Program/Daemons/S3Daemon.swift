@@ -3,6 +3,7 @@ import CommandSupport
 import Glibc
 import Logging
 import NIOCore
+import Protocol
 import RADOS
 import S3
 import S3Commands
@@ -18,10 +19,41 @@ package struct S3Configuration: Sendable {
     package var domains: [String] = []
     /// A directory with the server's certificate, as for NBD; nil for plain HTTP.
     package var certificates: String?
+    /// The proxies that may speak for their clients.
+    private var proxies: [IPNetwork] = []
+    /// The files with the master keys, and for the access log.
+    package var masterKeys: String?
+    package var accessLog: String?
     /// How its event loop waits.
     package var polling = BusyPolling.standard
 
     package init(listen: Endpoint) { self.listen = listen }
+
+    package mutating func trust(proxies texts: [String]) throws(CommandError) {
+        proxies = try texts.flatMap { $0.split(separator: ",") }.map { text throws(CommandError) in
+            guard let network = IPNetwork(String(text)) else {
+                throw CommandError(
+                    errno: EINVAL, "the trusted proxy '\(text)' is not an IP address, or a network like 10.0.0.0/24")
+            }
+            return network
+        }
+    }
+
+    fileprivate func options(logging log: AccessLog?) -> S3Service.Options {
+        var options = S3Service.Options()
+        (options.domains, options.proxies) = (domains, proxies)
+        if let log { options.accessLog = { log.add($0) } }
+        return options
+    }
+
+    fileprivate func readMasterKeys() throws(CommandError) -> MasterKeys? {
+        guard let masterKeys else { return nil }
+        let text = try LocalFile.text(masterKeys, atMost: 1 << 20, what: "a file of master keys")
+        do throws(WireError) { return try MasterKeys(text) } catch {
+            throw CommandError(
+                errno: EINVAL, "\(masterKeys): \(error): write a line as `echo 1 $(openssl rand -base64 32)` does")
+        }
+    }
 
     fileprivate func encryption() throws(CommandError) -> TLSContext? {
         guard let certificates else { return nil }
@@ -42,7 +74,10 @@ extension RunningDaemon {
         let endpoint = try await gateway.start()
         return RunningDaemon(
             ready: "s3 \(configuration.certificates == nil ? "http" : "https")://\(endpoint)", failed: { nil },
-            reload: { await gateway.reload() }, stop: { await gateway.stop() })
+            reload: { await gateway.reload() },
+            metrics: MetricsSource(
+                text: { await gateway.metrics() }, reach: { await gateway.metricsReach() }, monitors: monitors),
+            stop: { await gateway.stop() })
     }
 }
 
@@ -53,6 +88,7 @@ private actor S3Daemon {
     private let monitors: [Endpoint]
     private let key: KeyChoice
     private let logger = DaemonLog.logger("s3")
+    private var accessLog: AccessLog?
     private var instance: Instance?
     private var restart: Task<Void, Never>?
     /// The client instances that the cluster has blocklisted.
@@ -64,14 +100,14 @@ private actor S3Daemon {
         var cluster: Cluster
         var store: S3Store
         var server: S3Server
-        var watch: ObjectWatch
+        var watches: [ObjectWatch]
         var sweeping: Task<Void, Never>
 
         func stop(within bound: Duration) async {
             sweeping.cancel()
             await server.stop(within: bound)
             await store.endInstance()
-            await watch.close()
+            for watch in watches { await watch.close() }
             await cluster.shutdown()
         }
     }
@@ -85,10 +121,11 @@ private actor S3Daemon {
 
     /// Starts serving. Returns the address with the port that the system chose. Restarts keep that port.
     func start() async throws(CommandError) -> Endpoint {
-        let encryption = try configuration.encryption()
+        let (encryption, masterKeys) = (try configuration.encryption(), try configuration.readMasterKeys())
+        try openAccessLog()
         let cluster = try await RunningDaemon.connect(to: monitors, key, logger, as: "s3")
         do throws(CommandError) {
-            let (run, endpoint) = try await serve(encryption, cluster)
+            let (run, endpoint) = try await serve(encryption, masterKeys, cluster)
             configuration.listen = endpoint
             self.instance = run
             if ended.contains(run.store.instance) { ended(run.store.instance) }
@@ -99,7 +136,16 @@ private actor S3Daemon {
         }
     }
 
-    private func serve(_ encryption: TLSContext?, _ cluster: Cluster) async throws(CommandError) -> (Instance, Endpoint)
+    private func openAccessLog() throws(CommandError) {
+        guard let path = configuration.accessLog else { return }
+        if accessLog == nil { accessLog = AccessLog(path: path) { [logger] in logger.warning("\($0)") } }
+        guard let failure = accessLog?.reopen() else { return }
+        throw CommandError(
+            errno: failure, "the access log \(path) cannot be opened: \(String(cString: strerror(failure)))")
+    }
+
+    private func serve(_ encryption: TLSContext?, _ masterKeys: MasterKeys?, _ cluster: Cluster)
+        async throws(CommandError) -> (Instance, Endpoint)
     {
         configuration.polling.begin(on: cluster.loop)
         // The settings determine whether reads prefer this host.
@@ -110,19 +156,29 @@ private actor S3Daemon {
         let report: @Sendable (String) -> Void = { [logger] in logger.warning("\($0)") }
         let store = S3Store(
             index: pools.index, data: pools.data, instance: number, now: { S3Administration.now },
-            executor: LoopExecutor(cluster.loop), freeSpace: { await S3Administration.freeSpace(in: cluster) },
+            executor: LoopExecutor(cluster.loop), services: S3Administration.services(of: cluster, pools.index),
             report: report)
-        let watch: ObjectWatch
+        store.masterKeys.withLock { $0 = masterKeys }
+        let watches: [ObjectWatch]
         do {
-            watch = try await pools.index.watch(try await store.beginInstance()) { [weak self] event in
+            let own = try await pools.index.watch(try await store.beginInstance()) { [weak self] event in
                 if case .ended = event { Task { [weak self] in await self?.ended(number) } }
                 return .empty
             }
+            let shared = try await pools.index.watch(S3Store.announcements) { [weak self] event in
+                if case .notification(_, _, let name) = event {
+                    store.invalidate(Name(String(name)))
+                } else {
+                    store.invalidate(nil)
+                }
+                if case .ended = event { Task { [weak self] in await self?.ended(number) } }
+                return .empty
+            }
+            watches = [own, shared]
         } catch {
             throw CommandError(error)
         }
-        var options = S3Service.Options()
-        options.domains = configuration.domains
+        let options = configuration.options(logging: accessLog)
         let server = await S3Server(
             S3Service(store, options), connections: ProcessRunner.filesForConnections, on: cluster.loop, report: report)
         if let encryption { await server.use(encryption) }
@@ -130,12 +186,12 @@ private actor S3Daemon {
             let endpoint = try await server.listen(at: configuration.listen)
             let sweeping = Task { await store.keepSweeping() }
             return (
-                Instance(cluster: cluster, store: store, server: server, watch: watch, sweeping: sweeping), endpoint
+                Instance(cluster: cluster, store: store, server: server, watches: watches, sweeping: sweeping), endpoint
             )
         } catch {
             await server.stop(within: .zero)
             await store.endInstance()
-            await watch.close()
+            for watch in watches { await watch.close() }
             throw CommandError(errno: EADDRINUSE, error.description)
         }
     }
@@ -169,7 +225,22 @@ private actor S3Daemon {
         restart = nil
     }
 
+    func metrics() async -> Bytes { await instance?.server.metrics() ?? .empty }
+
+    func metricsReach() async -> String? {
+        await instance?.cluster.clientSettings().map { $0.given(.metrics) ?? DaemonOption.metrics.standard }
+    }
+
     func reload() async {
+        do throws(CommandError) { try openAccessLog() } catch { logger.error("\(error)") }
+        do throws(CommandError) {
+            if let keys = try configuration.readMasterKeys() {
+                instance?.store.masterKeys.withLock { $0 = keys }
+                logger.notice("the master keys were read again")
+            }
+        } catch {
+            logger.error("the master keys stay as they were: \(error)")
+        }
         do throws(CommandError) {
             guard let encryption = try configuration.encryption(), let instance else { return }
             await instance.server.use(encryption)

@@ -1,2 +1,3 @@
-/// Re-export what the gateway shares with clients of S3.
+/// Re-export the errors and rules of the protocol, and what the gateway shares with clients of S3.
+@_exported import S3Rules
 @_exported import S3Wire

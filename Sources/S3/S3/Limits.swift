@@ -46,6 +46,20 @@ public enum S3Limits {
     static let presignedLifetime: Int64 = 7 * 24 * 3600
     /// Log2 of the size of the pieces into which content is cut.
     static let pieceOrder: UInt8 = 23
+    /// The same for the data pool of a bucket, which gets each piece in one request.
+    static let wholePieceOrder: UInt8 = 22
+    /// Smaller content stays in `s3.data`.
+    static let minBytesInDataPool: UInt64 = 256 << 10
+    /// Attempts to add a version while other gateways add newer ones.
+    static let stampAttempts = 64
+    /// Concurrent removals of versions, for a request and for lifecycle rules.
+    static let deletesInFlight = 64
+    static let expiriesInFlight = 16
+    /// The maximum size of a form's fields before its file, in bytes.
+    static let maxFormBytes = 64 << 10
+    /// The maximum number of segments of a large object, and the depth to which manifests may list manifests.
+    static let maxSegments = 10_000
+    static let maxManifestDepth = 10
     /// The maximum number of bytes that one RADOS request reads or writes.
     static let transferBytes = 1 << 20
     /// Concurrent requests to the cluster for one transfer.

@@ -1,14 +1,16 @@
 import CommandSupport
 import Glibc
+import Protocol
 import RADOS
 import Reports
 import S3
+import S3Format
 import Wire
 
 /// The user management of `nacre s3`.
 package struct S3Administration: Sendable {
-    private let cluster: Cluster
-    private let output: Output
+    let cluster: Cluster
+    let output: Output
 
     /// The default port of gateways.
     package static let port: UInt16 = 7480
@@ -53,8 +55,22 @@ package struct S3Administration: Sendable {
         }
     }
 
+    /// What a store needs from this cluster.
+    package static func services(of cluster: Cluster, _ index: RADOSPool) -> ClusterServices {
+        var services = ClusterServices()
+        services.freeSpace = { await freeSpace(in: cluster) }
+        services.settings = { await cluster.clientSettings() ?? DaemonSettings() }
+        services.announce = { bucket throws(RADOSError) in
+            // A gateway that does not answer has dropped its cache when the notification times out.
+            do throws(RADOSError) { _ = try await index.notify(S3Store.announcements, Bytes(bucket.text)) } catch {
+                guard error.isAnswer, error.errno == ENOENT else { throw error }
+            }
+        }
+        return services
+    }
+
     /// The free bytes of the data pool; nil if the monitors do not report them.
-    package static func freeSpace(in cluster: Cluster) async -> UInt64? {
+    private static func freeSpace(in cluster: Cluster) async -> UInt64? {
         guard let reply = try? await cluster.command(["df"], timeout: ClusterConnection.commandTime), reply.errno == 0,
             let report = try? SpaceReport(json: reply.output),
             let stats = report.pools.first(where: { $0.name == S3Store.dataPool })?.stats
@@ -69,19 +85,27 @@ package struct S3Administration: Sendable {
     }
 
     /// Runs `body` with the S3 store. It writes no data, so the store needs no instance id.
-    private func withStore<Result: Sendable>(
-        _ body: (S3Store) async throws(S3Error) -> Result
+    func withStore<Result: Sendable>(
+        settings: DaemonSettings = DaemonSettings(), _ body: (S3Store) async throws(S3Error) -> Result
     ) async throws(CommandError) -> Result {
         let pools = try await Self.pools(of: cluster)
-        let store = S3Store(index: pools.index, data: pools.data, instance: 0, now: { Self.now })
+        var services = Self.services(of: cluster, pools.index)
+        services.settings = { settings }
+        let store = S3Store(index: pools.index, data: pools.data, instance: 0, now: { Self.now }, services: services)
         do throws(S3Error) { return try await body(store) } catch {
-            throw CommandError(errno: EIO, error.description)
+            let errnos: [S3Error.Code: Int32] = [.noSuchBucket: ENOENT, .notImplemented: EOPNOTSUPP]
+            throw CommandError(errno: errnos[error.code] ?? EIO, error.description)
         }
     }
 
-    /// Removes data that no object refers to. With `isAll`, also removes data that downloads may still read.
+    /// Applies lifecycle rules, and removes data that no object refers to. With `isAll`, also removes data that downloads may still read.
     package func sweep(isAll: Bool) async throws(CommandError) {
-        try await withStore { store throws(S3Error) in try await store.sweep(isAll: isAll) }
+        let day = DaemonOption.lifecycleDay.name
+        let reply = try? await cluster.command(["config", "get"], arguments: ["who": "client", "key": day])
+        let seconds = reply.flatMap { $0.errno == 0 ? String($0.output).filter(\.isNumber) : nil }
+        try await withStore(settings: DaemonSettings(seconds.map { [day: $0] } ?? [:])) { store throws(S3Error) in
+            try await store.sweep(isAll: isAll)
+        }
     }
 
     /// The current time.
@@ -111,7 +135,7 @@ package struct S3Administration: Sendable {
     }
 
     private func show(_ user: Name, _ key: S3Users.User.Key, _ endpoint: String) {
-        let report = S3KeyReport(user: user, accessKey: key.access, secretKey: key.secret)
+        let report = S3KeyReport(user, key)
         output.show(report, as: XMLNames("key")) { S3ClientLines.text($0, endpoint) }
     }
 
@@ -130,13 +154,10 @@ package struct S3Administration: Sendable {
         guard let user = found else { return }
         let report = S3UserReport(
             user: user.name, displayName: user.displayName,
-            keys: user.keys.map { S3KeyReport(user: name, accessKey: $0.access, secretKey: $0.secret) },
+            keys: user.keys.map { S3KeyReport(name, $0) },
             buckets: user.buckets, maxObjects: user.quota.objects ?? 0, maxSize: user.quota.bytes ?? 0,
-            usage: try await withStore { store throws(S3Error) in try await store.usage(of: name) }.map {
-                S3BucketReport(
-                    bucket: $0.bucket, objects: $0.objects, size: $0.bytes, uploads: $0.uploads,
-                    uploadSize: $0.uploadBytes, replacedSize: $0.replacedBytes)
-            })
+            usage: try await withStore { store throws(S3Error) in try await store.usage(of: name) }.map(
+                S3BucketReport.init))
         output.show(report, as: XMLNames("user")) { $0.text }
     }
 
@@ -154,10 +175,11 @@ package struct S3Administration: Sendable {
 
     /// Adds an access key to a user.
     package func createKey(
-        of user: Name, accessKey: String?, secretKey: String?, endpoint: String
+        of user: Name, accessKey: String?, secretKey: String?, scope: KeyScope?, endpoint: String
     ) async throws(CommandError) {
         try await run { users throws(RADOSError) in
-            let key = Self.key(accessKey, secretKey)
+            var key = Self.key(accessKey, secretKey)
+            key.scope = scope
             try await users.addKey(key, to: user)
             show(user, key, endpoint)
         }
@@ -166,73 +188,5 @@ package struct S3Administration: Sendable {
     /// Removes one of a user's keys.
     package func removeKey(_ accessKey: String, of user: Name) async throws(CommandError) {
         try await run { users throws(RADOSError) in try await users.removeKey(accessKey, from: user) }
-    }
-}
-
-/// An access key, in the output of `nacre s3 user create`.
-struct S3KeyReport: Report, Hashable, Sendable {
-    var user: Name
-    var accessKey: String
-    var secretKey: String
-}
-
-/// A user, in the output of `nacre s3 user info`.
-struct S3UserReport: Report, Hashable, Sendable {
-    var user: Name
-    var displayName: String
-    var keys: [S3KeyReport]
-    var buckets: [Name]
-    /// The limits; 0 for none.
-    var maxObjects: UInt64
-    var maxSize: UInt64
-    var usage: [S3BucketReport]
-
-    var text: String {
-        let keys = keys.map { "access key    \($0.accessKey)\nsecret key    \($0.secretKey)\n" }
-        var text = "user          \(user)\ndisplay name  \(displayName)\n" + keys.joined()
-        if maxObjects > 0 { text += "max objects   \(maxObjects)\n" }
-        if maxSize > 0 { text += "max size      \(Layout.bytes(maxSize))\n" }
-        text += "buckets       \(buckets.map(\.text).joined(separator: " "))\n"
-        for bucket in usage {
-            text += "\(bucket.bucket): \(bucket.objects) objects, \(Layout.bytes(bucket.size))"
-            if bucket.uploads > 0 { text += "; \(bucket.uploads) open uploads, \(Layout.bytes(bucket.uploadSize))" }
-            if bucket.replacedSize > 0 { text += "; \(Layout.bytes(bucket.replacedSize)) replaced or removed" }
-            text += "\n"
-        }
-        return text
-    }
-}
-
-/// The usage of a bucket.
-struct S3BucketReport: Report, Hashable, Sendable {
-    var bucket: Name
-    var objects: UInt64
-    var size: UInt64
-    var uploads: UInt64
-    var uploadSize: UInt64
-    /// Bytes that were replaced or removed, and whose space is not free yet.
-    var replacedSize: UInt64
-}
-
-/// Example commands that configure clients with a key.
-enum S3ClientLines {
-    static func text(_ key: S3KeyReport, _ endpoint: String) -> String {
-        """
-        access key  \(key.accessKey)
-        secret key  \(key.secretKey)
-
-        For aws-cli and restic:
-
-            export AWS_ACCESS_KEY_ID='\(key.accessKey)' AWS_SECRET_ACCESS_KEY='\(key.secretKey)'
-            aws --endpoint-url \(endpoint) s3 mb s3://backups
-            restic -r s3:\(endpoint)/backups/restic init
-
-        For rclone:
-
-            rclone config create nacre s3 provider=Other endpoint=\(endpoint) access_key_id='\(key.accessKey)' \
-        secret_access_key='\(key.secretKey)'
-            rclone ls nacre:backups
-
-        """
     }
 }

@@ -2,17 +2,49 @@ import ArgumentParser
 import CommandSupport
 import Glibc
 import RADOS
+import S3Format
 import Wire
 
 /// The commands of `nacre s3` that run no gateway.
 package enum S3Subcommands {
-    package static let all: [any ParsableCommand.Type] = [User.self, Key.self, Sweep.self]
+    package static let all: [any ParsableCommand.Type] = [User.self, Key.self, Bucket.self, Sweep.self]
+
+    struct Bucket: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "bucket", abstract: "Show a bucket, and choose its pool.",
+            subcommands: [Info.self, Change.self])
+
+        struct Info: AsyncParsableCommand {
+            static let configuration = CommandConfiguration(
+                commandName: "info", abstract: "Show a bucket's owner, settings and size.")
+            @Argument(help: "The bucket's name.") var name: Name
+            @OptionGroup var clientOptions: ClientOptions
+
+            func run() async throws { try await clientOptions.s3 { try await $0.showBucket(name) } }
+        }
+
+        struct Change: AsyncParsableCommand {
+            static let configuration = CommandConfiguration(
+                commandName: "set",
+                abstract: "Store a bucket's new objects in another pool, such as an erasure-coded one.",
+                discussion:
+                    "Objects below 256 KiB stay in s3.data, and so do those that exist. The pool gets the flag nodelete."
+            )
+            @Argument(help: "The bucket's name.") var name: Name
+            @Option(help: ArgumentHelp("A pool with the application s3.", valueName: "pool")) var dataPool: Name
+            @OptionGroup var clientOptions: ClientOptions
+
+            func run() async throws { try await clientOptions.s3 { try await $0.setDataPool(dataPool, of: name) } }
+        }
+    }
 
     struct Sweep: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "sweep", abstract: "Remove data that no longer belongs to any object.",
+            commandName: "sweep",
+            abstract: "Apply lifecycle rules now, and remove data that no longer belongs to any object.",
             discussion: """
-                Gateways do this automatically every ten minutes. Contents above 1 MiB stay for an hour after they \
+                Gateways apply rules once a day, and remove data every ten minutes. \
+                Contents above 1 MiB stay for an hour after they \
                 were replaced or removed, so that downloads can finish. What a crashed gateway has left goes a minute \
                 after the crash.
                 """)
@@ -97,14 +129,40 @@ package enum S3Subcommands {
 
         struct Create: AsyncParsableCommand {
             static let configuration = CommandConfiguration(
-                commandName: "create", abstract: "Give a user one more key.")
+                commandName: "create", abstract: "Give a user one more key.",
+                discussion:
+                    "A key with --bucket, --prefix or --allow is restricted: it reaches only objects, and no settings.")
+            @Option(help: ArgumentHelp("The only bucket that the key reaches.", valueName: "name")) var bucket: Name?
+            @Option(help: ArgumentHelp("What the names of its objects must begin with.", valueName: "text")) var prefix:
+                Name?
+            @Option(
+                help: ArgumentHelp(
+                    "Some of read, list, write, delete and delete-versions, with commas. Default: all but the last.",
+                    valueName: "rights"))
+            var allow: [String] = []
             @Argument(help: "The user's name.") var name: Name
             @OptionGroup var key: S3KeyOptions
             @OptionGroup var clientOptions: ClientOptions
+            private func scope() throws(CommandError) -> KeyScope? {
+                guard bucket != nil || prefix != nil || !allow.isEmpty else { return nil }
+                let words = allow.flatMap { $0.split { $0 == "," || $0.isWhitespace } }.map { $0.lowercased() }
+                let rights = words.compactMap(KeyScope.Right.init)
+                guard rights.count == words.count, allow.isEmpty || !rights.isEmpty else {
+                    let known = KeyScope.Right.allCases.map(\.rawValue).joined(separator: ", ")
+                    throw CommandError(
+                        errno: EINVAL, "--allow '\(allow.joined(separator: ","))' is not a list of: \(known)")
+                }
+                return KeyScope(
+                    bucket: bucket, prefix: prefix ?? "",
+                    rights: rights.isEmpty ? [.read, .list, .write, .delete] : Set(rights))
+            }
+
             func run() async throws {
+                let scope = try scope()
                 try await clientOptions.s3 {
                     try await $0.createKey(
-                        of: name, accessKey: key.accessKey, secretKey: key.secretKey, endpoint: key.endpoint)
+                        of: name, accessKey: key.accessKey, secretKey: key.secretKey, scope: scope,
+                        endpoint: key.endpoint)
                 }
             }
         }

@@ -12,6 +12,13 @@ public struct BucketRecord: Hashable, Sendable {
     public var created: UInt64
     /// The location constraint given at creation.
     public var location: String
+    public var versioning = Versioning.off
+    /// Whether versions can be locked. It cannot be switched off.
+    public var hasLock = false
+    /// Counts changes of these fields and of the `setting` rows.
+    public var changes: UInt64 = 0
+
+    public enum Versioning: UInt8, Sendable { case off, enabled, suspended }
 
     public init(id: UniqueID, owner: Name, created: UInt64, location: String) {
         (self.id, self.owner, self.created, self.location) = (id, owner, created, location)
@@ -22,20 +29,30 @@ public struct BucketRecord: Hashable, Sendable {
 
     public init(decoding bytes: Bytes) throws(WireError) {
         var reader = ByteReader(bytes)
-        self = try reader.versioned("a bucket", supported: 1) { r, _ throws(WireError) in
-            BucketRecord(
+        self = try reader.versioned("a bucket", supported: 2) { r, version throws(WireError) in
+            var record = BucketRecord(
                 id: try UniqueID(from: &r), owner: try r.readName(atMost: S3FormatLimits.text),
                 created: try r.readU64(), location: try r.readString(atMost: S3FormatLimits.text))
+            guard version >= 2 else { return record }
+            guard let versioning = Versioning(rawValue: try r.readU8()) else {
+                throw WireError("an unknown state of versioning")
+            }
+            (record.versioning, record.hasLock, record.changes) = (versioning, try r.readBool(), try r.readU64())
+            return record
         }
     }
 
     public var encoded: Bytes {
         .encoding { writer in
-            writer.versioned(1) { writer in
+            writer.record(isExtended: changes > 0) { writer in
                 id.encode(into: &writer)
                 writer.writeName(owner)
                 writer.writeU64(created)
                 writer.writeString(location)
+            } extension: { writer in
+                writer.writeU8(versioning.rawValue)
+                writer.writeBool(hasLock)
+                writer.writeU64(changes)
             }
         }
     }
@@ -67,6 +84,8 @@ public struct UserRecord: Hashable, Sendable {
 
     /// The maximum number of access keys of a user.
     public static let keyLimit = 16
+    /// The omap key of the user's Swift account metadata, which is stored as `ObjectDetails`.
+    public static let metadataKey = Bytes("m")
     private static let objectPrefix = "user."
 
     /// The RADOS object that stores a user's record.
@@ -132,7 +151,12 @@ public struct KeyRecord: Hashable, Sendable, CustomStringConvertible {
     public var secret: String
     public var user: Name
 
-    public init(secret: String, user: Name) { (self.secret, self.user) = (secret, user) }
+    /// Nil for a key with all rights of its user.
+    public var scope: KeyScope?
+
+    public init(secret: String, user: Name, scope: KeyScope? = nil) {
+        (self.secret, self.user, self.scope) = (secret, user, scope)
+    }
 
     /// Names the user, but not the secret.
     public var description: String { "a key of \(user)" }
@@ -145,18 +169,20 @@ public struct KeyRecord: Hashable, Sendable, CustomStringConvertible {
 
     public init(decoding bytes: Bytes) throws(WireError) {
         var reader = ByteReader(bytes)
-        self = try reader.versioned("an access key", supported: 1) { r, _ throws(WireError) in
+        self = try reader.versioned("an access key", supported: 2) { r, version throws(WireError) in
             KeyRecord(
                 secret: try r.readString(atMost: S3FormatLimits.text),
-                user: try r.readName(atMost: S3FormatLimits.text))
+                user: try r.readName(atMost: S3FormatLimits.text), scope: version >= 2 ? try KeyScope(from: &r) : nil)
         }
     }
 
     public var encoded: Bytes {
         .encoding { writer in
-            writer.versioned(1) { writer in
+            writer.record(isExtended: scope != nil) { writer in
                 writer.writeString(secret)
                 writer.writeName(user)
+            } extension: { writer in
+                scope?.encode(into: &writer)
             }
         }
     }

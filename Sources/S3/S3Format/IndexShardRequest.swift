@@ -3,10 +3,12 @@ import Wire
 
 /// One change to an index shard.
 public enum IndexShardChange: Hashable, Sendable {
-    /// Creates or replaces the object. `upload` is the multipart upload that this completes, if any.
+    /// Adds the newest version of an object, or a delete marker. A null version replaces the previous one. `upload` is
+    /// the multipart upload that this completes, if any.
     case put(name: Bytes, entry: ObjectEntry, details: Bytes, content: Bytes, upload: UInt64?)
-    /// Removes the object, if it exists.
+    /// Removes the current version, if it is the null version.
     case remove(name: Bytes)
+    case change(name: Bytes, VersionChange)
     /// Starts a multipart upload.
     case begin(name: Bytes, UploadEntry)
     /// Aborts a multipart upload. Its parts become garbage.
@@ -53,7 +55,8 @@ public struct UploadEntry: Hashable, Sendable {
 /// - ERANGE if an object belongs to another shard;
 /// - EBUSY if an object is moving to another shard;
 /// - ENODATA if the upload of a new object was aborted;
-/// - ETIMEDOUT if the request is too old.
+/// - ETIMEDOUT if the request is too old;
+/// - the errno of a `VersionRefusal`.
 ///
 /// The output is an `IndexShardOutcome`. A resent request has no output; the omap then shows the result.
 public struct IndexShardRequest: Hashable, Sendable {
@@ -145,13 +148,15 @@ public struct IndexShardReshape: Hashable, Sendable {
     public var arriving = IndexShardUsage()
     /// The totals of the removed omap entries, which are all those from the new end on.
     public var leaving = IndexShardUsage()
+    /// False for a request from an older gateway, which would not copy the rows of versions.
+    public private(set) var knowsVersions = true
 
     public init(_ old: IndexShardRange, to new: IndexShardRange) { (self.old, self.new) = (old, new) }
 
     /// The encoded input of the method.
     public var input: Bytes {
         .encoding { writer in
-            writer.versioned(1) { writer in
+            writer.versioned(2) { writer in
                 for part in [old.encoded, new.encoded, arriving.encoded, leaving.encoded] { writer.writeBytes(part) }
             }
         }
@@ -159,12 +164,13 @@ public struct IndexShardReshape: Hashable, Sendable {
 
     public init(decoding bytes: Bytes) throws(WireError) {
         var reader = ByteReader(bytes)
-        self = try reader.versioned("another range of an index shard", supported: 1) { r, _ throws(WireError) in
+        self = try reader.versioned("another range of an index shard", supported: 2) { r, version throws(WireError) in
             func part(_ r: inout ByteReader) throws(WireError) -> Bytes { try r.readBytes(atMost: 8192) }
             var change = IndexShardReshape(
                 try IndexShardRange(decoding: try part(&r)), to: try IndexShardRange(decoding: try part(&r)))
             change.arriving = try IndexShardUsage(decoding: try part(&r))
             change.leaving = try IndexShardUsage(decoding: try part(&r))
+            change.knowsVersions = version >= 2
             return change
         }
     }
@@ -181,7 +187,8 @@ extension IndexShardChange {
         switch try reader.readU8() {
         case 1:
             self = .put(
-                name: try Self.name(&reader), entry: try ObjectEntry(decoding: try reader.readBytes(atMost: 1024)),
+                name: try Self.name(&reader),
+                entry: try ObjectEntry(decoding: try reader.readBytes(atMost: S3FormatLimits.entry)),
                 details: try reader.readBytes(atMost: S3FormatLimits.details),
                 content: try reader.readBytes(atMost: S3FormatLimits.content),
                 upload: try reader.readOptional { r throws(WireError) in try r.readU64() })
@@ -195,6 +202,7 @@ extension IndexShardChange {
                 keys: try reader.readArray(atMost: S3FormatLimits.changes) { r throws(WireError) in
                     try r.readBytes(atMost: 64)
                 })
+        case 6: self = .change(name: try Self.name(&reader), try VersionChange(from: &reader))
         case let other: throw WireError("unknown change \(other) of an index shard")
         }
     }
@@ -223,13 +231,19 @@ extension IndexShardChange {
         case .forget(let keys):
             writer.writeU8(5)
             writer.writeArray(keys) { $0.writeBytes($1) }
+        case .change(let name, let change):
+            writer.writeU8(6)
+            writer.writeBytes(name)
+            change.encode(into: &writer)
         }
     }
 
     /// Whether the change uses more space than it frees, ignoring garbage.
     public var needsCapacity: Bool {
         switch self {
-        case .put, .begin: true
+        case .put(_, let entry, _, _, _): !entry.isMarker
+        case .change(_, let change): if case .describe = change.action { true } else { false }
+        case .begin: true
         case .remove, .abandon, .forget: false
         }
     }
@@ -240,13 +254,21 @@ extension IndexShardChange {
         case .put(let name, _, let details, let content, _): name.count + details.count + content.count + 128
         case .remove(let name), .begin(let name, _), .abandon(let name, _): name.count + 32
         case .forget(let keys): 48 * keys.count
+        case .change(let name, let change):
+            if case .describe(let details) = change.action {
+                name.count + details.count + 160
+            } else {
+                name.count + 256
+            }
         }
     }
 
     /// The name of the affected object, if any.
     public var name: Bytes? {
         switch self {
-        case .put(let name, _, _, _, _), .remove(let name), .begin(let name, _), .abandon(let name, _): name
+        case .put(let name, _, _, _, _), .remove(let name), .begin(let name, _), .abandon(let name, _),
+            .change(let name, _):
+            name
         case .forget: nil
         }
     }

@@ -7,6 +7,9 @@ public enum InstanceRecord {
     public static let prefix = "run."
     /// The omap key prefix of the blocks.
     public static let rows = Bytes("r")
+    /// The omap key prefix of the pools, other than `s3.data`, that the instance has written to. Their IDs follow in
+    /// decimal.
+    public static let pools = "p"
 
     public static func object(_ run: UInt64) -> ObjectName { ObjectName(prefix + String(run, radix: 16)) }
 
@@ -46,7 +49,7 @@ public enum ContentOwner: Hashable, Sendable {
         switch try reader.readU8() {
         case 0:
             self = .object(
-                bucket: try reader.readName(atMost: S3FormatLimits.text),
+                bucket: try reader.readName(atMost: S3FormatLimits.bucketName),
                 key: try reader.readName(atMost: S3FormatLimits.name))
         case 1: self = .part(upload: try reader.readU64())
         case let other: throw WireError("unknown owner \(other) of a content")

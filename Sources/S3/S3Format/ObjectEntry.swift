@@ -1,65 +1,5 @@
 import Wire
 
-/// The unique ID of stored content: the gateway instance that wrote it, and a number that this instance assigned.
-public struct BodyID: Hashable, Sendable {
-    public var instance: UInt64
-    public var number: UInt64
-
-    public init(instance: UInt64, number: UInt64) { (self.instance, self.number) = (instance, number) }
-
-    public init(from reader: inout ByteReader) throws(WireError) {
-        instance = try reader.readU64()
-        number = try reader.readU64()
-    }
-
-    public func encode(into writer: inout ByteWriter) {
-        writer.writeU64(instance)
-        writer.writeU64(number)
-    }
-
-    /// The RADOS object that stores a piece of the content.
-    public func object(piece: UInt64) -> ObjectName {
-        ObjectName("body.\(String(instance, radix: 16)).\(String(number, radix: 16)).\(String(piece, radix: 16))")
-    }
-}
-
-/// Where the content of an object is.
-public enum ContentLocation: Hashable, Sendable {
-    /// Inline in the index shard's omap. An empty object has no content entry.
-    case inline
-    /// In RADOS objects of its own, cut into pieces of 2^`order` bytes.
-    case body(BodyID, order: UInt8)
-    /// In the parts listed by one attempt to complete the upload with this number.
-    case upload(UInt64, attempt: UInt32)
-
-    public init(from reader: inout ByteReader) throws(WireError) {
-        switch try reader.readU8() {
-        case 0: self = .inline
-        case 1:
-            let body = try BodyID(from: &reader)
-            let order = try reader.readU8()
-            guard (12...27).contains(order) else { throw WireError("pieces of 2^\(order) bytes") }
-            self = .body(body, order: order)
-        case 2: self = .upload(try reader.readU64(), attempt: try reader.readU32())
-        case let other: throw WireError("unknown content location \(other)")
-        }
-    }
-
-    public func encode(into writer: inout ByteWriter) {
-        switch self {
-        case .inline: writer.writeU8(0)
-        case .body(let body, let order):
-            writer.writeU8(1)
-            body.encode(into: &writer)
-            writer.writeU8(order)
-        case .upload(let number, let attempt):
-            writer.writeU8(2)
-            writer.writeU64(number)
-            writer.writeU32(attempt)
-        }
-    }
-}
-
 /// An ETag: the content's MD5, or for a multipart object the MD5 of the parts' MD5s and the number of parts.
 public struct EntityTag: Hashable, Sendable, CustomStringConvertible {
     /// 16 bytes.
@@ -83,51 +23,109 @@ public struct EntityTag: Hashable, Sendable, CustomStringConvertible {
     public var description: String { digest.hexadecimal + (parts == 0 ? "" : "-\(parts)") }
 }
 
-/// An object's entry in the bucket index. The object exists only if it has one.
+/// The entry of an object's version in the bucket index. The version exists only if it has one.
 public struct ObjectEntry: Hashable, Sendable {
+    /// What a static large object's segments add up to. The entry's own size and ETag are those of the manifest.
+    public struct Joined: Hashable, Sendable {
+        public var size: UInt64
+        public var tag: EntityTag
+
+        public init(size: UInt64, tag: EntityTag) { (self.size, self.tag) = (size, tag) }
+    }
+
     /// Milliseconds since 1970.
     public var modified: UInt64
-    /// Bytes of the content.
+    /// Bytes of the content, before encryption.
     public var size: UInt64
     public var tag: EntityTag
     public var location: ContentLocation
     /// The size of the omap entry with the headers and metadata; 0 if there is none.
     public var detailBytes: UInt32 = 0
 
+    /// The stamp, unless it follows from `modified`.
+    public var ownStamp: UInt64?
+    /// False for the null version.
+    public var isNumbered = false
+    public var isMarker = false
+    public var isEncrypted = false
+    public var lock = ObjectLock()
+    /// Counts changes of the details, because conditional changes compare only the entry.
+    public var revision: UInt32 = 0
+    /// When the object stops being the current one, in milliseconds since 1970.
+    public var expires: UInt64?
+    public var joined: Joined?
+
     public init(modified: UInt64, size: UInt64, tag: EntityTag, location: ContentLocation) {
         (self.modified, self.size, self.tag, self.location) = (modified, size, tag, location)
     }
 
+    /// A delete marker.
+    public init(markerAt modified: UInt64) {
+        self.init(modified: modified, size: 0, tag: EntityTag(Bytes(repeating: 0, count: 16)), location: .inline)
+        isMarker = true
+    }
+
+    /// Orders the versions of a name.
+    public var stamp: UInt64 { ownStamp ?? modified << VersionID.randomBits }
+    public var version: VersionID { isNumbered ? .numbered(stamp) : .null }
+
     /// Whether the content has an omap entry of its own.
     public var hasContentRow: Bool { location == .inline && size > 0 }
 
-    /// The approximate size of the object's omap entries.
+    /// The size of that omap entry's value.
+    public var inlineBytes: UInt64 { hasContentRow ? size &+ (isEncrypted ? S3FormatLimits.segmentTag : 0) : 0 }
+
+    /// The approximate size of the version's omap entries.
     func rowBytes(_ name: Bytes) -> UInt64 {
         let keys = 1 + (detailBytes > 0 ? 1 : 0) + (hasContentRow ? 1 : 0)
         return UInt64(keys * (name.count + 1)) + 64 + UInt64(detailBytes) + (hasContentRow ? size : 0)
     }
 
-    private static let version: UInt8 = 1
+    private var isExtended: Bool {
+        ownStamp != nil || isMarker || isEncrypted || !lock.isEmpty || revision > 0 || expires != nil || joined != nil
+    }
 
     public init(decoding bytes: Bytes) throws(WireError) {
         var reader = ByteReader(bytes)
-        self = try reader.versioned("an object's entry", supported: Self.version) { r, _ throws(WireError) in
+        self = try reader.versioned("an object's entry", supported: 2) { r, version throws(WireError) in
             let (modified, size) = (try r.readU64(), try r.readU64())
             let tag = try EntityTag(from: &r)
             var entry = ObjectEntry(modified: modified, size: size, tag: tag, location: try ContentLocation(from: &r))
             entry.detailBytes = try r.readU32()
+            guard version >= 2 else { return entry }
+            entry.ownStamp = try r.readOptional { r throws(WireError) in try r.readU64() }
+            (entry.isNumbered, entry.isMarker) = (try r.readBool(), try r.readBool())
+            entry.isEncrypted = try r.readBool()
+            entry.lock = try ObjectLock(from: &r)
+            entry.revision = try r.readU32()
+            entry.expires = try r.readOptional { r throws(WireError) in try r.readU64() }
+            entry.joined = try r.readOptional { r throws(WireError) in
+                Joined(size: try r.readU64(), tag: try EntityTag(from: &r))
+            }
             return entry
         }
     }
 
     public var encoded: Bytes {
-        .encoding(capacity: 80) { writer in
-            writer.versioned(Self.version) { writer in
+        .encoding(capacity: 112) { writer in
+            writer.record(isExtended: isExtended) { writer in
                 writer.writeU64(modified)
                 writer.writeU64(size)
                 tag.encode(into: &writer)
                 location.encode(into: &writer)
                 writer.writeU32(detailBytes)
+            } extension: { writer in
+                writer.writeOptional(ownStamp) { $0.writeU64($1) }
+                writer.writeBool(isNumbered)
+                writer.writeBool(isMarker)
+                writer.writeBool(isEncrypted)
+                lock.encode(into: &writer)
+                writer.writeU32(revision)
+                writer.writeOptional(expires) { $0.writeU64($1) }
+                writer.writeOptional(joined) { writer, joined in
+                    writer.writeU64(joined.size)
+                    joined.tag.encode(into: &writer)
+                }
             }
         }
     }

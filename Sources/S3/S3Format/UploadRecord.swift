@@ -25,6 +25,8 @@ public struct UploadRecord: Hashable, Sendable {
     /// checksums or the whole content.
     public var checksum = ""
     public var checksumIsOfWhole = false
+    /// The lock that the client asked for.
+    public var lock = ObjectLock()
 
     public init(bucket: UniqueID, key: Name, startTime: UInt64, details: ObjectDetails) {
         (self.bucket, self.key, self.startTime, self.details) = (bucket, key, startTime, details)
@@ -38,26 +40,29 @@ public struct UploadRecord: Hashable, Sendable {
 
     public init(decoding bytes: Bytes) throws(WireError) {
         var reader = ByteReader(bytes)
-        self = try reader.versioned("an upload", supported: 1) { r, _ throws(WireError) in
+        self = try reader.versioned("an upload", supported: 2) { r, version throws(WireError) in
             let (bucket, key) = (try UniqueID(from: &r), try r.readName(atMost: S3FormatLimits.name))
             let began = try r.readU64()
             let details = try ObjectDetails(decoding: try r.readBytes(atMost: S3FormatLimits.details))
             var record = UploadRecord(bucket: bucket, key: key, startTime: began, details: details)
             record.checksum = try r.readString(atMost: S3FormatLimits.text)
             record.checksumIsOfWhole = try r.readBool()
+            if version >= 2 { record.lock = try ObjectLock(from: &r) }
             return record
         }
     }
 
     public var encoded: Bytes {
         .encoding { writer in
-            writer.versioned(1) { writer in
+            writer.record(isExtended: !lock.isEmpty) { writer in
                 bucket.encode(into: &writer)
                 writer.writeName(key)
                 writer.writeU64(startTime)
                 writer.writeBytes(details.encoded)
                 writer.writeString(checksum)
                 writer.writeBool(checksumIsOfWhole)
+            } extension: { writer in
+                lock.encode(into: &writer)
             }
         }
     }
@@ -156,18 +161,22 @@ public struct Manifest: Hashable, Sendable {
 
     public init(decoding bytes: Bytes) throws(WireError) {
         var reader = ByteReader(bytes)
-        parts = try reader.versioned("a list of parts", supported: 1) { r, _ throws(WireError) in
-            try r.readArray(atMost: Self.partLimit) { r throws(WireError) in
+        parts = try reader.versioned("a list of parts", supported: 2) { r, version throws(WireError) in
+            var parts = try r.readArray(atMost: Self.partLimit) { r throws(WireError) in
                 Part(
                     number: try r.readU16(), size: try r.readU64(), body: try BodyID(from: &r), order: try r.readU8(),
                     checksum: try r.readString(atMost: S3FormatLimits.text))
             }
+            for index in parts.indices where version >= 2 {
+                parts[index].body.pool = try r.readOptional { r throws(WireError) in PoolID(try r.readI64()) }
+            }
+            return parts
         }
     }
 
     public var encoded: Bytes {
         .encoding(capacity: 48 * parts.count + 16) { writer in
-            writer.versioned(1) { writer in
+            writer.record(isExtended: parts.contains { $0.body.pool != nil }) { writer in
                 writer.writeArray(parts) { writer, part in
                     writer.writeU16(part.number)
                     writer.writeU64(part.size)
@@ -175,6 +184,8 @@ public struct Manifest: Hashable, Sendable {
                     writer.writeU8(part.order)
                     writer.writeString(part.checksum)
                 }
+            } extension: { writer in
+                for part in parts { writer.writeOptional(part.body.pool) { $0.writeI64($1.rawValue) } }
             }
         }
     }

@@ -26,6 +26,8 @@ final class GatewayState {
         executor = LoopExecutor(loop)
     }
 
+    var connectionCount: Int { connections.count }
+
     func report(_ line: String) { logLine(line) }
 
     /// The current time in header format.

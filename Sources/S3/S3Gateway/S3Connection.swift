@@ -44,6 +44,7 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
     private var isInputClosed = false
     private var timeout = ClientTimeout()
     private var receivedBytes = 0
+    private lazy var peer = context?.remoteAddress?.ipAddress ?? ""
     /// The sent bytes that the client had acknowledged at the last check.
     private var acknowledgedBytes = 0
     private let lease: MemoryBudget.Lease
@@ -152,7 +153,7 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
         var fields = HeaderFields()
         for (name, value) in head.headers { fields.add(name, value) }
         var request = S3Request(method: head.method.rawValue, target: head.uri, fields: fields)
-        request.isEncrypted = outlet.session != nil
+        (request.isEncrypted, request.peer) = (outlet.session != nil, peer)
         let stream = RequestStream { [weak self] in self?.receive() }
         let exchange = Exchange(stream, head, fields)
         self.exchange = exchange

@@ -77,6 +77,17 @@ public final class S3Server: Sendable {
         }
     }
 
+    /// The gateway's metrics for Prometheus.
+    package func metrics() async -> Bytes {
+        let state = state
+        guard
+            let (service, count) = try? await loop.submit({ (state.value.service, state.value.connectionCount) }).get()
+        else {
+            return .empty
+        }
+        return service.metrics(connections: count)
+    }
+
     /// Uses this TLS context for all new connections.
     public func use(_ encryption: TLSContext) async {
         let state = state

@@ -34,9 +34,11 @@ struct Fixture {
         memory: MemoryBudget = MemoryBudget(), freeSpace: UInt64? = nil
     ) {
         (self.index, self.data, self.clock, self.shardSizes) = (index, data, clock, shardSizes)
+        var services = ClusterServices()
+        services.freeSpace = { freeSpace }
         store = S3Store(
             index: index, data: data, instance: run, now: { clock.now }, shardSizes: shardSizes, memory: memory,
-            freeSpace: { freeSpace })
+            services: services)
         service = S3Service(store)
     }
 

@@ -270,6 +270,17 @@ extension DaemonOption {
         "Gateways read from the copy on their own host, if there is one. With false, they read from the primary."
     ).from(.fifth)
 
+    /// Whether buckets can be opened to requests without a signature.
+    package static let anonymousAccess = DaemonOption(
+        .clients, "s3_anonymous_access", .flag, standard: "false",
+        "Policies and ACLs can open buckets to requests without a signature. Set it for global."
+    ).from(.ninth)
+    /// The day of lifecycle rules.
+    package static let lifecycleDay = DaemonOption(
+        .clients, "s3_lifecycle_day_seconds", .seconds(1...86400), standard: "86400",
+        "The length of a day in lifecycle rules, for trying them out. It never shortens a lock. Set it for global."
+    ).from(.ninth)
+
     private func from(_ level: FormatLevel) -> DaemonOption {
         var option = self
         option.level = level
@@ -316,5 +327,6 @@ extension DaemonOption {
             allowsPoolDeletion, allowsSingleCopies, poolSize, poolGroups, diskWarning,
             gatewayGrace, metrics, localReads, cephClients, scrubBeginHour, scrubEndHour, scrubBeginDay, scrubEndDay,
             autoRepair, autoscaleMode, targetGroupsPerOSD, rebalanceInterval, encryptDisks, clusterName,
+            anonymousAccess, lifecycleDay,
         ] + rates).sorted { $0.name < $1.name }
 }

@@ -84,7 +84,8 @@ extension ClusterMetric {
             ("PG_DEGRADED", .warning), ("POOL_FULL", .warning), ("SLOW_OPS", .warning), ("TOO_FEW_DISKS", .warning),
             ("TOO_FEW_HOSTS", .warning),
             ("TOO_FEW_OSDS", .warning), ("OSD_DISK_FAILED", .warning), ("OSD_TOO_MANY_REPAIRS", .warning),
-            ("POOL_NEAR_FULL", .warning), ("SNAP_SCHEDULE_FAILED", .warning), ("SNAP_SCHEDULE_LATE", .warning),
+            ("POOL_NEAR_FULL", .warning), ("S3_SHORT_DAY", .warning), ("SNAP_SCHEDULE_FAILED", .warning),
+            ("SNAP_SCHEDULE_LATE", .warning),
             ("OSD_CLASSES_DIFFER", .warning), ("PG_FOLDS_STOPPED", .warning), ("POOL_SHARDS_SHARE_HOST", .warning),
             ("BACKUP_IDLE", .warning), ("MIRROR_IDLE", .warning),
         ] + ServiceReport.Check.allCases.map { ($0.rawValue, $0.severity) }

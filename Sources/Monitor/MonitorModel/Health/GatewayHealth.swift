@@ -1,3 +1,5 @@
+import Protocol
+
 extension ClusterView {
     func checkGateways(_ add: AddCheck) {
         let missed = records.gateways.filter { $0.record.silentSince != 0 }
@@ -18,5 +20,10 @@ extension ClusterView {
         add(
             "GATEWAY_DOWN", .warning, "\(silent.count) gateways down: \(names(silent))", silent.count,
             silent.map { "\(place($0)) is silent since \(Text.time($0.record.silentSince))" })
+        let days = records.settings.filter { $0.name == DaemonOption.lifecycleDay.name }
+            .filter { $0.value != DaemonOption.lifecycleDay.standard }
+        add(
+            "S3_SHORT_DAY", .warning, "lifecycle rules remove objects early", days.count,
+            days.map { "a day has \($0.value) seconds for \($0.target)" })
     }
 }

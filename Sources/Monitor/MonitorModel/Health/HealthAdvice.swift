@@ -42,6 +42,7 @@ package enum HealthAdvice {
             "MON_EVEN": "`nacre mon add` another, or `nacre mon rm` one: an odd number is best",
             "MON_CLOCK_SKEW":
                 "synchronize the clocks, preferably with NTP: schedules and S3 do not work on a host with a wrong one",
+            "S3_SHORT_DAY": "when the trial is over: `nacre config rm global s3_lifecycle_day_seconds`",
             "GATEWAY_DOWN": "start them; `nacre gateway rm NAME` forgets one that is gone for good",
             "GATEWAY_REFUSED": "give them their new keys: `nacre auth get ENTITY -o KEYRING`",
             "HOST_TURN_SILENT":

@@ -74,14 +74,16 @@ extension Up {
         }
     }
 
-    /// Where a daemon that runs alone serves metrics. The gateway takes the next port if the host has a monitor.
+    /// Where a daemon that runs alone serves metrics. The NBD gateway takes the next port if the host has a monitor,
+    /// and the S3 gateway the one after it.
     package func metricsAddress(of part: HostPart, given: MetricsServer.ListenAddress) -> MetricsServer.ListenAddress {
         guard part != .monitor else { return given }
-        guard part == .nbd else { return .nowhere }
-        guard (try? monitorName()) != nil else { return given }
+        guard part == .nbd || part == .s3 else { return .nowhere }
+        guard part == .s3 || (try? monitorName()) != nil else { return given }
+        let port = part == .s3 ? MetricsServer.s3Port : MetricsServer.gatewayPort
         return switch given {
-        case .asSet: .asSet(port: MetricsServer.gatewayPort)
-        case .at(let endpoint): .at(Endpoint(host: endpoint.host, port: endpoint.port &+ 1))
+        case .asSet: .asSet(port: port)
+        case .at(let endpoint): .at(Endpoint(host: endpoint.host, port: endpoint.port &+ (port - MetricsServer.port)))
         case .nowhere: .nowhere
         }
     }

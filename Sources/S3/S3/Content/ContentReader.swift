@@ -20,7 +20,7 @@ final class ContentReader: ContentSource, @unchecked Sendable {
     private var ahead: [Task<Result<Ahead, S3Error>, Never>] = []
     /// The memory lease for the bytes returned last, which the client may be slow to receive.
     private var currentLease: MemoryBudget.Lease?
-    private var putBackBytes: Bytes?
+    private let key: ObjectKey?
 
     /// Bytes that were read ahead, and their memory lease.
     private struct Ahead: Sendable {
@@ -28,13 +28,13 @@ final class ContentReader: ContentSource, @unchecked Sendable {
         var lease: MemoryBudget.Lease
     }
 
-    init(_ store: S3Store, _ extents: [Extent]) {
-        self.store = store
+    init(_ store: S3Store, _ extents: [Extent], _ key: ObjectKey?) {
+        (self.store, self.key) = (store, key)
         self.extents = extents.filter { $0.length > 0 }[...]
     }
 
     func next() async throws(S3Error) -> Bytes? {
-        if let bytes = putBackBytes.take() { return bytes }
+
         currentLease = nil
         let first = ahead.isEmpty ? takePart(mayBeSmall: true) : nil
         while ahead.count < S3Limits.readsAhead, let (part, lease) = takePart(mayBeSmall: false) {
@@ -50,9 +50,6 @@ final class ContentReader: ContentSource, @unchecked Sendable {
         return next.bytes
     }
 
-    /// Makes `next` return these bytes again.
-    func putBack(_ bytes: Bytes) { putBackBytes = bytes }
-
     private func read(_ part: Extent, ahead lease: MemoryBudget.Lease) async -> Result<Ahead, S3Error> {
         do throws(S3Error) { return .success(Ahead(bytes: try await read(part), lease: lease)) } catch {
             return .failure(error)
@@ -62,7 +59,7 @@ final class ContentReader: ContentSource, @unchecked Sendable {
     /// The extent for the next read, and its memory lease; nil at the end.
     private func takePart(mayBeSmall: Bool) -> (Extent, MemoryBudget.Lease)? {
         guard var part = extents.first else { return nil }
-        let (_, start) = S3Store.locate(of: part.offset, in: part.body, order: part.order)
+        let start = S3Store.locate(part.offset, order: part.order).offset
         let wanted = min(part.length, UInt64(S3Limits.transferBytes), 1 << UInt64(part.order) - start)
         let lease = store.memory.buffer(upTo: Int(wanted))
         guard mayBeSmall || !lease.isSmall else { return nil }
@@ -77,15 +74,17 @@ final class ContentReader: ContentSource, @unchecked Sendable {
     }
 
     private func read(_ part: Extent) async throws(S3Error) -> Bytes {
-        let (object, start) = S3Store.locate(of: part.offset, in: part.body, order: part.order)
-        let outputs: [Bytes]
-        do throws(RADOSError) {
-            outputs = try await store.data.perform([.read(offset: start, length: UInt32(part.length))], on: object)
-        } catch {
+        let (piece, start) = S3Store.locate(part.offset, order: part.order)
+        let plain = start..<start + part.length
+        let stored = key == nil ? plain : ContentCipher.storedRange(of: plain)
+        let step = ObjectOperation.read(offset: stored.lowerBound, length: UInt32(stored.count))
+        let bytes: Bytes
+        do throws(RADOSError) { bytes = try await store.perform([step], onPiece: piece, of: part.body)[0] } catch {
             throw error.isAnswer && error.errno == Errno.noEntry
                 ? Self.removedError : S3Error(error, "reading a content")
         }
-        guard let bytes = outputs.first, bytes.count == Int(part.length) else { throw Self.removedError }
+        if let key { return try key.cipher(for: part.body).open(bytes, part.offset..<part.offset + part.length) }
+        guard bytes.count == Int(part.length) else { throw Self.removedError }
         return bytes
     }
 
@@ -98,22 +97,20 @@ final class ContentReader: ContentSource, @unchecked Sendable {
 }
 
 extension S3Store {
-    /// A range of an object's content, as the body of a copy.
-    func body(of object: Object, _ range: Range<UInt64>) async throws(S3Error) -> RequestBody {
-        let source: any ContentSource =
-            object.entry.location == .inline
+    /// A range of the stored content of an unlocked object.
+    func content(of object: Object, _ range: Range<UInt64>) async throws(S3Error) -> any ContentSource {
+        object.entry.location == .inline
             ? SingleContent(object.inlineData[Int(range.lowerBound)..<Int(range.upperBound)])
-            : ContentReader(self, try await extents(of: object.entry, range))
-        return RequestBody(copying: source, length: range.upperBound - range.lowerBound)
+            : ContentReader(self, try await extents(of: object.entry, range), object.key)
     }
 
     /// Reads a part and computes its checksum.
-    func checksum(_ kind: ChecksumKind, of part: PartRecord) async throws(S3Error) -> String {
+    func checksum(_ kind: ChecksumKind, of part: PartRecord, _ key: ObjectKey?) async throws(S3Error) -> String {
         var extents: [ContentReader.Extent] = []
         if case .body(let body, let order) = part.location {
             extents = [ContentReader.Extent(body: body, order: order, offset: 0, length: part.size)]
         }
-        let body = RequestBody(copying: ContentReader(self, extents), length: part.size)
+        let body = RequestBody(copying: ContentReader(self, extents, key), length: part.size)
         body.compute(kind)
         while try await body.next() != nil {}
         return body.checksums[kind] ?? ""

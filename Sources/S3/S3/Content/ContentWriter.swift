@@ -8,9 +8,9 @@ import Wire
 struct StoredContent: Sendable {
     var size: UInt64
     var location: ContentLocation
-    /// The data, if it is to be stored inline in the index shard.
+    /// The plain data, if it is to be stored inline in the index shard.
     var inlineData = Bytes.empty
-    /// The MD5.
+    /// The MD5, unless the client's key hides it.
     var digest: Bytes
     var checksums: [ChecksumKind: String] = [:]
 
@@ -20,9 +20,29 @@ struct StoredContent: Sendable {
     }
 }
 
-extension ContentOwner {
-    /// Parts are never stored inline.
-    fileprivate var mayBeInline: Bool { if case .object = self { true } else { false } }
+/// Where and how content is stored.
+struct ContentTarget: Sendable {
+    var owner: ContentOwner
+    /// The pool of large content; nil for `s3.data`.
+    var pool: PoolID?
+    var key: ObjectKey?
+    var mayBeInline: Bool
+
+    init(object name: Name, in bucket: S3Store.Bucket, _ key: ObjectKey?) {
+        (owner, mayBeInline) = (.object(bucket: bucket.name, key: name), true)
+        (pool, self.key) = (bucket.settings.dataPool, key)
+    }
+
+    init(partOf upload: UInt64, in bucket: S3Store.Bucket, _ key: ObjectKey?) {
+        (owner, mayBeInline) = (.part(upload: upload), false)
+        (pool, self.key) = (bucket.settings.dataPool, key)
+    }
+
+    /// Log2 of the size of a piece.
+    fileprivate var order: UInt8 { pool == nil ? S3Limits.pieceOrder : S3Limits.wholePieceOrder }
+
+    /// The size of a write. An erasure-coded pool encodes a whole piece at once, and smaller writes only later.
+    fileprivate var transferBytes: UInt64 { pool == nil ? UInt64(S3Limits.transferBytes) : 1 << UInt64(order) }
 }
 
 /// A buffer of body data, with its memory lease.
@@ -30,6 +50,8 @@ private struct Buffer: Sendable {
     var offset: UInt64
     var bytes: Bytes
     var lease: MemoryBudget.Lease
+
+    var isLast: Bool { bytes.count < lease.size }
 }
 
 /// Cuts a body into the buffers that are written to the cluster. Used by one task at a time.
@@ -43,12 +65,13 @@ private final class BodyBuffers: @unchecked Sendable {
 
     init(_ body: RequestBody, _ memory: MemoryBudget) { (self.body, self.memory) = (body, memory) }
 
-    /// The next bytes, limited by the end of their piece and by available memory. Empty at the end of the body.
-    func next() async throws(S3Error) -> Buffer {
-        let piece: UInt64 = 1 << UInt64(S3Limits.pieceOrder)
+    /// The next bytes, limited by the end of their piece and by available memory. Empty at the end of the body. All but the last
+    /// buffer hold whole segments of encryption.
+    func next(for target: ContentTarget) async throws(S3Error) -> Buffer {
+        let piece: UInt64 = 1 << UInt64(target.order)
         // Ask for one byte more than the declared length, so that the end of the body is read and verified.
         let left = body.length.map { $0 - offset + 1 } ?? .max
-        let lease = memory.buffer(upTo: Int(min(UInt64(S3Limits.transferBytes), piece - offset % piece, left)))
+        let lease = memory.buffer(upTo: Int(min(target.transferBytes, piece - offset % piece, left)))
         if leftover.isEmpty { leftover = try await body.next() ?? .empty }
         var writer = ByteWriter(capacity: leftover.isEmpty ? 1 : lease.size)
         while !leftover.isEmpty {
@@ -68,83 +91,104 @@ extension S3Store {
     /// Stores a request's body. On return, it is durable on all replicas. On failure, its data is removed, unless the
     /// cluster cannot confirm that.
     func store(
-        _ body: RequestBody, for owner: ContentOwner, within reservation: Reservation
+        _ body: RequestBody, to target: ContentTarget, within reservation: Reservation?
     ) async throws(S3Error) -> StoredContent {
-        let buffers = BodyBuffers(body, memory)
-        var first: Buffer? = try await buffers.next()
-        // A first buffer that is not full holds the whole body.
-        if let bytes = first?.bytes, bytes.isEmpty || owner.mayBeInline && bytes.count <= S3FormatLimits.content {
-            try await reservation.cover(body.received)
-            return StoredContent(
-                size: body.received, location: .inline, inlineData: bytes, digest: body.digest,
-                checksums: body.checksums)
+        func stored(at location: ContentLocation) -> StoredContent {
+            let digest = target.key?.conceal(digest: body.digest) ?? body.digest
+            return StoredContent(size: body.received, location: location, digest: digest, checksums: body.checksums)
         }
-        let id = try await newBody()
-        let place = ContentLocation.body(id, order: S3Limits.pieceOrder)
-        if let failure = await write(&first, buffers, of: owner, to: id, within: reservation) {
+        let buffers = BodyBuffers(body, memory)
+        var first: Buffer? = try await buffers.next(for: target)
+        // A first buffer that is not full holds the whole body.
+        if let bytes = first?.bytes, bytes.isEmpty || target.mayBeInline && bytes.count <= S3FormatLimits.content {
+            try await reservation?.cover(body.received)
+            var content = stored(at: .inline)
+            content.inlineData = bytes
+            return content
+        }
+        var target = target
+        let size = first?.isLast == true ? body.received : body.length ?? .max
+        if size < S3Limits.minBytesInDataPool { target.pool = nil }
+        let id = try await newBody(in: target.pool)
+        let place = ContentLocation.body(id, order: target.order)
+        if let failure = await write(&first, buffers, to: target, as: id, within: reservation) {
             abandon(place, after: failure)
             throw failure
         }
         noteStored(body.received)
-        return StoredContent(size: body.received, location: place, digest: body.digest, checksums: body.checksums)
+        return stored(at: place)
     }
 
     /// Writes a body as it arrives, a few requests at a time. `next` is the first buffer; it is taken so that its
     /// memory is freed. Returns the failure, if any, once all requests have been answered.
     private func write(
-        _ next: inout Buffer?, _ buffers: BodyBuffers, of owner: ContentOwner, to id: BodyID,
-        within reservation: Reservation
+        _ next: inout Buffer?, _ buffers: BodyBuffers, to target: ContentTarget, as id: BodyID,
+        within reservation: Reservation?
     ) async -> S3Error? {
-        await withTaskGroup(of: S3Error?.self) { group in
-            var (inFlight, failure): (Int, S3Error?) = (0, nil)
+        await withTaskGroup(of: (piece: UInt64, error: S3Error?).self) { group in
+            // The piece of each write in flight, in ascending order.
+            var (inFlight, failure): ([UInt64], S3Error?) = ([], nil)
             // An error with an uncertain outcome takes precedence, because it determines the cleanup.
             func note(_ error: S3Error?) {
                 if let error, failure == nil || error.isUncertain { failure = error }
             }
             do throws(S3Error) {
                 while next?.bytes.isEmpty == false, failure == nil {
+                    let piece = (next?.offset ?? 0) >> UInt64(target.order)
                     // The request's own memory covers one small buffer in flight.
-                    if inFlight >= (next?.lease.isSmall == true ? 1 : S3Limits.transfersInFlight) {
-                        note(await group.next() ?? nil)
-                        inFlight -= 1
+                    let window = next?.lease.isSmall == true ? 1 : S3Limits.transfersInFlight
+                    // The search for orphans needs the first piece, and stops at a gap of a whole window.
+                    let lastPiece = inFlight.first.map { $0 == 0 && id.pool != nil ? 0 : $0 + UInt64(window - 1) }
+                    if inFlight.count >= window || piece > lastPiece ?? piece, let ended = await group.next() {
+                        note(ended.error)
+                        if let index = inFlight.firstIndex(of: ended.piece) { inFlight.remove(at: index) }
                         continue
                     }
-                    try await reservation.cover(buffers.offset)
+                    try await reservation?.cover(buffers.offset)
                     if let buffer = next.take() {
-                        let (object, start) = Self.locate(of: buffer.offset, in: id, order: S3Limits.pieceOrder)
-                        group.addTask {
-                            defer { withExtendedLifetime(buffer) {} }
-                            return await self.write(
-                                buffer.bytes, at: start, to: object, of: buffer.offset == 0 ? owner : nil)
-                        }
-                        inFlight += 1
+                        group.addTask { (piece, await self.write(buffer, to: target, as: id)) }
+                        inFlight.append(piece)
                     }
-                    next = try await buffers.next()
+                    next = try await buffers.next(for: target)
                 }
             } catch {
                 note(error)
             }
-            for await ended in group { note(ended) }
+            for await ended in group { note(ended.error) }
             return failure
         }
     }
 
-    private func write(
-        _ bytes: Bytes, at offset: UInt64, to object: ObjectName, of owner: ContentOwner?
-    ) async -> S3Error? {
-        var steps: [ObjectOperation] = [.write(offset: offset, data: bytes)]
-        if let owner { steps.append(.setAttribute(name: ContentOwner.attribute, value: owner.encoded)) }
+    private func write(_ buffer: Buffer, to target: ContentTarget, as id: BodyID) async -> S3Error? {
+        defer { withExtendedLifetime(buffer) {} }
+        let (piece, start) = Self.locate(buffer.offset, order: target.order)
+        let bytes = target.key?.cipher(for: id).seal(buffer.bytes, at: buffer.offset) ?? buffer.bytes
+        let isWhole = id.pool != nil && start == 0 && (buffer.isLast || buffer.bytes.count == target.transferBytes)
+        let offset = target.key == nil ? start : ContentCipher.storedOffset(of: start)
+        var steps: [ObjectOperation] = [isWhole ? .writeFull(data: bytes) : .write(offset: offset, data: bytes)]
+        if buffer.offset == 0 { steps.append(.setAttribute(name: ContentOwner.attribute, value: target.owner.encoded)) }
         do throws(RADOSError) {
-            _ = try await data.perform(steps, on: object)
+            _ = try await perform(steps, onPiece: piece, of: id)
             return nil
         } catch {
             return S3Error(error, "storing a content")
         }
     }
 
-    /// The object that holds the byte at `offset`, and the byte's offset in that object.
-    static func locate(of offset: UInt64, in id: BodyID, order: UInt8) -> (ObjectName, offset: UInt64) {
-        (id.object(piece: offset >> UInt64(order)), offset & ((1 << UInt64(order)) - 1))
+    /// The piece that holds the byte at `offset`, and the byte's offset in it.
+    static func locate(_ offset: UInt64, order: UInt8) -> (piece: UInt64, offset: UInt64) {
+        (offset >> UInt64(order), offset & ((1 << UInt64(order)) - 1))
+    }
+
+    func perform(_ steps: [ObjectOperation], onPiece piece: UInt64, of body: BodyID) async throws(RADOSError) -> [Bytes]
+    {
+        guard let id = body.pool else { return try await data.perform(steps, on: body.object(piece: piece)) }
+        if let pool = dataPools.withLock({ $0[id] }) {
+            return try await pool.perform(steps, on: body.object(piece: piece))
+        }
+        let pool = try await data.neighbour(id, namespace: "")
+        dataPools.withLock { $0[id] = pool }
+        return try await pool.perform(steps, on: body.object(piece: piece))
     }
 
     /// Removes content of at most `size` bytes. Returns true if nothing is left.
@@ -153,16 +197,21 @@ extension S3Store {
         switch place {
         case .inline: return true
         case .body(let id, let order):
-            // Remove the first piece last, so that its absence means that nothing is left.
-            for piece in (0...(max(size, 1) - 1) >> UInt64(order)).reversed() {
-                do throws(RADOSError) { _ = try await data.perform([.remove], on: id.object(piece: piece)) } catch {
-                    if error.isAnswer, error.errno == Errno.noEntry { continue }
-                    report("unused data cannot be removed yet: \(error)")
-                    return false
-                }
+            do throws(RADOSError) { try await remove(pieces: (max(size, 1) - 1) >> UInt64(order) + 1, of: id) } catch {
+                report("unused data cannot be removed yet: \(error)")
+                return false
             }
             return true
         case .upload(let number, _): return await removeUpload(number)
+        }
+    }
+
+    /// Removes the first piece last, so that its absence means that nothing is left.
+    func remove(pieces count: UInt64, of body: BodyID) async throws(RADOSError) {
+        for piece in (0..<count).reversed() {
+            do throws(RADOSError) { _ = try await perform([.remove], onPiece: piece, of: body) } catch {
+                guard error.isAnswer, error.errno == Errno.noEntry else { throw error }
+            }
         }
     }
 }

@@ -27,7 +27,7 @@ struct Completion: Sendable {
         checksumType = fields["x-amz-checksum-type"]?.uppercased()
         let elements = document.all("Part")
         guard document.name == "CompleteMultipartUpload", (1...Manifest.partLimit).contains(elements.count) else {
-            throw S3Call.malformed
+            throw .malformed
         }
         for element in elements {
             let part = try Self.part(element)
@@ -45,7 +45,7 @@ struct Completion: Sendable {
 
     private static func part(_ element: XMLElement) throws(S3Error) -> Part {
         let digits = element["PartNumber"]?.text.filter { !$0.isWhitespace } ?? ""
-        guard let number = UInt16(digits), let tag = element["ETag"]?.text else { throw S3Call.malformed }
+        guard let number = UInt16(digits), let tag = element["ETag"]?.text else { throw .malformed }
         var part = Part(
             number: number, digest: Bytes(hexadecimal: tag.filter { $0 != "\"" && !$0.isWhitespace }) ?? .empty)
         for child in element.children where child.name.hasPrefix("Checksum") {

@@ -11,7 +11,9 @@ enum HeaderText {
     /// Makes headers safe to send. Like S3, it encodes values with control characters as in RFC 2047. Metadata with an
     /// invalid name is omitted and counted.
     static func safe(_ fields: [(name: String, value: String)]) -> [(name: String, value: String)] {
-        var safe = fields.filter { !$0.name.hasPrefix(S3Call.metadataPrefix) || isName($0.name) }
+        var safe = fields.filter {
+            !$0.name.hasPrefix(S3Call.metadataPrefix) && !$0.name.hasPrefix(SwiftCall.metadataPrefix) || isName($0.name)
+        }
         if safe.count < fields.count { safe.append(("x-amz-missing-meta", "\(fields.count - safe.count)")) }
         for index in safe.indices where safe[index].value.utf8.contains(where: isControl) {
             safe[index].value = "=?UTF-8?B?\(Base64.encode(Bytes(safe[index].value)))?="
@@ -19,5 +21,5 @@ enum HeaderText {
         return safe
     }
 
-    private static func isControl(_ byte: UInt8) -> Bool { byte < 0x20 && byte != UInt8(ascii: "\t") || byte == 0x7f }
+    static func isControl(_ byte: UInt8) -> Bool { byte < 0x20 && byte != UInt8(ascii: "\t") || byte == 0x7f }
 }

@@ -32,6 +32,8 @@ public struct S3Request: Sendable {
     public var fields: HeaderFields
     /// Whether the request arrived encrypted.
     public var isEncrypted = false
+    /// The IP address of the other end of the connection.
+    public var peer = ""
 
     public init(method: String, target: String, fields: HeaderFields) {
         (self.method, self.target, self.fields) = (method, target, fields)
@@ -74,6 +76,8 @@ package struct Address: Sendable {
     var path: String
     /// In their original order. Parameters without a value have an empty one.
     var query: [(name: String, value: String)]
+
+    init(path: String, query: [(name: String, value: String)] = []) { (self.path, self.query) = (path, query) }
 
     /// Throws if the target is not correctly percent-encoded.
     package init(_ target: String) throws(S3Error) {
@@ -135,6 +139,7 @@ extension Name {
     /// such names.
     func checkLengthOfKey() throws(S3Error) {
         guard utf8.count <= S3Limits.maxKeyBytes else { throw S3Error(.keyTooLong, "Your key is too long") }
+        guard !utf8.contains(0) else { throw S3Error(.invalidArgument, "A key cannot contain a NUL character") }
     }
 }
 
@@ -144,6 +149,8 @@ struct Resource: Hashable, Sendable {
     var bucket: Name?
     /// Nil for a bucket.
     var key: Name?
+
+    init(_ bucket: Name?, _ key: Name?) { (self.bucket, self.key) = (bucket, key) }
 
     /// Parses a path: first the bucket, unless the host name gave it, then the object.
     init(path: String, bucketOfHost: Name?) {

@@ -18,6 +18,21 @@ public final class SingleContent: ContentSource, @unchecked Sendable {
     }
 }
 
+/// A source whose first bytes have been read already.
+final class ResumedContent: ContentSource, @unchecked Sendable {
+    private var first: Bytes?
+    private let rest: any ContentSource
+
+    init(_ first: Bytes, _ rest: any ContentSource) { (self.first, self.rest) = (first, rest) }
+
+    func next() async throws(S3Error) -> Bytes? {
+        if let bytes = first.take() { return bytes }
+        return try await rest.next()
+    }
+}
+
+typealias ResponseFields = [(name: String, value: String)]
+
 public struct S3Response: Sendable {
     /// The response body.
     public enum Content: Sendable {
@@ -36,6 +51,17 @@ public struct S3Response: Sendable {
         (self.status, self.fields, self.content) = (status, fields, content)
     }
 
+    /// The number of bytes that follow the headers.
+    var length: UInt64 {
+        switch content {
+        case .bytes(let bytes): UInt64(bytes.count)
+        case .stream(let count, _): count
+        case .head: 0
+        }
+    }
+
+    func adding(_ more: ResponseFields) -> S3Response { S3Response(status, fields + more, content) }
+
     /// A response with an XML document.
     init(_ document: XMLDocument, status: Int = 200) {
         self.init(status, [("Content-Type", "application/xml")], .bytes(document.bytes))
@@ -51,7 +77,7 @@ public struct S3Response: Sendable {
         }
         let hasBody = !isHead && error.code != .notModified
         self.init(
-            error.code.status, error.fields + (hasBody ? [("Content-Type", "application/xml")] : []),
+            error.status, error.fields + (hasBody ? [("Content-Type", "application/xml")] : []),
             hasBody ? .bytes(document.bytes) : .bytes(.empty))
     }
 }

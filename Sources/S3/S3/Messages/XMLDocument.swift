@@ -11,9 +11,29 @@ struct XMLDocument {
         add(name, attributes: hasNamespace ? Self.namespace : "", body)
     }
 
+    init(_ name: String, attributes: String, _ body: (inout XMLDocument) -> Void) {
+        add(name, attributes: attributes, body)
+    }
+
+    private init() { text = [] }
+
+    /// An attribute for a start tag.
+    static func attribute(_ name: String, _ value: String) -> String {
+        var xml = XMLDocument()
+        xml.write(escaping: value)
+        return " \(name)=\"\(String(xml.bytes))\""
+    }
+
     /// A document whose root contains only text.
     init(_ name: String, text value: String) {
         add(name, attributes: Self.namespace) { $0.write(escaping: value) }
+    }
+
+    init(_ element: XMLElement) { self.init(element.name) { $0.add(contentOf: element) } }
+
+    private mutating func add(contentOf element: XMLElement) {
+        if element.children.isEmpty || !element.text.allSatisfy(\.isWhitespace) { write(escaping: element.text) }
+        for child in element.children { add(child.name) { $0.add(contentOf: child) } }
     }
 
     /// Adds an element with children. `attributes` are written verbatim into its start tag.

@@ -3,17 +3,17 @@ import Wire
 
 /// GetObjectAttributes.
 extension S3Call {
-    func showAttributes(of key: Name, in bucket: S3Store.Bucket) async throws(S3Error) -> S3Response {
+    func showAttributes(_ access: Access, in bucket: S3Store.Bucket) async throws(S3Error) -> S3Response {
         var wanted: Set<String> = []
         for value in request.fields.values("x-amz-object-attributes") {
             for name in value.split(separator: ",") { wanted.insert(name.filter { $0 != " " }) }
         }
         guard !wanted.isEmpty, wanted.isSubset(of: ["ETag", "Checksum", "ObjectParts", "StorageClass", "ObjectSize"])
         else { throw S3Error(.invalidArgument, "Invalid attribute name specified.") }
-        guard let object = try await store.object(key, in: bucket, hasContent: false) else { throw S3Store.noSuchKey }
+        let object = try await open(access, in: bucket, hasContent: false)
         let entry = object.entry
         try Conditions(request.fields).check(entry, isRead: true)
-        let parts = wanted.contains("ObjectParts") ? try await store.parts(of: entry) : nil
+        let parts = wanted.contains("ObjectParts") ? try await store.parts(of: object) : nil
         let kind = object.details.checksumKind
         var response = S3Response(
             XMLDocument("GetObjectAttributesResponse") { xml in
@@ -26,7 +26,7 @@ extension S3Call {
                 if wanted.contains("ObjectSize") { xml.add("ObjectSize", entry.size) }
             })
         response.fields.append(("Last-Modified", S3Timestamp(milliseconds: entry.modified).header))
-        return response
+        return response.adding(Self.versionFields(of: entry, in: bucket))
     }
 
     private func add(_ all: [PartSum], _ checksum: ChecksumKind?, to xml: inout XMLDocument) {

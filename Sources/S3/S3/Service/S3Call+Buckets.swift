@@ -4,7 +4,8 @@ import Wire
 /// Requests about buckets.
 extension S3Call {
     func listBuckets() async throws(S3Error) -> S3Response {
-        let all = try await store.buckets(of: user)
+        let user = try user()
+        let all = try await store.buckets(of: user).filter { caller.scope?.reaches($0.name) ?? true }
         let (prefix, after) = (address["prefix"] ?? "", Name(address["continuation-token"] ?? ""))
         var wanted = all.filter { $0.name > after && $0.name.utf8.starts(with: prefix.utf8) }
         if let region = address["bucket-region"], !region.isEmpty { wanted = try await buckets(wanted, in: region) }
@@ -19,7 +20,7 @@ extension S3Call {
         let owner = try await store.displayName(of: user)
         return S3Response(
             XMLDocument("ListAllMyBucketsResult") { xml in
-                xml.addOwner(user, owner)
+                xml.add(Owner(user: user, displayName: owner))
                 xml.add("Buckets") { xml in
                     for bucket in buckets {
                         xml.add("Bucket") { xml in
@@ -44,7 +45,7 @@ extension S3Call {
     }
 
     func head(_ cached: S3Store.Bucket) async throws(S3Error) -> S3Response {
-        S3Response(200, [("x-amz-bucket-region", region(of: try await bucket(cached.name, isFresh: true)))])
+        S3Response(200, [("x-amz-bucket-region", region(of: try await store.bucket(cached.name, isFresh: true)))])
     }
 
     private func region(of bucket: S3Store.Bucket) -> String {
@@ -52,12 +53,18 @@ extension S3Call {
     }
 
     func createBucket(_ name: Name) async throws(S3Error) -> S3Response {
-        try checkAccessHeaders()
+        guard S3Store.isValidBucketName(name) else {
+            throw S3Error(.invalidBucketName, "The specified bucket is not valid.")
+        }
+        let (acl, lock) = (try cannedACL(), request.fields["x-amz-bucket-object-lock-enabled"]?.lowercased())
+        guard lock ?? "true" == "true" else {
+            throw S3Error(.invalidArgument, "x-amz-bucket-object-lock-enabled must be true or false")
+        }
         let document = try await body.document(within: store.memory)
         var location = ""
         if !document.isEmpty {
             let element = try XMLElement(document: document)
-            guard element.name == "CreateBucketConfiguration" else { throw Self.malformed }
+            guard element.name == "CreateBucketConfiguration" else { throw .malformed }
             for other in element.children where other.name != "LocationConstraint" && !other.children.isEmpty {
                 throw S3Error(.notImplemented, "\(other.name) implies functionality that is not implemented.")
             }
@@ -66,48 +73,36 @@ extension S3Call {
                 throw S3Error(.invalidLocationConstraint, "The specified location-constraint is not valid")
             }
         }
-        do throws(S3Error) { try await store.create(name, owner: user, location: location) } catch {
-            // As in us-east-1, creating a bucket again succeeds and changes nothing.
-            guard error.code == .bucketAlreadyOwnedByYou, location.isEmpty,
-                try await store.bucket(name).record.location.isEmpty
-            else { throw error }
+        let documents: S3Store.Documents = acl.map { [.acl: Bytes($0.rawValue)] } ?? [:]
+        if let old = try await create(name, location: location, hasLock: lock != nil, documents) {
+            // As in us-east-1, creating a bucket again succeeds if that changes nothing.
+            guard location.isEmpty, old.record.location.isEmpty, lock == nil || old.record.hasLock,
+                acl ?? old.settings.acl == old.settings.acl
+            else { throw S3Store.exists(old, for: try user()) }
         }
         return S3Response(200, [("Location", "/\(name)")])
     }
 
-    /// Answers a request for a bucket setting. None of these settings can be changed.
-    func setting(_ word: String, of bucket: S3Store.Bucket) throws(S3Error) -> S3Response {
-        func document(_ name: String, _ body: (inout XMLDocument) -> Void = { _ in }) -> S3Response {
-            S3Response(XMLDocument(name, body))
+    /// Creates a bucket, or returns the caller's bucket of that name. Many clients do this before they upload, so a
+    /// restricted key may do it for a bucket that exists.
+    func create(
+        _ name: Name, location: String = "", hasLock: Bool = false, _ documents: S3Store.Documents
+    ) async throws(S3Error) -> Bucket? {
+        let user = try user()
+        if let scope = caller.scope {
+            guard scope.reaches(name), let old = try await store.findBucket(name), old.record.owner == user else {
+                throw .denied
+            }
+            return old
         }
-        switch word {
-        case "location": return S3Response(XMLDocument("LocationConstraint", text: bucket.record.location))
-        case "versioning": return document("VersioningConfiguration")
-        case "requestPayment": return document("RequestPaymentConfiguration") { $0.add("Payer", "BucketOwner") }
-        case "logging": return document("BucketLoggingStatus")
-        case "notification": return document("NotificationConfiguration")
-        case "accelerate": return document("AccelerateConfiguration")
-        case "policy", "policyStatus": throw S3Error(.noSuchBucketPolicy, "The bucket policy does not exist")
-        case "cors": throw S3Error(.noSuchCORSConfiguration, "The CORS configuration does not exist")
-        case "lifecycle":
-            throw S3Error(.noSuchLifecycleConfiguration, "The lifecycle configuration does not exist")
-        case "tagging": throw S3Error(.noSuchTagSet, "The TagSet does not exist")
-        case "website":
-            throw S3Error(.noSuchWebsiteConfiguration, "The specified bucket does not have a website configuration")
-        case "object-lock":
-            throw S3Error(
-                .objectLockConfigurationNotFound, "Object Lock configuration does not exist for this bucket")
-        case "encryption":
-            throw S3Error(
-                .serverSideEncryptionConfigurationNotFound, "The server side encryption configuration was not found")
-        case "replication":
-            throw S3Error(.replicationConfigurationNotFound, "The replication configuration was not found")
-        case "publicAccessBlock":
-            throw S3Error(
-                .noSuchPublicAccessBlockConfiguration, "The public access block configuration was not found")
-        case "ownershipControls":
-            throw S3Error(.ownershipControlsNotFound, "The bucket ownership controls were not found")
-        default: preconditionFailure("S3Operation lists the setting \(word), which has no answer")
+        let settings = try BucketSettings(documents, of: name)
+        try Self.checkOpening(nil, settings, await store.admitsAnonymous)
+        do throws(S3Error) {
+            try await store.create(name, owner: user, location: location, hasLock: hasLock, settings)
+        } catch {
+            guard error.code == .bucketAlreadyOwnedByYou else { throw error }
+            return try await store.bucket(name)
         }
+        return nil
     }
 }

@@ -5,12 +5,9 @@ import Wire
 extension S3Call {
     func completeUpload(_ key: Name, in bucket: S3Store.Bucket) async throws(S3Error) -> S3Response {
         let number = try uploadNumber()
-        let document = try XMLElement(document: try await body.document(within: store.memory))
-        let completion = try Completion(document, request.fields)
-        // If an earlier response was lost, the object exists already.
-        if let answer = try await responseIfCompleted(number, completion, key, in: bucket) { return answer }
+        let completion = try Completion(try await document(), request.fields)
         do throws(S3Error) { return try await complete(number, completion, key, in: bucket) } catch {
-            // The same request may be in flight twice, and the other one may have completed the upload.
+            // An earlier response may have been lost, or the same request may be in flight twice.
             guard !error.isUncertain, let answer = try await responseIfCompleted(number, completion, key, in: bucket)
             else { throw error }
             return answer
@@ -21,9 +18,19 @@ extension S3Call {
     private func responseIfCompleted(
         _ number: UInt64, _ completion: Completion, _ key: Name, in bucket: S3Store.Bucket
     ) async throws(S3Error) -> S3Response? {
-        guard let object = try await store.object(key, in: bucket, hasContent: false),
+        func isResult(_ entry: ObjectEntry) -> Bool {
+            if case .upload(number, _) = entry.location { true } else { false }
+        }
+        guard let entry = try await store.firstVersion(of: key, in: bucket, where: isResult),
+            var object = try await store.version(entry.version, of: key, in: bucket),
             case .upload(number, let attempt) = object.entry.location
         else { return nil }
+        var access = Access(.putObject, key)
+        access.upload = object.details
+        try await authorize(access, in: bucket)
+        if object.details.checksumKind != nil {
+            object = try store.unlock(object, clientKey: try Encryption.clientKey(in: request.fields, origin))
+        }
         // The gateway that completed the upload may have stopped before the cleanup.
         store.collector.run { [store] in await store.removeUnusedParts(number, keeping: attempt) }
         guard object.entry.tag == completion.tag else { throw Completion.invalidPart }
@@ -33,13 +40,19 @@ extension S3Call {
                 throw kind.mismatch
             }
         }
-        return completionResponse(key, in: bucket, object.entry.tag, object.details)
+        return completionResponse(key, in: bucket, object.entry, object.details)
     }
 
     private func complete(
         _ number: UInt64, _ completion: Completion, _ key: Name, in bucket: S3Store.Bucket
     ) async throws(S3Error) -> S3Response {
-        let upload = try await store.upload(number, of: key, in: bucket.record.id)
+        let upload = try await upload(of: key, in: bucket)
+        let hasChecksums =
+            !upload.record.checksum.isEmpty || completion.checksum != nil
+            || request.fields["x-amz-checksum-algorithm"] != nil
+            || completion.parts.contains { !$0.checksums.isEmpty }
+        // Only checksums need the key.
+        let secret = hasChecksums ? try self.key(of: upload) : nil
         var (details, stated) = (upload.record.details, request.fields)
         for field in details.fields where Conditions.headers.contains(field.name) && request.fields[field.name] == nil {
             stated.add(field.name, field.value)
@@ -49,27 +62,34 @@ extension S3Call {
         // The parts already count against the quota.
         let reservation = try await store.reserve(0, for: .object(key), in: bucket)
         defer { withExtendedLifetime(reservation) {} }
-        let (attempt, size, checksum) = try await keepParts(completion, of: upload)
+        let (attempt, size, checksum) = try await keepParts(completion, of: upload, secret)
         if let checksum { details.fields.append(checksum) }
         let content = StoredContent(size: size, location: .upload(number, attempt: attempt), digest: .empty)
-        let tag = completion.tag
-        var entry: ObjectEntry?
-        while entry == nil {
+        let draft = ObjectDraft(details: details, lock: upload.record.lock, key: secret)
+        while true {
             let expected = try await expectedEntry(conditions, key, in: bucket)
-            entry = try await store.put(
-                key, content, tag: tag, details, in: bucket, expecting: expected, upload: number)
+            guard
+                let entry = try await store.put(
+                    key, content, tag: completion.tag, draft, in: bucket, expecting: expected, upload: number)
+            else { continue }
+            store.collector.run { [store] in await store.removeUnusedParts(number, keeping: attempt) }
+            return completionResponse(key, in: bucket, entry, details)
         }
-        store.collector.run { [store] in await store.removeUnusedParts(number, keeping: attempt) }
-        return completionResponse(key, in: bucket, tag, details)
     }
 
     /// Validates the parts that the client selected, and stores their manifest.
     private func keepParts(
-        _ completion: Completion, of upload: S3Store.Upload
+        _ completion: Completion, of upload: S3Store.Upload, _ secret: ObjectKey?
     ) async throws(S3Error) -> (attempt: UInt32, size: UInt64, checksum: ObjectDetails.Field?) {
         while true {
             var parts = try completion.choose(from: try await store.parts(of: upload.number))
-            let checksum = try await checksum(of: &parts, completion, upload.record)
+            for index in parts.indices {
+                parts[index].checksum = secret?.reveal(parts[index].checksum) ?? parts[index].checksum
+            }
+            let checksum = try await checksum(of: &parts, completion, upload.record, secret)
+            for index in parts.indices {
+                parts[index].checksum = secret?.conceal(parts[index].checksum) ?? parts[index].checksum
+            }
             let numbered = zip(completion.parts, parts).map { (number: $0.number, part: $1) }
             if let attempt = try await store.keep(numbered, of: upload.number) {
                 return (attempt, parts.reduce(0) { $0 + $1.size }, checksum)
@@ -78,19 +98,20 @@ extension S3Call {
     }
 
     private func completionResponse(
-        _ key: Name, in bucket: S3Store.Bucket, _ tag: EntityTag, _ details: ObjectDetails
+        _ key: Name, in bucket: S3Store.Bucket, _ entry: ObjectEntry, _ details: ObjectDetails
     ) -> S3Response {
         let host = request.fields["host"] ?? ""
-        let scheme = request.isEncrypted ? "https" : "http"
+
         let path = PercentCoding.encode("/\(bucket.name)/\(key)", keepsSlashes: true)
         return S3Response(
             XMLDocument("CompleteMultipartUploadResult") { xml in
-                xml.add("Location", "\(scheme)://\(host)\(path)")
+                xml.add("Location", "\(origin.scheme)://\(host)\(path)")
                 xml.add("Bucket", bucket.name.text)
                 xml.add("Key", PercentCoding.encodeForXML(key.text))
-                xml.add("ETag", "\"\(tag)\"")
+                xml.add("ETag", "\"\(entry.tag)\"")
                 xml.addChecksum(of: details)
-            })
+            }
+        ).adding(fields(ofNew: entry, key, details, in: bucket))
     }
 
     // MARK: Checksums
@@ -98,12 +119,12 @@ extension S3Call {
     /// Verifies every checksum that the client sent, and returns the object's checksum. Afterwards all parts have
     /// checksums of that algorithm. A part is read again only if its stored checksum is not sufficient.
     private func checksum(
-        of parts: inout [PartRecord], _ completion: Completion, _ record: UploadRecord
+        of parts: inout [PartRecord], _ completion: Completion, _ record: UploadRecord, _ secret: ObjectKey?
     ) async throws(S3Error) -> ObjectDetails.Field? {
         let ofUpload = ChecksumKind(rawValue: record.checksum)
         for (part, stated) in zip(parts, completion.parts) {
             for (kind, value) in stated.checksums where value != part.checksum || kind != ofUpload ?? kind {
-                guard try await store.checksum(kind, of: part) == value else { throw Completion.invalidPart }
+                guard try await store.checksum(kind, of: part, secret) == value else { throw Completion.invalidPart }
             }
         }
         let kinds = Set([ofUpload, completion.checksum?.kind, try wantedChecksum()].compactMap { $0 })
@@ -127,7 +148,7 @@ extension S3Call {
         // If the upload has no checksum algorithm, the algorithm of its parts' checksums is unknown.
         if ofUpload != nil || completion.checksum != nil, let sum = joined(parts) { return .init(kind.field, sum) }
         for index in parts.indices where ofUpload == nil || !kind.isValue(parts[index].checksum) {
-            parts[index].checksum = try await store.checksum(kind, of: parts[index])
+            parts[index].checksum = try await store.checksum(kind, of: parts[index], secret)
         }
         guard let sum = joined(parts) else { throw kind.mismatch }
         return ObjectDetails.Field(kind.field, sum)

@@ -1,103 +1,142 @@
 import S3Format
 import Wire
 
+/// The version that a copy reads.
+struct CopySource: Sendable {
+    var bucket: S3Store.Bucket
+    var access: Access
+    /// Whether the manifest of a large object is copied, instead of its segments.
+    var isRaw = false
+}
+
 /// Server-side copies of objects.
 extension S3Call {
     private static let invalid = S3Error(
         .invalidArgument, "Copy Source must mention the source bucket and key: sourcebucket/sourcekey")
 
-    /// The bucket and key in `x-amz-copy-source`.
-    func source() async throws(S3Error) -> (bucket: S3Store.Bucket, key: Name) {
+    /// The version in `x-amz-copy-source`.
+    func source() async throws(S3Error) -> CopySource {
         guard let header = request.fields["x-amz-copy-source"] else { throw Self.invalid }
         let parts = header.split(atByte: "?", maxSplits: 1, omittingEmptySubsequences: false)
         guard let path = PercentCoding.decode(parts[0]) else { throw Self.invalid }
         let resource = Resource(path: path.hasPrefix("/") ? path : "/" + path, bucketOfHost: nil)
         guard let name = resource.bucket, let key = resource.key else { throw Self.invalid }
         try key.checkLengthOfKey()
-        if parts.count > 1, !["", "versionId=", "versionId=null"].contains(parts[1]) {
-            throw parts[1].hasPrefix("versionId=") ? Self.noSuchVersion : Self.invalid
+        var access = Access(.getObject, key)
+        if parts.count > 1, !parts[1].isEmpty {
+            guard let version = Name(String(parts[1])).dropping("versionId=") else { throw Self.invalid }
+            access.version = try Self.version(version.text)
         }
         guard body.length ?? 0 == 0 else { throw S3Error(.invalidRequest, "A copy has no body.") }
-        return (try await bucket(name, ownerField: "x-amz-source-expected-bucket-owner"), key)
+        return CopySource(
+            bucket: try await bucket(name, ownerField: "x-amz-source-expected-bucket-owner"), access: access)
     }
 
     /// Calls `body` with the source object. Retries if the source is replaced while it is read, or if `body` returns
-    /// nil.
+    /// nil. Returns the header with the source's version too.
     func withSource<Result>(
-        _ key: Name, in bucket: S3Store.Bucket, _ body: (S3Store.Object) async throws(S3Error) -> Result?
-    ) async throws(S3Error) -> Result {
+        _ source: CopySource, _ body: (S3Store.Object) async throws(S3Error) -> Result?
+    ) async throws(S3Error) -> (result: Result, fields: ResponseFields) {
         let conditions = try Conditions(ofChange: request.fields, prefix: "x-amz-copy-source-")
         while true {
-            guard let object = try await store.object(key, in: bucket) else { throw S3Store.noSuchKey }
+            let object = try await open(
+                source.access, in: source.bucket, hasContent: true, isRaw: source.isRaw, isSource: true)
             try conditions.check(object.entry)
-            do throws(S3Error) { if let result = try await body(object) { return result } } catch {
-                guard error.isContentMissing, try await isReplaced(key, object, in: bucket) else { throw error }
+            let fields = Self.versionFields(of: object.entry, in: source.bucket).map {
+                ("x-amz-copy-source-version-id", $0.value)
+            }
+            do throws(S3Error) { if let result = try await body(object) { return (result, fields) } } catch {
+                guard error.isContentMissing, try await isReplaced(source.access, object, in: source.bucket) else {
+                    throw error
+                }
             }
         }
     }
 
-    func copy(to key: Name, in bucket: S3Store.Bucket) async throws(S3Error) -> S3Response {
-        let stated = try details()
+    func copy(to key: Name, in bucket: Bucket) async throws(S3Error) -> S3Response {
+        let stated = try await draft(of: key, in: bucket)
         // COPY is the default directive, so it was removed from the headers.
         let directive = request.fields["x-amz-metadata-directive"]?.uppercased()
-        guard directive ?? "REPLACE" == "REPLACE" else {
+        let tagDirective = request.fields["x-amz-tagging-directive"]?.uppercased()
+        guard directive ?? "REPLACE" == "REPLACE", tagDirective ?? "REPLACE" == "REPLACE" else {
             throw S3Error(.invalidArgument, "Unknown metadata directive.")
         }
-        let (conditions, kind) = (try Conditions(ofChange: request.fields), try wantedChecksum())
-        let (other, otherKey) = try await source()
-        let isOntoItself = other.record.id == bucket.record.id && otherKey == key
-        let redirect = stated.fields.first { $0.name == "x-amz-website-redirect-location" }
-        guard !isOntoItself || directive != nil || kind != nil || redirect != nil else {
+        let (kind, source) = (try wantedChecksum(), try await source())
+        let redirect = stated.details.fields.first { $0.name == "x-amz-website-redirect-location" }
+        let changesKey =
+            stated.key != nil || request.fields[Encryption.clientHeaders(prefix: "x-amz-copy-source-")[0]] != nil
+        let isChange = directive != nil || tagDirective != nil || kind != nil || redirect != nil || changesKey
+        guard
+            isChange || source.access.version != nil || source.bucket.record.id != bucket.record.id
+                || source.access.key != key
+        else {
             throw S3Error(
                 .invalidRequest,
                 "This copy request is illegal because it is trying to copy an object to itself without changing the object's "
                     + "metadata, storage class, website redirect location or encryption attributes.")
         }
-        var details = stated
-        let entry = try await withSource(otherKey, in: other) { object throws(S3Error) -> ObjectEntry? in
-            details = directive == nil ? object.details : stated
-            details.fields.removeAll { $0.name.hasPrefix("x-amz-checksum-") || $0.name == redirect?.name }
-            if let redirect { details.fields.append(redirect) }
-            try Self.checkSize(of: details)
-            guard isOntoItself, kind == nil else {
-                let kind = kind ?? object.details.checksumKind
-                return try await copy(object, to: key, &details, kind, in: bucket, conditions)
+        let ((entry, details), fields) = try await withSource(source) { object throws(S3Error) in
+            var draft = stated
+            if directive == nil {
+                draft.details.fields = object.details.fields.filter { !$0.isChecksum && $0.name != redirect?.name }
             }
-            details.fields += object.details.fields.filter { $0.name.hasPrefix("x-amz-checksum-") }
-            try conditions.checkWriting(over: object.entry)
-            return try await replaceDetails(object, key, details, in: bucket)
+            if directive == nil, let redirect { draft.details.fields.append(redirect) }
+            if tagDirective == nil, stated.details.tags.isEmpty {
+                try await copyTags(of: object, source, to: &draft, key, in: bucket)
+            }
+            return try await copy(object, source, to: key, draft, checksum: kind, in: bucket)
         }
         return S3Response(
             XMLDocument("CopyObjectResult") { xml in
                 xml.add("LastModified", S3Timestamp(milliseconds: entry.modified).inWholeSeconds.text)
                 xml.add("ETag", "\"\(entry.tag)\"")
                 xml.addChecksum(of: details)
-            })
+            }
+        ).adding(fields + self.fields(ofNew: entry, key, details, in: bucket))
     }
 
-    /// Replaces an object's headers and metadata. Returns nil if the object has changed meanwhile.
-    private func replaceDetails(
-        _ object: S3Store.Object, _ key: Name, _ details: ObjectDetails, in bucket: S3Store.Bucket
-    ) async throws(S3Error) -> ObjectEntry? {
-        let entry = object.entry
+    func copyTags(
+        of object: S3Store.Object, _ source: CopySource, to draft: inout ObjectDraft, _ key: Name, in bucket: Bucket
+    ) async throws(S3Error) {
+        guard !object.details.tags.isEmpty else { return }
+        guard isAllowed(source.access.with(.getObjectTagging), in: source.bucket, tags: object.details.tags) else {
+            throw .denied
+        }
+        var access = Access(.putObjectTagging, key)
+        (access.newTags, draft.details.tags) = (object.details.tags, object.details.tags)
+        try await authorize(access, in: bucket)
+    }
+
+    /// Makes a new version with the content of `object`. Returns nil if it must be read again.
+    func copy(
+        _ object: S3Store.Object, _ source: CopySource, to key: Name, _ draft: ObjectDraft,
+        checksum kind: ChecksumKind? = nil,
+        in bucket: Bucket
+    ) async throws(S3Error) -> (entry: ObjectEntry, details: ObjectDetails)? {
+        try Self.checkSize(of: draft.details)
+        var draft = draft
+        let isOntoItself =
+            source.bucket.record.id == bucket.record.id && source.access.key == key && source.access.version == nil
+        let keys = [object.details.key, draft.details.key]
+        let keepsKey = keys.allSatisfy { $0 == nil } || keys.allSatisfy { $0?.masterKey != nil }
+        // Two versions cannot share content, but the null version can pass it on to its replacement.
+        guard isOntoItself, kind == nil, keepsKey, object.segments == nil, !object.entry.isNumbered,
+            bucket.record.versioning != .enabled
+        else {
+            let body = RequestBody(
+                copying: try await content(of: object, 0..<object.entry.size), length: object.entry.size)
+            let kind = kind ?? object.details.checksumKind
+            return (try await write(body, as: key, &draft, checksum: kind, in: bucket).entry, draft.details)
+        }
+        try Conditions(ofChange: request.fields).checkWriting(over: object.entry)
+        draft.details.fields += object.details.fields.filter(\.isChecksum)
+        if object.key != nil { try store.encrypt(&draft, .cluster, keeping: object.key) }
+        let old = object.entry
         let content = StoredContent(
-            size: entry.size, location: entry.location, inlineData: object.inlineData, digest: entry.tag.digest)
+            size: old.size, location: old.location, inlineData: object.inlineData, digest: old.tag.digest)
         return try await store.put(
-            key, content, tag: entry.tag, details, in: bucket, expecting: .exactly(object.row), isNew: false)
-    }
-
-    /// Stores a copy of the content, and adds its checksum to `details`.
-    private func copy(
-        _ object: S3Store.Object, to key: Name, _ details: inout ObjectDetails, _ kind: ChecksumKind?,
-        in bucket: S3Store.Bucket, _ conditions: Conditions
-    ) async throws(S3Error) -> ObjectEntry {
-        let reservation = try await store.reserve(object.entry.size, for: .object(key), in: bucket)
-        defer { withExtendedLifetime(reservation) {} }
-        let expected = try await expectedEntry(conditions, key, in: bucket)
-        let source = try await store.body(of: object, 0..<object.entry.size)
-        if let kind { source.compute(kind) }
-        let content = try await store.store(source, for: owner(key, in: bucket), within: reservation)
-        details.fields += content.checksumFields.map { ObjectDetails.Field($0.name, $0.value) }
-        return try await enter(content, details, as: key, in: bucket, expecting: expected, conditions)
+            key, content, tag: old.tag, draft, in: bucket, expecting: .exactly(object.row), isNew: false
+        )
+        .map { ($0, draft.details) }
     }
 }

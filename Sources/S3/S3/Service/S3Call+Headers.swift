@@ -10,9 +10,26 @@ extension S3Call {
     ]
     static let metadataPrefix = "x-amz-meta-"
 
-    /// The details to store for a request. Throws if the headers ask for an unsupported feature.
+    /// What the headers give a new version. Throws unless the caller may ask for all of it.
+    func draft(of key: Name, in bucket: Bucket) async throws(S3Error) -> ObjectDraft {
+        var (draft, access) = (ObjectDraft(details: try details()), Access(.putObject, key))
+        try await check(try cannedACL(), of: key, in: bucket)
+        if let text = request.fields["x-amz-tagging"] {
+            access.newTags = try TagSet.tags(inHeader: text)
+            draft.details.tags = access.newTags
+            try await authorize(access.with(.putObjectTagging), in: bucket)
+        }
+        draft.lock = try await statedLock(access, in: bucket)
+        if let encryption = try Encryption(request.fields, origin) ?? (bucket.settings.encrypts ? .cluster : nil) {
+            try store.encrypt(&draft, encryption)
+        }
+        if draft.details.isExtended { try await store.requireLevel(for: "Tags and encryption") }
+        return draft
+    }
+
+    /// The headers to store for a request. Throws if the headers ask for an unsupported feature.
     func details() throws(S3Error) -> ObjectDetails {
-        try checkAccessHeaders()
+
         guard request.fields["x-amz-storage-class"] == nil else {
             throw S3Error(.invalidStorageClass, "The storage class you specified is not valid: there is STANDARD")
         }
@@ -46,12 +63,14 @@ extension S3Call {
     }
 
     static func checkSize(of details: ObjectDetails) throws(S3Error) {
-        guard details.encoded.count > S3Limits.maxStoredHeaderBytes else { return }
+        var headers = ObjectDetails()
+        headers.fields = details.fields
+        guard headers.encoded.count > S3Limits.maxStoredHeaderBytes else { return }
         throw S3Error(
             .metadataTooLarge, "The headers to be kept with the object exceed \(S3Limits.maxStoredHeaderBytes) bytes")
     }
 
-    private static func check(_ field: ObjectDetails.Field) throws(S3Error) {
+    static func check(_ field: ObjectDetails.Field) throws(S3Error) {
         guard HeaderText.isName(field.name) else {
             throw S3Error(.invalidArgument, "'\(field.name)' cannot be the name of a header: use letters, digits and -")
         }
@@ -62,8 +81,41 @@ extension S3Call {
         }
     }
 
-    /// The response headers for an object.
-    func fields(of object: S3Store.Object) -> [(name: String, value: String)] {
+    static func versionFields(of entry: ObjectEntry, in bucket: Bucket) -> ResponseFields {
+        bucket.record.versioning == .off && !entry.isNumbered ? [] : [("x-amz-version-id", entry.version.description)]
+    }
+
+    private static func expiryFields(of key: Name, _ entry: ObjectEntry, _ details: ObjectDetails, in bucket: Bucket)
+        -> ResponseFields
+    {
+        guard !bucket.settings.lifecycle.isEmpty,
+            let (time, rule) = bucket.settings.lifecycle.expiry(of: Bytes(key.text), entry, tags: details.tags)
+        else { return [] }
+        let date = S3Timestamp(milliseconds: time).header
+        return [("x-amz-expiration", "expiry-date=\"\(date)\", rule-id=\"\(PercentCoding.encode(rule))\"")]
+    }
+
+    /// The response headers for a version that was just written.
+    func fields(ofNew entry: ObjectEntry, _ key: Name, _ details: ObjectDetails, in bucket: Bucket) -> ResponseFields {
+        (entry.isNumbered ? Self.versionFields(of: entry, in: bucket) : [])
+            + Self.expiryFields(of: key, entry, details, in: bucket)
+            + Encryption.fields(for: details.key, answering: request.fields)
+    }
+
+    /// The response headers for a version that is read.
+    func fields(of object: S3Store.Object, _ access: Access, in bucket: Bucket) -> ResponseFields {
+        var fields = storedFields(of: object) + Self.versionFields(of: object.entry, in: bucket)
+        fields +=
+            Encryption.fields(for: object.details.key, answering: request.fields)
+            + lockFields(of: object, access, in: bucket)
+        if access.version == nil {
+            fields += Self.expiryFields(of: access.key ?? "", object.entry, object.details, in: bucket)
+        }
+        if !object.details.tags.isEmpty { fields.append(("x-amz-tagging-count", "\(object.details.tags.count)")) }
+        return fields
+    }
+
+    private func storedFields(of object: S3Store.Object) -> ResponseFields {
         var fields = [
             ("Last-Modified", S3Timestamp(milliseconds: object.entry.modified).header),
             ("ETag", "\"\(object.entry.tag)\""),
@@ -71,7 +123,7 @@ extension S3Call {
         ]
         let wantsChecksums = request.fields["x-amz-checksum-mode"]?.uppercased() == "ENABLED"
         for field in object.details.fields {
-            if field.name.hasPrefix("x-amz-checksum-"), !wantsChecksums { continue }
+            if field.isChecksum, !wantsChecksums || object.segments != nil { continue }
             // The query may override the headers that browsers use.
             if address.has("response-\(field.name)") { continue }
             fields.append((field.name, field.value))

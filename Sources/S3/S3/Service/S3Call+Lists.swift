@@ -31,33 +31,38 @@ extension S3Call {
         }
 
         /// Adds the request parameters that all API versions echo.
-        func begin(_ xml: inout XMLDocument, _ bucket: S3Store.Bucket, _ page: S3Store.Page, isFirst: Bool = false) {
+        func begin(_ xml: inout XMLDocument, _ bucket: S3Store.Bucket, isTruncated: Bool, isFirst: Bool = false) {
             xml.add("Name", bucket.name.text)
             // In version 1, clients do not decode the prefix.
             xml.add("Prefix", isFirst ? PercentCoding.encodeForXML(listing.prefix.text) : text(listing.prefix))
             if !listing.delimiter.isEmpty { xml.add("Delimiter", text(listing.delimiter)) }
             xml.add("MaxKeys", limit)
             if isEncoded { xml.add("EncodingType", "url") }
-            xml.add("IsTruncated", page.isTruncated)
+            xml.add("IsTruncated", isTruncated)
         }
 
-        /// Adds the objects, each with the extra elements from `more`, and then the common prefixes.
-        func end(
-            _ xml: inout XMLDocument, _ page: S3Store.Page, as element: String, _ more: (inout XMLDocument) -> Void
-        ) {
+        /// Adds the elements that describe an object or a version.
+        func describe(_ name: Name, _ entry: ObjectEntry, _ owner: Owner?, in xml: inout XMLDocument) {
+            xml.add("Key", text(name))
+            xml.add("LastModified", S3Timestamp(milliseconds: entry.modified).inWholeSeconds.text)
+            if !entry.isMarker {
+                xml.add("ETag", "\"\(entry.joined?.tag ?? entry.tag)\"")
+                xml.add("Size", entry.joined?.size ?? entry.size)
+                xml.add("StorageClass", "STANDARD")
+            }
+            if let owner { xml.add(owner) }
+        }
+
+        func add(prefix: Name, to xml: inout XMLDocument) {
+            xml.add("CommonPrefixes") { $0.add("Prefix", text(prefix)) }
+        }
+
+        /// Adds the objects, and then the common prefixes.
+        func end(_ xml: inout XMLDocument, _ page: S3Store.Page, _ owner: Owner?) {
             for case .object(let name, let entry) in page.items {
-                xml.add(element) { xml in
-                    xml.add("Key", text(name))
-                    xml.add("LastModified", S3Timestamp(milliseconds: entry.modified).inWholeSeconds.text)
-                    xml.add("ETag", "\"\(entry.tag)\"")
-                    xml.add("Size", entry.size)
-                    xml.add("StorageClass", "STANDARD")
-                    more(&xml)
-                }
+                xml.add("Contents") { describe(name, entry, owner, in: &$0) }
             }
-            for case .prefix(let name) in page.items {
-                xml.add("CommonPrefixes") { $0.add("Prefix", text(name)) }
-            }
+            for case .prefix(let name) in page.items { add(prefix: name, to: &xml) }
         }
     }
 
@@ -76,15 +81,15 @@ extension S3Call {
         let marker = try address.key("marker")
         request.listing.after = Bytes(marker.text)
         let page = try await store.list(request.listing, in: bucket)
-        let owner = try await store.displayName(of: user)
+        let owner = try await self.owner(of: bucket)
         return S3Response(
             XMLDocument("ListBucketResult") { [request] xml in
-                request.begin(&xml, bucket, page, isFirst: true)
+                request.begin(&xml, bucket, isTruncated: page.isTruncated, isFirst: true)
                 xml.add("Marker", request.text(marker))
                 if page.isTruncated, !request.listing.delimiter.isEmpty, let last = page.items.last {
                     xml.add("NextMarker", request.text(last.name))
                 }
-                request.end(&xml, page, as: "Contents") { $0.addOwner(user, owner) }
+                request.end(&xml, page, owner)
             })
     }
 
@@ -100,41 +105,56 @@ extension S3Call {
             request.listing.after = Bytes(start?.text ?? "")
         }
         let page = try await store.list(request.listing, in: bucket)
-        let owner = address["fetch-owner"] == "true" ? try await store.displayName(of: user) : nil
+        let owner = address["fetch-owner"] == "true" ? try await self.owner(of: bucket) : nil
         return S3Response(
             XMLDocument("ListBucketResult") { [request] xml in
-                request.begin(&xml, bucket, page)
+                request.begin(&xml, bucket, isTruncated: page.isTruncated)
                 xml.add("KeyCount", page.items.count)
                 xml.add("ContinuationToken", ifAny: address["continuation-token"])
                 if let start { xml.add("StartAfter", request.text(start)) }
                 if page.isTruncated, let last = page.items.last {
                     xml.add("NextContinuationToken", Base64.encode(Bytes(last.name.text)))
                 }
-                request.end(&xml, page, as: "Contents") { xml in if let owner { xml.addOwner(user, owner) } }
+                request.end(&xml, page, owner)
             })
     }
 
-    /// Buckets are unversioned, so every object has a single version, `null`.
-    func listVersions(of bucket: S3Store.Bucket) async throws(S3Error) -> S3Response {
-        var request = try ListRequest(address, within: store.memory)
-        let marker = try address.key("key-marker")
-        request.listing.after = Bytes(marker.text)
-        let page = try await store.list(request.listing, in: bucket)
-        let owner = try await store.displayName(of: user)
+    /// Where a listing of versions continues.
+    private func position(after key: Name, in bucket: Bucket) async throws(S3Error) -> VersionPosition {
+        let (name, text) = (Bytes(key.text), address["version-id-marker"] ?? "")
+        guard !text.isEmpty else { return VersionPosition(after: name) }
+        guard let version = VersionID(text), !key.isEmpty else {
+            throw S3Error(.invalidArgument, "version-id-marker must be the ID of a version, and needs a key-marker")
+        }
+        if case .numbered(let stamp) = version { return VersionPosition(name, stamp) }
+        guard bucket.record.versioning != .off else { return VersionPosition(after: name) }
+        return VersionPosition(name, try await store.version(.null, of: key, in: bucket)?.entry.stamp ?? .max)
+    }
+
+    func listVersions(of bucket: Bucket) async throws(S3Error) -> S3Response {
+        let (request, marker) = (try ListRequest(address, within: store.memory), try address.key("key-marker"))
+        let page = try await store.listVersions(
+            request.listing, after: try await position(after: marker, in: bucket), in: bucket)
+        let owner = try await owner(of: bucket)
         return S3Response(
-            XMLDocument("ListVersionsResult") { [request] xml in
-                request.begin(&xml, bucket, page)
+            XMLDocument("ListVersionsResult") { xml in
+                request.begin(&xml, bucket, isTruncated: page.next != nil)
                 xml.add("KeyMarker", request.text(marker))
                 xml.add("VersionIdMarker", address["version-id-marker"] ?? "")
-                if page.isTruncated, let last = page.items.last {
-                    xml.add("NextKeyMarker", request.text(last.name))
-                    xml.add("NextVersionIdMarker", "null")
+                if let next = page.next {
+                    // The stamp still gives the position when the version has been removed, even a null version.
+                    let version: VersionID = bucket.record.versioning == .off ? .null : .numbered(next.stamp)
+                    xml.add("NextKeyMarker", request.text(Name(String(next.name))))
+                    xml.add("NextVersionIdMarker", version.description)
                 }
-                request.end(&xml, page, as: "Version") { xml in
-                    xml.add("VersionId", "null")
-                    xml.add("IsLatest", true)
-                    xml.addOwner(user, owner)
+                for version in page.versions {
+                    xml.add(version.entry.isMarker ? "DeleteMarker" : "Version") { xml in
+                        request.describe(Name(String(version.name)), version.entry, owner, in: &xml)
+                        xml.add("VersionId", version.entry.version.description)
+                        xml.add("IsLatest", version.isLatest)
+                    }
                 }
+                for prefix in page.prefixes { request.add(prefix: prefix, to: &xml) }
             })
     }
 }

@@ -5,15 +5,41 @@ import Wire
 extension S3Call {
     // MARK: Reading
 
-    func get(_ key: Name, in bucket: S3Store.Bucket) async throws(S3Error) -> S3Response {
+    private func refuseEncryptionMethod() throws(S3Error) {
+        guard request.fields[Encryption.header] != nil else { return }
+        throw S3Error(.invalidArgument, "\(Encryption.header) is only for new objects")
+    }
+
+    /// A version as its reader sees it: decrypted, and with its segments joined unless `isRaw`.
+    func open(
+        _ access: Access, in bucket: Bucket, hasContent: Bool, isRaw: Bool = false, isSource: Bool = false
+    ) async throws(S3Error) -> S3Store.Object {
+        let clientKey = try Encryption.clientKey(in: request.fields, ofSource: isSource, origin)
+        let object = try store.unlock(
+            try await object(access, in: bucket, hasContent: hasContent), clientKey: clientKey)
+        return isRaw ? object : try await joined(object, hasContent: hasContent)
+    }
+
+    func get(_ access: Access, in bucket: Bucket) async throws(S3Error) -> S3Response {
+        try refuseEncryptionMethod()
+        guard caller.user != nil || !address.query.contains(where: { $0.name.hasPrefix("response-") }) else {
+            throw S3Error(
+                .invalidRequest, "Request specific response headers cannot be used for anonymous GET requests.")
+        }
+        return try await download(access, in: bucket) { fields(of: $0, access, in: bucket) }
+    }
+
+    /// Answers a GET or HEAD. `present` gives the headers, and may change the ETag that conditions test.
+    func download(
+        _ access: Access, in bucket: Bucket, isRaw: Bool = false, present: (inout S3Store.Object) -> ResponseFields
+    ) async throws(S3Error) -> S3Response {
         let isHead = request.method == "HEAD"
         let part = try wantedPart()
         while true {
-            guard let object = try await store.object(key, in: bucket, hasContent: !isHead) else {
-                throw S3Store.noSuchKey
-            }
+            var object = try await open(access, in: bucket, hasContent: !isHead, isRaw: isRaw)
+            var fields = present(&object)
             let entry = object.entry
-            var fields = fields(of: object)
+
             do throws(S3Error) { try Conditions(request.fields).check(entry, isRead: true) } catch {
                 var error = error
                 // A cache uses these headers to refresh its copy.
@@ -31,7 +57,7 @@ extension S3Call {
             }
             var checksum: (name: String, value: String)?
             if let part {
-                let found = try await store.part(part, of: entry)
+                let found = try await store.part(part, of: object)
                 if let count = found.count {
                     fields.append(("x-amz-mp-parts-count", "\(count)"))
                     checksum = object.details.checksumKind.map { ($0.field, found.checksum) }
@@ -53,22 +79,21 @@ extension S3Call {
             let status = range?.isEmpty == false ? 206 : 200
             let count = bytes.upperBound - bytes.lowerBound
             if isHead { return S3Response(status, fields, .head(count)) }
-            guard entry.location != .inline else {
-                let part = object.inlineData[Int(bytes.lowerBound)..<Int(bytes.upperBound)]
-                return S3Response(status, fields, .bytes(part))
+            if entry.location == .inline, object.segments == nil {
+                return S3Response(
+                    status, fields, .bytes(object.inlineData[Int(bytes.lowerBound)..<Int(bytes.upperBound)]))
             }
-            let reader = ContentReader(store, try await store.extents(of: entry, bytes))
-            guard entry.size <= Garbage.readAtOnce else { return S3Response(status, fields, .stream(count, reader)) }
+            let reader = try await content(of: object, bytes)
+            guard entry.size <= Garbage.readAtOnce || object.segments != nil else {
+                return S3Response(status, fields, .stream(count, reader))
+            }
             do throws(S3Error) {
                 let first = try await reader.next() ?? .empty
                 if UInt64(first.count) == count { return S3Response(status, fields, .bytes(first)) }
-                reader.putBack(first)
-                return S3Response(status, fields, .stream(count, reader))
+                return S3Response(status, fields, .stream(count, ResumedContent(first, reader)))
             } catch {
                 // The object was replaced after its index entry was read.
-                guard error.isContentMissing, try await isReplaced(key, object, in: bucket) else {
-                    throw error
-                }
+                guard error.isContentMissing, try await isReplaced(access, object, in: bucket) else { throw error }
             }
         }
     }
@@ -84,48 +109,53 @@ extension S3Call {
     }
 
     /// Whether the object has been replaced or removed.
-    func isReplaced(_ key: Name, _ old: S3Store.Object, in bucket: S3Store.Bucket) async throws(S3Error) -> Bool {
-        try await store.object(key, in: bucket, hasContent: false)?.row != old.row
+    func isReplaced(_ access: Access, _ old: S3Store.Object, in bucket: Bucket) async throws(S3Error) -> Bool {
+        try await store.version(access.version, of: access.key ?? "", in: bucket)?.row != old.row
     }
 
     // MARK: Writing
 
-    func put(_ key: Name, in bucket: S3Store.Bucket) async throws(S3Error) -> S3Response {
+    func put(_ key: Name, in bucket: Bucket) async throws(S3Error) -> S3Response {
         try checkLength()
-        var details = try details()
-        let conditions = try Conditions(ofChange: request.fields)
+        var draft = try await draft(of: key, in: bucket)
         let kind = try wantedChecksum() ?? body.statedKind
         try checkWholeChecksum()
-        if let kind { body.compute(kind) }
-        let reservation = try await store.reserve(body.length ?? 0, for: .object(key), in: bucket)
-        defer { withExtendedLifetime(reservation) {} }
-        // Check the conditions first, so that a rejected client need not send the whole body.
-        let expected = try await expectedEntry(conditions, key, in: bucket)
-        let content = try await store.store(body, for: owner(key, in: bucket), within: reservation)
-        if let kind, let value = content.checksums[kind] { details.fields.append(.init(kind.field, value)) }
-        _ = try await enter(content, details, as: key, in: bucket, expecting: expected, conditions)
-        var fields = [(name: "ETag", value: "\"\(EntityTag(content.digest))\"")]
-        fields += content.checksumFields
+        let (entry, content) = try await write(body, as: key, &draft, checksum: kind, in: bucket)
+        var fields = [(name: "ETag", value: "\"\(entry.tag)\"")] + content.checksumFields
         if kind != nil { fields.append(("x-amz-checksum-type", "FULL_OBJECT")) }
-        return S3Response(200, fields)
+        return S3Response(200, fields + self.fields(ofNew: entry, key, draft.details, in: bucket))
     }
 
-    /// Commits stored content as an object if the conditions still hold. Otherwise removes the content.
-    func enter(
-        _ content: StoredContent, _ details: ObjectDetails, as key: Name, in bucket: S3Store.Bucket,
-        expecting expected: S3Store.ExpectedEntry, _ conditions: Conditions
-    ) async throws(S3Error) -> ObjectEntry {
-        var expected = expected
-        do throws(S3Error) {
-            while true {
-                if let entry = try await store.put(key, content, details, in: bucket, expecting: expected) {
-                    return entry
+    /// Stores content as a new version, if the request's conditions hold. Adds its checksum to the draft.
+    func write(
+        _ source: RequestBody, as key: Name, _ draft: inout ObjectDraft, checksum kind: ChecksumKind? = nil,
+        in bucket: Bucket
+    ) async throws(S3Error) -> (entry: ObjectEntry, content: StoredContent) {
+        let conditions = try Conditions(ofChange: request.fields)
+        if let kind { source.compute(kind) }
+        let reservation = try await store.reserve(source.length ?? 0, for: .object(key), in: bucket)
+        defer { withExtendedLifetime(reservation) {} }
+        // Check the conditions first, so that a rejected client need not send the whole body.
+        var expected = try await expectedEntry(conditions, key, in: bucket)
+        var target = ContentTarget(object: key, in: bucket, draft.key)
+        var content = try await store.store(source, to: target, within: reservation)
+        if let kind, let value = content.checksums[kind] { draft.details.fields.append(.init(kind.field, value)) }
+        while true {
+            do throws(S3Error) {
+                if let entry = try await store.put(key, content, draft, in: bucket, expecting: expected) {
+                    return (entry, content)
                 }
                 expected = try await expectedEntry(conditions, key, in: bucket)
+            } catch {
+                guard error.refusal == .notInline else {
+                    store.abandon(content.location, after: error)
+                    throw error
+                }
+                target.mayBeInline = false
+                let inline = RequestBody(copying: SingleContent(content.inlineData), length: content.size)
+                content.location = try await store.store(inline, to: target, within: nil).location
+                content.inlineData = .empty
             }
-        } catch {
-            store.abandon(content.location, after: error)
-            throw error
         }
     }
 
@@ -145,11 +175,6 @@ extension S3Call {
         }
     }
 
-    /// The owner to record with an object's content.
-    func owner(_ key: Name, in bucket: S3Store.Bucket) -> ContentOwner {
-        .object(bucket: bucket.name, key: key)
-    }
-
     /// Rejects a request with neither a length nor a transfer encoding, which has no body.
     func checkLength() throws(S3Error) {
         guard body.length != nil || request.fields["transfer-encoding"] != nil else {
@@ -162,84 +187,9 @@ extension S3Call {
         _ conditions: Conditions, _ key: Name, in bucket: S3Store.Bucket
     ) async throws(S3Error) -> S3Store.ExpectedEntry {
         guard !conditions.isEmpty else { return .any }
-        let old = try await store.object(key, in: bucket, hasContent: false)
-        try conditions.checkWriting(over: old?.entry)
-        return .exactly(old?.row)
+        let old = try await store.version(nil, of: key, in: bucket)
+        try conditions.checkWriting(over: old?.entry.isVisible(at: store.now()) == true ? old?.entry.presented : nil)
+        return .exactly(old?.entry.isMarker == true ? nil : old?.row)
     }
 
-    // MARK: Removing
-
-    func delete(_ key: Name, in bucket: S3Store.Bucket) async throws(S3Error) -> S3Response {
-        let conditions = try RemovalConditions(request.fields)
-        guard !conditions.isEmpty else {
-            if let failure = try await store.remove([key], in: bucket).first { throw failure.reason }
-            return S3Response(204)
-        }
-        try await remove(key, in: bucket, conditions)
-        return S3Response(204)
-    }
-
-    /// Removes an object if the conditions hold at the time of removal.
-    private func remove(
-        _ key: Name, in bucket: S3Store.Bucket, _ conditions: RemovalConditions
-    ) async throws(S3Error) {
-        let name = Bytes(key.text)
-        while let object = try await store.object(key, in: bucket, hasContent: false) {
-            try conditions.check(object.entry)
-            if try await store.apply([.remove(name: name)], at: name, of: bucket, expecting: .exactly(object.row)) {
-                return
-            }
-        }
-    }
-
-    func deleteSeveral(in bucket: S3Store.Bucket) async throws(S3Error) -> S3Response {
-        let document = try XMLElement(document: try await body.document(within: store.memory))
-        let objects = document.all("Object")
-        guard document.name == "Delete", (1...S3Limits.maxKeysPerRequest).contains(objects.count),
-            objects.allSatisfy({ $0["Key"]?.text.isEmpty == false })
-        else { throw Self.malformed }
-        // Nothing is removed unless the whole request is understood.
-        let all = try objects.map { object throws(S3Error) in
-            let known = ["Key", "VersionId", "ETag", "LastModifiedTime", "Size"]
-            for other in object.children where !known.contains(other.name) {
-                throw S3Error(.notImplemented, "\(other.name) implies functionality that is not implemented.")
-            }
-            return try RemovalConditions(object)
-        }
-        let isQuiet = document["Quiet"]?.text.lowercased() == "true"
-        var keys: [Name] = [], removed: [Name] = [], failed: [(key: Name, reason: S3Error)] = []
-        for (object, conditions) in zip(objects, all) {
-            let key = Name(object["Key"]?.text ?? "")
-            let version = object["VersionId"]?.text ?? ""
-            if key.utf8.count > S3Limits.maxKeyBytes {
-                failed.append((key, S3Error(.keyTooLong, "Your key is too long")))
-            } else if !version.isEmpty, version != "null" {
-                failed.append((key, Self.noSuchVersion))
-            } else if !conditions.isEmpty {
-                do throws(S3Error) {
-                    try await remove(key, in: bucket, conditions)
-                    removed.append(key)
-                } catch {
-                    failed.append((key, error))
-                }
-            } else {
-                keys.append(key)
-            }
-        }
-        if !keys.isEmpty { failed += try await store.remove(keys, in: bucket) }
-        let left = Set(failed.map(\.key))
-        return S3Response(
-            XMLDocument("DeleteResult") { xml in
-                for key in removed + keys where !isQuiet && !left.contains(key) {
-                    xml.add("Deleted") { $0.add("Key", key.text) }
-                }
-                for (key, reason) in failed {
-                    xml.add("Error") { xml in
-                        xml.add("Key", key.text)
-                        xml.add("Code", reason.code.rawValue)
-                        xml.add("Message", reason.description)
-                    }
-                }
-            })
-    }
 }

@@ -16,8 +16,10 @@ extension S3Call {
     }
 
     func beginUpload(_ key: Name, in bucket: S3Store.Bucket) async throws(S3Error) -> S3Response {
+        let draft = try await draft(of: key, in: bucket)
         var record = UploadRecord(
-            bucket: bucket.record.id, key: key, startTime: store.now().milliseconds, details: try details())
+            bucket: bucket.record.id, key: key, startTime: store.now().milliseconds, details: draft.details)
+        record.lock = draft.lock
         _ = try await expectedEntry(try Conditions(ofChange: request.fields), key, in: bucket)
         try await keepConditions(in: &record.details)
         _ = try await store.reserve(0, for: .object(key), in: bucket)
@@ -47,7 +49,7 @@ extension S3Call {
                 xml.add("Key", PercentCoding.encodeForXML(key.text))
                 xml.add("UploadId", Self.text(number))
             })
-        response.fields += fields
+        response.fields += fields + Encryption.fields(for: record.details.key, answering: request.fields)
         return response
     }
 
@@ -64,6 +66,28 @@ extension S3Call {
         try Self.checkSize(of: details)
     }
 
+    /// The upload that the request names, if the caller may add to it.
+    func upload(of key: Name, in bucket: Bucket) async throws(S3Error) -> S3Store.Upload {
+        var access = Access(.putObject, key)
+        let upload: S3Store.Upload
+        do throws(S3Error) { upload = try await store.upload(try uploadNumber(), of: key, in: bucket.record.id) } catch
+        {
+            try await authorize(access, in: bucket)
+            throw error
+        }
+        access.upload = upload.record.details
+        try await authorize(access, in: bucket)
+        guard request.fields[Encryption.header] == nil || upload.record.details.key?.masterKey != nil else {
+            throw S3Error(.invalidArgument, "The upload was not begun with \(Encryption.header)")
+        }
+        return upload
+    }
+
+    /// The key that encrypts an upload's parts.
+    func key(of upload: S3Store.Upload) throws(S3Error) -> ObjectKey? {
+        try store.unwrap(upload.record.details.key, clientKey: try Encryption.clientKey(in: request.fields, origin))
+    }
+
     private func partNumber() throws(S3Error) -> UInt16 {
         guard let number = address["partNumber"].flatMap({ UInt16($0) }), (1...Manifest.partLimit).contains(Int(number))
         else {
@@ -74,20 +98,19 @@ extension S3Call {
     }
 
     func putPart(_ key: Name, in bucket: S3Store.Bucket) async throws(S3Error) -> S3Response {
-        let number = try partNumber()
-        let upload = try await store.upload(try uploadNumber(), of: key, in: bucket.record.id)
+        let (number, upload) = (try partNumber(), try await upload(of: key, in: bucket))
         try checkLength()
         let content = try await storePart(body, as: number, of: upload, in: bucket)
         return S3Response(200, [("ETag", "\"\(EntityTag(content.digest))\"")] + content.checksumFields)
+            .adding(Encryption.fields(for: upload.record.details.key, answering: request.fields))
     }
 
     /// Stores a range of another object as a part.
     func copyPart(_ key: Name, in bucket: S3Store.Bucket) async throws(S3Error) -> S3Response {
-        let number = try partNumber()
-        let upload = try await store.upload(try uploadNumber(), of: key, in: bucket.record.id)
-        let (other, otherKey) = try await source()
-        let content = try await withSource(otherKey, in: other) { object throws(S3Error) -> StoredContent? in
-            let source = try await store.body(of: object, try rangeToCopy(of: object.entry.size))
+        let (number, upload) = (try partNumber(), try await upload(of: key, in: bucket))
+        let (content, fields) = try await withSource(try await source()) { object throws(S3Error) -> StoredContent? in
+            let range = try rangeToCopy(of: object.entry.size)
+            let source = RequestBody(copying: try await self.content(of: object, range), length: UInt64(range.count))
             return try await storePart(source, as: number, of: upload, in: bucket)
         }
         return S3Response(
@@ -95,7 +118,8 @@ extension S3Call {
                 xml.add("LastModified", store.now().inWholeSeconds.text)
                 xml.add("ETag", "\"\(EntityTag(content.digest))\"")
                 for (kind, value) in content.checksums { xml.add(kind.element, value) }
-            })
+            }
+        ).adding(fields + Encryption.fields(for: upload.record.details.key, answering: request.fields))
     }
 
     /// A part's checksum uses the upload's algorithm, whichever one the client sent.
@@ -106,10 +130,12 @@ extension S3Call {
         if let kind { source.compute(kind) }
         let reservation = try await store.reserve(source.length ?? 0, for: .part(number, of: upload), in: bucket)
         defer { withExtendedLifetime(reservation) {} }
-        let content = try await store.store(source, for: .part(upload: upload.number), within: reservation)
+        let target = ContentTarget(partOf: upload.number, in: bucket, try key(of: upload))
+        let content = try await store.store(source, to: target, within: reservation)
+        let checksum = kind.flatMap { content.checksums[$0] } ?? ""
         let part = PartRecord(
             digest: content.digest, size: content.size, location: content.location, modified: store.now().milliseconds,
-            checksum: kind.flatMap { content.checksums[$0] } ?? "")
+            checksum: target.key?.conceal(checksum) ?? checksum)
         do throws(S3Error) { try await store.enter(part, as: number, of: upload) } catch {
             store.abandon(content.location, after: error)
             throw error
@@ -146,14 +172,18 @@ extension S3Call {
         let limit = min(try address.count("max-parts") ?? .max, S3Limits.maxKeysPerRequest)
         let rest = try await store.parts(of: upload.number).filter { $0.number > marker }
         let parts = rest.prefix(limit)
-        let owner = try await store.displayName(of: user)
+        // Without the client's key, the checksums stay hidden.
+        let (secret, isHidden) = (
+            try? self.key(of: upload), upload.record.details.key.map { $0.masterKey == nil } ?? false
+        )
+        let owner = try await self.owner(of: bucket)
         return S3Response(
             XMLDocument("ListPartsResult") { xml in
                 xml.add("Bucket", bucket.name.text)
                 xml.add("Key", PercentCoding.encodeForXML(key.text))
                 xml.add("UploadId", Self.text(upload.number))
-                xml.addOwner(user, owner, as: "Initiator")
-                xml.addOwner(user, owner)
+                xml.add(owner, as: "Initiator")
+                xml.add(owner)
                 xml.add("StorageClass", "STANDARD")
                 xml.add("PartNumberMarker", marker)
                 if let last = parts.last { xml.add("NextPartNumberMarker", last.number) }
@@ -165,8 +195,9 @@ extension S3Call {
                         xml.add("LastModified", S3Timestamp(milliseconds: part.modified).text)
                         xml.add("ETag", "\"\(part.digest.hexadecimal)\"")
                         xml.add("Size", part.size)
-                        if !part.checksum.isEmpty, !upload.record.checksum.isEmpty {
-                            xml.add("Checksum\(upload.record.checksum)", part.checksum)
+                        let checksum = secret?.reveal(part.checksum) ?? (isHidden ? "" : part.checksum)
+                        if !checksum.isEmpty, !upload.record.checksum.isEmpty {
+                            xml.add("Checksum\(upload.record.checksum)", checksum)
                         }
                     }
                 }
@@ -178,7 +209,7 @@ extension S3Call {
         let (keyMarker, uploadMarker) = (try address.key("key-marker"), address["upload-id-marker"] ?? "")
         request.listing.after = Bytes(keyMarker.text)
         let page = try await store.uploads(of: bucket, request.listing, afterUpload: UInt64(uploadMarker, radix: 16))
-        let owner = try await store.displayName(of: user)
+        let owner = try await self.owner(of: bucket)
         return S3Response(
             XMLDocument("ListMultipartUploadsResult") { [request] xml in
                 func text(_ name: Bytes) -> String { request.text(Name(String(name))) }
@@ -198,8 +229,8 @@ extension S3Call {
                     xml.add("Upload") { xml in
                         xml.add("Key", text(name))
                         xml.add("UploadId", Self.text(upload.number))
-                        xml.addOwner(user, owner, as: "Initiator")
-                        xml.addOwner(user, owner)
+                        xml.add(owner, as: "Initiator")
+                        xml.add(owner)
                         xml.add("StorageClass", "STANDARD")
                         xml.add("Initiated", S3Timestamp(milliseconds: upload.startTime).text)
                     }

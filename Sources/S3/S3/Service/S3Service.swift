@@ -2,16 +2,21 @@ import S3Format
 import Synchronization
 import Wire
 
-/// Handles S3 requests, independently of the transport.
+/// Handles requests of S3 and Swift, independently of the transport.
 public final class S3Service: Sendable {
     public struct Options: Sendable {
         /// Domains for virtual-hosted bucket names, as in `mails.s3.example.com`.
         public var domains: [String] = []
+        /// The proxies whose `X-Forwarded-For` and `X-Forwarded-Proto` are believed.
+        package var proxies: [IPNetwork] = []
+        /// Gets one line for each request.
+        package var accessLog: (@Sendable (String) -> Void)?
 
         public init() {}
     }
 
     let store: S3Store
+    let statistics = RequestStatistics()
     private let options: Options
     /// The prefix of request IDs, and the next request number.
     private let requestIDPrefix: String
@@ -24,73 +29,79 @@ public final class S3Service: Sendable {
 
     /// The current time in header format.
     public var dateHeader: String { store.now().header }
-
     /// The memory of all requests and connections.
     package var memory: MemoryBudget { store.memory }
 
     /// Handles a request. `body` is read only when and as far as needed, so the client may hold it back until then.
     public func answer(_ request: S3Request, _ body: any ContentSource) async -> S3Response {
         let number = nextRequest.add(1, ordering: .relaxed).oldValue
-        let requestID = "\(requestIDPrefix)-\(String(number, radix: 16, uppercase: true))"
-        let request = request.inOriginForm
+        let (began, request) = (ContinuousClock.now, request.inOriginForm)
+        var record = RequestRecord(
+            id: "\(requestIDPrefix)-\(String(number, radix: 16, uppercase: true))", request,
+            origin: RequestOrigin(request, proxies: options.proxies))
         var response: S3Response
         do throws(S3Error) {
-            response = try await answer(checked: request, body)
+            response = try await route(request, body, &record)
         } catch {
-            if error.code == .internalError { store.report("\(request.method) \(request.target): \(error)") }
-            let path = request.target.prefix { $0 != "?" }
-            response = S3Response(
-                error, resource: String(path), requestID: requestID, isHead: request.method == "HEAD")
+            if error.code == .internalError { store.report("\(request.method) \(record.path): \(error)") }
+            let isHead = request.method == "HEAD"
+            response =
+                record.isSwift
+                ? S3Response(swift: error, isHead: isHead, isAnonymous: record.user == nil)
+                : S3Response(error, resource: String(record.path), requestID: record.id, isHead: isHead)
         }
-        response.fields.append(("x-amz-request-id", requestID))
+        if request.method != "OPTIONS", request.fields["origin"] != nil {
+            response.fields += await corsFields(for: request, in: record.bucket) ?? []
+            response.fields.append(("Vary", "Origin"))
+        }
+        response.fields.append((record.isSwift ? "X-Trans-Id" : "x-amz-request-id", record.id))
         response.fields = HeaderText.safe(response.fields)
+        let time = began.duration(to: .now)
+        statistics.add(record, response, time)
+        options.accessLog?(record.line(response, time, at: store.now()))
         return response
     }
 
-    private func answer(checked request: S3Request, _ body: any ContentSource) async throws(S3Error) -> S3Response {
+    private func route(
+        _ request: S3Request, _ body: any ContentSource, _ record: inout RequestRecord
+    ) async throws(S3Error) -> S3Response {
         let address = try Address(request.target)
         let bucketOfHost = bucket(ofHost: request.fields["host"])
+        // Buckets may have the names that Swift's paths begin with.
+        if bucketOfHost == nil, !request.isSigned(address) {
+            if Self.isHealthCheck(request, address) {
+                record.operation = "HealthCheck"
+                return try await health(request, address)
+            }
+            if let path = SwiftPath(request.target) {
+                return try await answer(swift: request, address, path, body, &record)
+            }
+        }
         let resource = Resource(path: address.path, bucketOfHost: bucketOfHost)
+        record.bucket = resource.bucket
         try resource.key?.checkLengthOfKey()
-        if request.method == "POST", resource.key == nil,
+        if request.method == "OPTIONS" { return try await preflight(request, &record) }
+        if request.method == "POST", resource.key == nil, let bucket = resource.bucket, !address.has("delete"),
             request.fields["content-type"]?.lowercased().hasPrefix("multipart/form-data") == true
         {
-            // Forms are sent to the bucket, and their signatures are in the form.
-            throw S3Error(.notImplemented, "Uploads by HTML forms are not implemented.")
+            return try await answer(form: request, address, body, to: bucket, &record)
         }
-        if bucketOfHost == nil, Self.isHealthCheck(request, address) { return try await health(request, address) }
-        let (user, signatures) = try await authenticate(request, address, bucketOfHost)
+        let (caller, signatures) = try await authenticate(request, address, bucketOfHost)
+        record.user = caller.user
         var request = request
-        request.fields = try request.fields(with: address).removing(where: S3Operation.isDefaultHeader)
-        let operation = try S3Operation(of: request, address, on: resource)
+        record.origin.fields = try request.fields(with: address)
+        request.fields = record.origin.fields.removing(where: S3Operation.isDefaultHeader)
+        let operation = try S3Operation.find(request, address, on: resource)
+        record.operation = operation.name
         // The checksum in CompleteMultipartUpload covers the object, not the request body.
-        let hasChecksum = if case .onObject(.completeUpload) = operation { false } else { true }
+        let hasChecksum = if case .onObject(.completeUpload, _) = operation.kind { false } else { true }
         let form = try RequestBody.Form(request.fields["x-amz-content-sha256"])
         let call = S3Call(
-            store: store, request: request, address: address, resource: resource, user: user,
+            store: store, request: request, address: address, origin: record.origin, caller: caller,
             body: try RequestBody(body, of: request, form, signatures, hasChecksum: hasChecksum))
-        return try await call.answer(operation)
+        record.body = call.body
+        return try await call.answer(operation, on: resource)
     }
-
-    // MARK: Health
-
-    /// Whether this is a health check that load balancers send to Ceph's RGW.
-    private static func isHealthCheck(_ request: S3Request, _ address: Address) -> Bool {
-        ["GET", "HEAD"].contains(request.method) && ["/", "/swift/healthcheck"].contains(address.path)
-            && request.fields["authorization"] == nil && !address.has("X-Amz-Algorithm") && !address.has("Signature")
-    }
-
-    private func health(_ request: S3Request, _ address: Address) async throws(S3Error) -> S3Response {
-        guard await store.isReachable() else { throw S3Error(.serviceUnavailable, "The cluster does not answer.") }
-        guard request.method == "GET", address.path == "/" else { return S3Response() }
-        return S3Response(
-            XMLDocument("ListAllMyBucketsResult") { xml in
-                xml.addOwner("anonymous", "")
-                xml.add("Buckets") { _ in }
-            })
-    }
-
-    // MARK: Authentication
 
     /// The bucket in a virtual-hosted host name.
     private func bucket(ofHost host: String?) -> Name? {
@@ -102,49 +113,44 @@ public final class S3Service: Sendable {
         return nil
     }
 
-    private static let wrongSignature = S3Error(
-        .signatureDoesNotMatch,
-        "The request signature we calculated does not match the signature you provided. Check your key and signing method."
-    )
+    // MARK: CORS
 
-    private func key(_ accessKey: String) async throws(S3Error) -> KeyRecord {
-        guard let key = try await store.key(accessKey) else {
-            throw S3Error(.invalidAccessKeyID, "The AWS Access Key Id you provided does not exist in our records.")
-        }
-        return key
+    /// Nil unless a rule of the bucket allows the request.
+    private func corsFields(for request: S3Request, in bucket: Name?) async -> ResponseFields? {
+        guard let bucket, let origin = request.fields["origin"] else { return nil }
+        return try? await store.bucket(bucket).settings.cors?.fields(
+            origin: origin, method: request.fields["access-control-request-method"] ?? request.method,
+            headers: request.fields["access-control-request-headers"])
     }
 
-    /// Returns the request's user, and the seed for the chunk signatures of its body.
-    private func authenticate(
-        _ request: S3Request, _ address: Address, _ bucketOfHost: Name?
-    ) async throws(S3Error) -> (Name, ChunkDecoder.Signatures?) {
-        guard let signature = try RequestSignature(of: request, address) else {
-            guard let old = SignatureV2(of: request, address) else { throw S3Error(.accessDenied, "Access Denied") }
-            try old.checkTime(request, store.now())
-            let key = try await key(old.accessKey)
-            guard old.isValid(for: request, address, secret: key.secret, bucketOfHost: bucketOfHost) else {
-                throw Self.wrongSignature
-            }
-            return (key.user, nil)
+    /// Answers a browser that asks whether it may send a request. It has no credentials yet.
+    func preflight(_ request: S3Request, _ record: inout RequestRecord) async throws(S3Error) -> S3Response {
+        record.operation = "Preflight"
+        guard request.fields["origin"] != nil, request.fields["access-control-request-method"] != nil else {
+            throw S3Error(.badRequest, "OPTIONS needs the headers Origin and Access-Control-Request-Method")
         }
-        try signature.checkTime(store.now())
-        try signature.checkHeaders(request.fields)
-        let key = try await key(signature.accessKey)
-        let signer = SignatureV4(secret: key.secret, date: signature.date, scope: signature.scope)
-        var contents = request.fields.values("x-amz-content-sha256").prefix(1)
-        // Some SDKs include the declared payload hash in a presigned URL's signature, and others do not.
-        if signature.lifetime != nil {
-            contents += address.headers.values("x-amz-content-sha256").prefix(1) + ["UNSIGNED-PAYLOAD"]
+        guard let fields = await corsFields(for: request, in: record.bucket) else {
+            throw S3Error(.accessForbidden, "No CORS rule of the bucket allows this origin, method and headers")
         }
-        guard !contents.isEmpty else {
-            throw S3Error(.invalidRequest, "Missing required header for this request: x-amz-content-sha256")
-        }
-        for content in contents {
-            let expected = signer.signature(of: request, address, names: signature.names, content: content)
-            if expected.isSameSecret(as: signature.signature) {
-                return (key.user, ChunkDecoder.Signatures(by: signer, previous: expected))
-            }
-        }
-        throw Self.wrongSignature
+        return S3Response(
+            200, fields + [("Vary", "Origin, Access-Control-Request-Headers, Access-Control-Request-Method")])
+    }
+
+    // MARK: Health
+
+    /// Whether this is a health check that load balancers send to Ceph's RGW.
+    private static func isHealthCheck(_ request: S3Request, _ address: Address) -> Bool {
+        ["GET", "HEAD"].contains(request.method) && ["/", "/swift/healthcheck"].contains(address.path)
+
+    }
+
+    private func health(_ request: S3Request, _ address: Address) async throws(S3Error) -> S3Response {
+        guard await store.isReachable() else { throw S3Error(.serviceUnavailable, "The cluster does not answer.") }
+        guard request.method == "GET", address.path == "/" else { return S3Response() }
+        return S3Response(
+            XMLDocument("ListAllMyBucketsResult") { xml in
+                xml.add(Owner(user: "anonymous", displayName: ""))
+                xml.add("Buckets") { _ in }
+            })
     }
 }

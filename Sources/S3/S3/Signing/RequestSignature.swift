@@ -71,7 +71,7 @@ struct RequestSignature: Sendable {
     }
 
     /// The access key and the scope. Any region is accepted: it is signed, but has no meaning here.
-    private static func split(_ credential: String, _ code: S3Error.Code) throws(S3Error) -> (String, String) {
+    static func split(_ credential: String, _ code: S3Error.Code) throws(S3Error) -> (String, String) {
         let parts = credential.split(separator: "/", omittingEmptySubsequences: false)
         guard parts.count >= 5, parts[parts.count - 2] == "s3", parts[parts.count - 1] == "aws4_request" else {
             throw S3Error(code, "The Credential is malformed; expecting \"<KEY>/YYYYMMDD/REGION/s3/aws4_request\"")

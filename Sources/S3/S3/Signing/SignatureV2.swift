@@ -35,6 +35,10 @@ struct SignatureV2: Sendable {
         "storageClass", "tagging", "torrent", "uploadId", "uploads", "versionId", "versioning", "versions", "website",
     ]
 
+    private static let unsignedSelectors = [
+        "encryption", "legal-hold", "ownershipControls", "policyStatus", "publicAccessBlock", "retention",
+    ]
+
     /// Throws if the signature has expired or the client's clock is wrong.
     func checkTime(_ request: S3Request, _ now: S3Timestamp) throws(S3Error) {
         if let end {
@@ -62,6 +66,8 @@ struct SignatureV2: Sendable {
         }
         let path = (bucketOfHost.map { "/\($0)" } ?? "") + request.target.prefix { $0 != "?" }
         let signed = address.query.filter { Self.subresources.contains($0.name) }
+        // Whoever has a presigned URL could add these, because they are not signed.
+        guard end == nil || !Self.unsignedSelectors.contains(where: address.has) else { return false }
         // The signed text has decoded values, so a value with `&` could stand for several parameters.
         guard signed.allSatisfy({ $0.name.hasPrefix("response-") || !$0.value.contains("&") }) else { return false }
         let words = signed.sorted { $0.name < $1.name }

@@ -11,7 +11,7 @@ extension S3Store {
     /// Looks up a bucket. The result may come from the cache unless `isFresh`.
     func bucket(_ name: Name, isFresh: Bool = false) async throws(S3Error) -> Bucket {
         if !isFresh, let known = buckets.value(of: name, at: now()) { return known }
-        guard Self.isValidBucketName(name), let bucket = try await findBucket(name) else {
+        guard Self.isValidContainerName(name), let bucket = try await findBucket(name) else {
             buckets.forget(name)
             throw Self.noSuchBucket
         }
@@ -19,14 +19,29 @@ extension S3Store {
     }
 
     func findBucket(_ name: Name) async throws(S3Error) -> Bucket? {
-        let what = "reading bucket \(name)"
-        let output = try await perform(
-            [.getAttribute(name: BucketRecord.attribute)], on: BucketRecord.object(name), unless: [Errno.noEntry], what)
-        guard let output else { return nil }
-        let record = try decode(what) { () throws(WireError) in try BucketRecord(decoding: output[0]) }
-        let bucket = Bucket(name: name, record: record)
-        buckets.keep(bucket, for: name, at: now())
+        let (what, object, prefix) = ("reading bucket \(name)", BucketRecord.object(name), IndexShardRow.setting.prefix)
+        let (began, generation) = (now(), buckets.generation)
+        let steps: [ObjectOperation] = [
+            .getAttribute(name: BucketRecord.attribute),
+            .listOmap(after: .empty, prefix: prefix, limit: UInt32(S3Limits.maxKeysPerRequest)),
+        ]
+        guard let output = try await perform(steps, on: object, unless: [Errno.noEntry], what) else { return nil }
+        let (record, page) = try decode(what) { () throws(WireError) in
+            (try BucketRecord(decoding: output[0]), try Self.page(output[1]))
+        }
+        var rows = page.rows
+        if page.hasMore, let last = rows.last {
+            rows += try await self.rows(of: object, after: last.key, prefix: prefix, what)
+        }
+        let bucket = Bucket(name: name, record: record, settings: try settings(in: rows, of: name))
+        buckets.keep(bucket, for: name, at: began, generation: generation)
         return bucket
+    }
+
+    /// Swift allows almost any name, and S3 reaches such a bucket by its path.
+    static func isValidContainerName(_ name: Name) -> Bool {
+        (1...S3FormatLimits.bucketName).contains(name.utf8.count)
+            && name.utf8.allSatisfy { $0 >= 0x20 && $0 != UInt8(ascii: "/") }
     }
 
     /// A valid name has letters, digits, hyphens and dots, and does not look like an IP address.
@@ -53,10 +68,11 @@ extension S3Store {
     ///
     /// The bucket is first added to its owner's list as unsettled, and marked as settled once it exists. So a listing
     /// shows exactly the existing buckets, wherever this is interrupted.
-    func create(_ name: Name, owner: Name, location: String) async throws(S3Error) {
-        guard Self.isValidBucketName(name) else {
-            throw S3Error(.invalidBucketName, "The specified bucket is not valid.")
-        }
+    func create(
+        _ name: Name, owner: Name, location: String, hasLock: Bool = false, _ settings: BucketSettings
+    ) async throws(S3Error) {
+        let isConfigured = hasLock || !settings.documents.isEmpty || !Self.isValidBucketName(name)
+        if isConfigured { try await requireLevel(for: "Bucket settings, and names that only Swift allows,") }
         if let other = try await findBucket(name) { throw Self.exists(other, for: owner) }
         let what = "making bucket \(name)"
         let user = UserRecord.object(owner)
@@ -70,11 +86,13 @@ extension S3Store {
         _ = try await perform(
             [.assertExists, .setOmap(entries: [KeyValue(Self.row(name), unsettled)])], on: user, what)
         var generator = SystemRandomNumberGenerator()
-        let record = BucketRecord(id: UniqueID(using: &generator), owner: owner, created: created, location: location)
-        let steps: [ObjectOperation] = [
-            .create(exclusive: true), .setAttribute(name: BucketRecord.attribute, value: record.encoded),
-            .setAttribute(name: IndexShardRange.attribute, value: IndexShardRange(of: record.id).encoded),
-        ]
+        var record = BucketRecord(id: UniqueID(using: &generator), owner: owner, created: created, location: location)
+        (record.hasLock, record.versioning, record.changes) = (hasLock, hasLock ? .enabled : .off, isConfigured ? 1 : 0)
+        let steps: [ObjectOperation] =
+            [
+                .create(exclusive: true), .setAttribute(name: BucketRecord.attribute, value: record.encoded),
+                .setAttribute(name: IndexShardRange.attribute, value: IndexShardRange(of: record.id).encoded),
+            ] + Self.steps(from: [:], to: settings.documents)
         if try await perform(steps, on: BucketRecord.object(name), unless: [Errno.exists], what) == nil {
             guard let other = try await findBucket(name) else {
                 throw S3Error(.conditionalRequestConflict, "The bucket is being removed: try again")
@@ -82,7 +100,7 @@ extension S3Store {
             if other.record.owner != owner { await forgetBucket(name, of: owner, notedAs: unsettled) }
             throw Self.exists(other, for: owner)
         }
-        buckets.keep(Bucket(name: name, record: record), for: name, at: now())
+        if isConfigured { try await announce(name) } else { invalidate(name) }
         // The bucket may be removed already. Then its entry in the user's omap has changed, or is gone.
         let settling: [ObjectOperation] = [
             .assertExists, .compareOmap(key: Self.row(name), expected: unsettled),
@@ -91,7 +109,7 @@ extension S3Store {
         _ = try await perform(settling, on: user, unless: [Errno.canceled], what)
     }
 
-    private static func exists(_ bucket: Bucket, for user: Name) -> S3Error {
+    static func exists(_ bucket: Bucket, for user: Name) -> S3Error {
         bucket.record.owner == user
             ? S3Error(
                 .bucketAlreadyOwnedByYou,
@@ -144,12 +162,20 @@ extension S3Store {
         buckets.forget(bucket.name)
         shardMaps.forget(bucket.record.id)
         await forgetBucket(bucket.name, of: bucket.record.owner, notedAs: unsettled)
+        if bucket.isConfigured { try await announce(bucket.name) }
     }
 
     /// Prepares a bucket's removal: aborts its uploads, or merges its empty shards. Returns false and changes nothing
     /// if there is neither to do, or if the bucket has objects.
     private func prepareRemoval(_ bucket: Bucket) async throws(S3Error) -> Bool {
-        guard try await list(Listing(limit: 1), in: bucket).items.isEmpty else { return false }
+        // Listings hide expired objects, so the client cannot remove them.
+        if bucket.settings.documents[.expiring] != nil, try await hasVersions(bucket),
+            try await list(Listing(limit: 1), in: bucket).items.isEmpty
+        {
+            try await applyLifecycle(to: bucket, isForced: true)
+            if try await !hasVersions(bucket) { return true }
+        }
+        guard try await !hasVersions(bucket) else { return false }
         if try await abandonUploads(of: bucket) { return true }
         return try await mergeShards(of: bucket)
     }

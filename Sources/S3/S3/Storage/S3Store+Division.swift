@@ -16,7 +16,9 @@ package struct IndexShardSizes: Sendable {
     func needsSplit(_ sums: IndexShardUsage) -> Bool { sums.objects > objects || sums.rows > bytes }
 
     /// Whether two shards with these combined totals should be merged.
-    func needsMerge(_ sums: IndexShardUsage) -> Bool { sums.objects < objects / 4 && sums.rows < bytes / 6 }
+    func needsMerge(_ sums: IndexShardUsage) -> Bool {
+        sums.objects + sums.versions < objects / 4 && sums.rows < bytes / 6
+    }
 }
 
 /// Splits large index shards and merges small ones.
@@ -136,11 +138,24 @@ extension S3Store {
         try await finishMove(of: shardID, in: bucket)
     }
 
-    /// The median name of a shard; nil if it has fewer than two.
+    /// The name that has about half of a shard's versions before it; nil if there are fewer than two names.
     private func middle(of shardID: IndexShardID, in bucket: Bucket) async throws(S3Error) -> Bytes? {
-        let rows = try await rows(
-            of: shardID.object(of: bucket.name), prefix: IndexShardRow.entry.prefix, "dividing a bucket")
-        return rows.count < 2 ? nil : IndexShardRow.name(in: rows[rows.count / 2].key).compacted()
+        let what = "dividing a bucket"
+        var counts: [Bytes: UInt64] = [:]
+        for kind in [IndexShardRow.entry, .history] {
+            for row in try await rows(of: shardID.object(of: bucket.name), prefix: kind.prefix, what) {
+                counts[IndexShardRow.name(in: row.key), default: 0] += try decode(what) { () throws(WireError) in
+                    kind == .entry ? 1 : UInt64(try VersionHistory(decoding: row.value).count)
+                }
+            }
+        }
+        let (names, half) = (counts.keys.sorted(), counts.values.reduce(0, +) / 2)
+        var before: UInt64 = 0
+        for (previous, name) in zip(names, names.dropFirst()) {
+            before += counts[previous] ?? 0
+            if before >= half || name == names.last { return name.compacted() }
+        }
+        return nil
     }
 
     /// All omap entries of a shard for the names from `start` on, and their totals.
@@ -154,20 +169,12 @@ extension S3Store {
                 "dividing a bucket")
             for row in all {
                 found.append(row)
-                guard kind == .entry else { continue }
-                let entry = try decode("dividing a bucket") { () throws(WireError) in
-                    try ObjectEntry(decoding: row.value)
-                }
-                sums.add(entry, IndexShardRow.name(in: row.key))
+                guard kind == .entry || kind == .version else { continue }
+                let version = try decode("dividing a bucket") { () throws(WireError) in try ListedVersion(row) }
+                sums.add(IndexShardUsage(version.entry, version.name, in: kind))
             }
         }
         return (found, sums)
-    }
-
-    /// A key before `key`, with no valid key in between. This relies on UTF-8 never containing 0xff.
-    private static func predecessor(_ key: Bytes) -> Bytes {
-        guard let last = key.array.last, last > 0 else { return .empty }
-        return Bytes(key.array.dropLast() + [last - 1, 0xff, 0xff])
     }
 
     /// Finishes a shard's move. Concurrent callers share one attempt, because each would copy all omap entries.
@@ -358,7 +365,7 @@ extension S3Store {
         }
         var steps: [ObjectOperation] = [
             .tryWhenFull, .assertExists,
-            .compareAttribute(name: BucketRecord.attribute, .equal, value: .bytes(bucket.record.encoded)),
+            Self.isUnchanged(bucket),
             .setOmap(entries: rows),
         ]
         if let end { steps.append(.removeOmap(keys: [Self.hintKey(end)])) }

@@ -113,7 +113,7 @@ extension S3Store {
     }
 
     /// Changes omap entries in the shard that holds `name`. On return, the change is durable on all replicas. Returns
-    /// false if the object's entry no longer matches `expected`. After ServiceUnavailable, the change may still take
+    /// false if the object's entry no longer matches `expected`, or a `VersionChange`. After ServiceUnavailable, the change may still take
     /// effect.
     @discardableResult
     func apply(
@@ -154,7 +154,12 @@ extension S3Store {
                 case Errno.timedOut: throw Self.timeoutError
                 case Errno.notSupported:
                     throw S3Error(.internalError, "An OSD runs a release without S3 support: upgrade it")
-                default: throw S3Error(error, what)
+                default:
+                    // EPERM also means that the gateway's key lacks a capability.
+                    guard let refusal = VersionRefusal(rawValue: error.errno),
+                        refusal != .locked || bucket.record.hasLock
+                    else { throw S3Error(error, what) }
+                    throw S3Error(refusal)
                 }
             }
         }
@@ -234,11 +239,12 @@ extension S3Store {
         return Self.noSuchBucket
     }
 
-    /// The bucket that was created again under the same name. Throws if it has another owner.
+    /// The bucket that was created again under the same name. Throws if other rules apply to it.
     private func successor(of bucket: Bucket) async throws(S3Error) -> Bucket {
         let gone = evictRemoved(bucket)
         guard let new = try await findBucket(bucket.name) else { throw gone }
-        guard new.record.owner == bucket.record.owner else { throw S3Error(.accessDenied, "Access Denied") }
+        guard new.record.owner == bucket.record.owner else { throw .denied }
+        guard new.succeeds(bucket) else { throw Self.recreated }
         return new
     }
 }

@@ -48,6 +48,30 @@ extension S3Store {
         var isTruncated = false
     }
 
+    /// The stored headers of listed objects. One that was replaced since it was listed may have none.
+    func details(of objects: [(name: Name, entry: ObjectEntry)], in bucket: Bucket) async throws(S3Error) -> [Name:
+        ObjectDetails]
+    {
+        var (found, rest): ([Name: ObjectDetails], _) = ([:], objects.filter { $0.entry.detailBytes > 0 }[...])
+        while let first = rest.first {
+            var size = 0
+            let batch = rest.prefix(S3Limits.changesPerBatch).prefix { object in
+                size += Int(object.entry.detailBytes)
+                return size <= S3Limits.bytesPerBatch
+            }
+            let keys = batch.map { IndexShardRow.details.key($0.entry.version.rowName(Bytes($0.name.text))) }
+            let answer = try await read([.getOmap(keys: keys)], at: Bytes(first.name.text), of: bucket)
+            let names = Dictionary(zip(keys, batch.map(\.name))) { $1 }
+            try decode("listing bucket \(bucket.name)") { () throws(WireError) in
+                for row in try Self.rows(in: answer.outputs[0]) {
+                    if let name = names[row.key] { found[name] = try ObjectDetails(decoding: row.value) }
+                }
+            }
+            rest = rest.dropFirst(batch.count { answer.range.contains(Bytes($0.name.text)) })
+        }
+        return found
+    }
+
     /// A key after all names with this prefix. UTF-8 never contains 0xff.
     static func end(of prefix: Bytes) -> Bytes { Bytes(prefix.array + [0xff]) }
 
@@ -55,7 +79,7 @@ extension S3Store {
     func list(_ listing: Listing, in bucket: Bucket) async throws(S3Error) -> Page {
         let what = "listing bucket \(bucket.name)"
         let prefix = Bytes(listing.prefix.text)
-        var collection = PageCollection(listing)
+        var collection = PageCollection(listing, at: now())
         guard listing.limit > 0 else { return collection.page }
         var position = max(collection.after, prefix)
         var count = listing.limit + 1
@@ -97,8 +121,10 @@ private struct PageCollection {
     /// True if the last item was a common prefix. Its names, up to `after`, are skipped.
     private(set) var isSkippingPrefix = false
 
-    init(_ listing: S3Store.Listing) {
-        (self.listing, after) = (listing, listing.after)
+    private let now: S3Timestamp
+
+    init(_ listing: S3Store.Listing, at now: S3Timestamp) {
+        (self.listing, after, self.now) = (listing, listing.after, now)
         // A listing that resumes after a common prefix must not repeat it.
         if let common = listing.commonPrefix(of: after), common == after { after = S3Store.end(of: common) }
     }
@@ -106,6 +132,11 @@ private struct PageCollection {
     /// Adds the shard's next name.
     mutating func add(_ name: Bytes, _ value: Bytes) throws(WireError) {
         guard name > after else { return }
+        let entry = try ObjectEntry(decoding: value)
+        guard entry.isVisible(at: now) else {
+            after = name
+            return
+        }
         guard page.items.count < listing.limit else {
             page.isTruncated = true
             return
@@ -114,7 +145,7 @@ private struct PageCollection {
             page.items.append(.prefix(Name(String(common))))
             (after, isSkippingPrefix) = (S3Store.end(of: common), true)
         } else {
-            page.items.append(.object(Name(String(name)), try ObjectEntry(decoding: value)))
+            page.items.append(.object(Name(String(name)), entry))
             (after, isSkippingPrefix) = (name, false)
         }
     }

@@ -63,7 +63,9 @@ extension S3Store {
             let mark = quotaEstimate.beginCount(of: user, at: now())
             let buckets = try await usage(of: user)
             let amount = buckets.reduce(QuotaEstimate.Amount()) {
-                $0 + QuotaEstimate.Amount(objects: $1.objects, bytes: $1.bytes + $1.uploadBytes)
+                $0
+                    + QuotaEstimate.Amount(
+                        objects: $1.objects + $1.versions, bytes: $1.bytes + $1.versionBytes + $1.uploadBytes)
             }
             quotaEstimate.counted(amount, of: user, since: mark)
             if let limit = quota.bytes { try await reclaim(buckets.flatMap(\.replaced), downTo: limit) }
@@ -75,7 +77,8 @@ extension S3Store {
     {
         switch addition {
         case .object(let key):
-            let entry = try await object(key, in: bucket, hasContent: false)?.entry
+            guard bucket.record.versioning != .enabled else { return QuotaEstimate.Amount() }
+            let entry = try await version(.null, of: key, in: bucket)?.entry
             return entry.map { QuotaEstimate.Amount(objects: 1, bytes: $0.size) } ?? QuotaEstimate.Amount()
         case .part(let number, let upload):
             let row = try await row(ofPart: number, of: upload.number)

@@ -74,7 +74,7 @@ extension S3Store {
     /// Keeps the replaced data of all users below a quarter of the free space.
     func reclaimForCluster() async {
         guard reclaimSchedule.withLock({ $0.begin() }) else { return }
-        let allowance = await freeSpace().map { $0 / 4 }
+        let allowance = await services.freeSpace().map { $0 / 4 }
         var found: UInt64? = 0
         if let allowance, reclaimSchedule.withLock({ $0.bound }) ?? .max > allowance {
             reclaimSchedule.withLock { $0.beginSearch() }

@@ -7,9 +7,18 @@ import Wire
 /// Tracks the content IDs that gateway instances have in use, so that a dead gateway's orphans can be found.
 extension S3Store {
     /// Allocates a unique content ID.
-    func newBody() async throws(S3Error) -> BodyID {
+    func newBody(in pool: PoolID?) async throws(S3Error) -> BodyID {
+        if let pool, !recordedPools.withLock({ $0.contains(pool) }) {
+            let row = KeyValue(Bytes("\(InstanceRecord.pools)\(pool.rawValue)"), .empty)
+            _ = try await perform(
+                [.create(exclusive: false), .setOmap(entries: [row])], on: InstanceRecord.object(instance),
+                "reserving content IDs")
+            recordedPools.withLock { _ = $0.insert(pool) }
+        }
         while true {
-            if let number = names.withLock({ $0.allocate() }) { return BodyID(instance: instance, number: number) }
+            if let number = names.withLock({ $0.allocate() }) {
+                return BodyID(instance: instance, number: number, pool: pool)
+            }
             try await idReservationsInFlight.answer(instance) { [self] () async throws(S3Error) in
                 let start = names.withLock { $0.reserve() }
                 _ = try await perform(
@@ -32,11 +41,13 @@ extension S3Store {
         }
     }
 
-    /// Creates the object that shows other gateways that this one is alive. The gateway must watch it.
+    /// Creates the object that shows other gateways that this one is alive. The gateway must watch it, and `announcements`.
     public func beginInstance() async throws(S3Error) -> ObjectName {
         // A full cluster can be emptied only through a gateway.
         let steps: [ObjectOperation] = [.tryWhenFull, .create(exclusive: false)]
-        _ = try await perform(steps, on: InstanceRecord.object(instance), "beginning to serve")
+        for object in [InstanceRecord.object(instance), Self.announcements] {
+            _ = try await perform(steps, on: object, "beginning to serve")
+        }
         return InstanceRecord.object(instance)
     }
 
@@ -104,11 +115,15 @@ extension S3Store {
         do throws(RADOSError) { try await index.blocklist(other, seconds: S3Limits.instanceBlocklistSeconds) } catch {
             throw S3Error(error, "blocklisting a gateway that has ended")
         }
-        for row in try await rows(
-            of: object, prefix: InstanceRecord.rows, "cleaning up after a gateway that has exited")
-        {
+        let what = "cleaning up after a gateway that has exited"
+        let pools = try await rows(of: object, prefix: Bytes(InstanceRecord.pools), what).compactMap {
+            Int64(String($0.key).dropFirst()).map { PoolID($0) }
+        }
+        for row in try await rows(of: object, prefix: InstanceRecord.rows, what) {
             let start = try decode("sweeping") { () throws(WireError) in try InstanceRecord.start(in: row.key) }
-            for number in start..<start + NameBlocks.size { try await recover(BodyID(instance: other, number: number)) }
+            for number in start..<start + NameBlocks.size {
+                for pool in [nil] + pools { try await recover(BodyID(instance: other, number: number, pool: pool)) }
+            }
         }
         _ = try await perform([.remove], on: object, unless: [Errno.noEntry], "sweeping")
     }
@@ -116,7 +131,7 @@ extension S3Store {
     private func recover(_ body: BodyID) async throws(S3Error) {
         let output: Bytes
         let step = ObjectOperation.getAttribute(name: ContentOwner.attribute)
-        do throws(RADOSError) { output = try await data.perform([step], on: body.object(piece: 0))[0] } catch {
+        do throws(RADOSError) { output = try await perform([step], onPiece: 0, of: body)[0] } catch {
             if error.isAnswer, error.errno == Errno.noEntry { return }
             // The first write never arrived, so the content is incomplete and no omap entry refers to it.
             guard error.isAnswer, error.errno == Errno.noData else { throw S3Error(error, "sweeping") }
@@ -126,28 +141,20 @@ extension S3Store {
         if try await !isReferenced(body, by: owner) { try await removePieces(of: body) }
     }
 
-    /// Removes content of unknown size by probing for its pieces. There are no gaps: a writer starts a piece only when
-    /// most of the previous one is on disk, and removal goes from last to first.
+    /// Removes content of unknown size by probing for its pieces. A gap is shorter than the writer's window, and removal
+    /// goes from last to first.
     private func removePieces(of body: BodyID) async throws(S3Error) {
-        do throws(RADOSError) {
-            var count: UInt64 = 0
-            while try await exists(body.object(piece: count)) { count += 1 }
-            for piece in (0..<count).reversed() {
-                do throws(RADOSError) { _ = try await data.perform([.remove], on: body.object(piece: piece)) } catch {
-                    guard error.isAnswer, error.errno == Errno.noEntry else { throw error }
-                }
+        var (count, next): (UInt64, UInt64) = (0, 0)
+        while next < count + UInt64(S3Limits.transfersInFlight) {
+            do throws(RADOSError) {
+                _ = try await perform([.stat], onPiece: next, of: body)
+                count = next + 1
+            } catch {
+                guard error.isAnswer, error.errno == Errno.noEntry else { throw S3Error(error, "sweeping") }
             }
-        } catch {
-            throw S3Error(error, "sweeping")
+            next += 1
         }
-    }
-
-    private func exists(_ object: ObjectName) async throws(RADOSError) -> Bool {
-        do throws(RADOSError) { _ = try await data.perform([.stat], on: object) } catch {
-            guard error.isAnswer, error.errno == Errno.noEntry else { throw error }
-            return false
-        }
-        return true
+        do throws(RADOSError) { try await remove(pieces: count, of: body) } catch { throw S3Error(error, "sweeping") }
     }
 
     /// Whether any omap entry refers to the content. Omap entries are read in the order in which content moves between
@@ -160,7 +167,7 @@ extension S3Store {
         switch owner {
         case .object(let name, let key):
             guard let bucket = try await findBucket(name) else { return false }
-            if let object = try await object(key, in: bucket, hasContent: false), isThisBody(object.entry.location) {
+            if try await firstVersion(of: key, in: bucket, where: { isThisBody($0.location) }) != nil {
                 return true
             }
             // Replaced content counts too, because a download may still read it. Check every shard, because a split

@@ -4,26 +4,37 @@ import S3Format
 import Storage
 import Wire
 
-/// Scans all index shards for garbage that is due. One gateway sweeps on behalf of all.
+/// What a gateway knows about the last sweep.
+struct SweepRecord: Sendable {
+    /// When any gateway began it, in milliseconds since 1970.
+    var began: UInt64?
+    /// Empty unless this gateway did it.
+    var usage: [S3Store.BucketUsage] = []
+}
+
+/// Applies lifecycle rules, and scans all index shards for garbage that is due. One gateway sweeps on behalf of all.
 extension S3Store {
     private static let sweepObject = ObjectName("sweep")
     private static let startTimeAttribute: Name = "begun"
 
     /// Sweeps periodically until the task is cancelled.
     public func keepSweeping() async {
+        var last: ContinuousClock.Instant?
         while !Task.isCancelled {
-            await settleUncertain()
-            await reclaimForCluster()
-            if let reason = await sweepIfDue() {
-                report("the search for unused data is incomplete: \(reason)")
-            }
+            let period = min(S3Limits.sweepPeriod, await lifecycleDay / 2)
             // Another gateway may or may not sweep meanwhile. Each checks often enough that no sweep is long overdue.
-            do { try await Task.sleep(for: .milliseconds(S3Limits.sweepPeriod / 4)) } catch { return }
+            if last.map({ $0.duration(to: .now) >= .milliseconds(period / 4) }) ?? true {
+                await settleUncertain()
+                await reclaimForCluster()
+                if let reason = await sweepIfDue(every: period) { report("the sweep is incomplete: \(reason)") }
+                last = .now
+            }
+            do { try await Task.sleep(for: .seconds(1)) } catch { return }
         }
     }
 
     /// Sweeps unless some gateway started a sweep recently. Returns the error, if any.
-    private func sweepIfDue() async -> S3Error? {
+    private func sweepIfDue(every period: UInt64) async -> S3Error? {
         do throws(S3Error) {
             let what = "sweeping"
             let output = try await perform(
@@ -31,7 +42,8 @@ extension S3Store {
                 unless: [Errno.noEntry, Errno.noData], what)
             let last = output.map { String($0[0]) } ?? ""
             let now = now().milliseconds
-            guard now >= (UInt64(last) ?? 0) + S3Limits.sweepPeriod else { return nil }
+            lastSweep.withLock { if $0.began != UInt64(last) { $0 = SweepRecord(began: UInt64(last)) } }
+            guard now >= (UInt64(last) ?? 0) + period else { return nil }
             let steps: [ObjectOperation] = [
                 .tryWhenFull, .create(exclusive: false),
                 .compareAttribute(name: Self.startTimeAttribute, .equal, value: .bytes(Bytes(last))),
@@ -40,7 +52,8 @@ extension S3Store {
             guard try await perform(steps, on: Self.sweepObject, unless: [Errno.canceled], what) != nil else {
                 return nil
             }
-            try await sweep()
+            lastSweep.withLock { $0.began = now }
+            try await sweep(isForced: false)
             return nil
         } catch {
             return error
@@ -48,13 +61,27 @@ extension S3Store {
     }
 
     /// Removes all garbage that is due, and the orphans of crashed gateways. `isAll` includes data that downloads may
-    /// still be reading.
-    public func sweep(isAll: Bool = false) async throws(S3Error) {
-        var failure: S3Error?
+    /// still be reading. `isForced` applies lifecycle rules even if that was done today.
+    public func sweep(isAll: Bool = false, isForced: Bool = true) async throws(S3Error) {
+        var (failure, usage): (S3Error?, [BucketUsage]) = (nil, [])
+        for object in try await objects("bucket.") {
+            do throws(S3Error) {
+                guard let name = Name(object.description).dropping("bucket."), let bucket = try await findBucket(name)
+                else { continue }
+                try await applyLifecycle(to: bucket, isForced: isForced)
+                _ = try await mergeShards(of: bucket)
+                if !isForced { usage.append(try await self.usage(of: bucket).summary) }
+            } catch {
+                if error.code != .noSuchBucket { failure = failure ?? error }
+            }
+        }
+        if !isForced { lastSweep.withLock { [usage] in $0.usage = usage } }
+        // Removals by lifecycle rules have queued their content.
+        if isForced { await collector.finish() }
         for prefix in ["bucket.", "leaf."] {
             for shardID in try await objects(prefix) {
                 // An error in one shard must not stop the sweep of the others.
-                do throws(S3Error) { try await sweep(shardID, prefix, isAll: isAll) } catch {
+                do throws(S3Error) { try await sweep(shardID, isAll: isAll) } catch {
                     failure = failure ?? error
                 }
             }
@@ -64,11 +91,10 @@ extension S3Store {
         if let error = try await sweepInstances() ?? failure { throw error }
     }
 
-    private func sweep(_ shardID: ObjectName, _ prefix: String, isAll: Bool) async throws(S3Error) {
+    private func sweep(_ shardID: ObjectName, isAll: Bool) async throws(S3Error) {
         let isShard = try await collectGarbage(of: shardID, dueBefore: isAll ? .max : now().milliseconds)
         if !isShard { try await removeStray(shardID) }
-        guard prefix == "bucket.", let name = Name(shardID.description).dropping(prefix) else { return }
-        if let bucket = try await findBucket(name) { _ = try await mergeShards(of: bucket) }
+
     }
 
     /// Removes the object of a shard that never started serving, once no gateway can still be filling it.

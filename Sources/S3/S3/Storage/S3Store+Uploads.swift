@@ -125,7 +125,7 @@ extension S3Store {
     }
 
     /// The uploads after the omap key `after`, and whether there are more.
-    private func uploads(
+    func uploads(
         of bucket: Bucket, after: Bytes, prefix: Name, limit: Int
     ) async throws(S3Error) -> (found: [(name: Bytes, entry: UploadEntry)], hasMore: Bool) {
         let what = "listing uploads of bucket \(bucket.name)"

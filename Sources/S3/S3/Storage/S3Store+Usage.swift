@@ -8,13 +8,23 @@ extension S3Store {
         public var bucket: Name
         public var objects: UInt64 = 0
         public var bytes: UInt64 = 0
+        /// Older versions and delete markers, and the bytes of their content.
+        public var versions: UInt64 = 0
+        public var versionBytes: UInt64 = 0
         /// Uploads that are neither completed nor aborted, and the bytes of their parts.
         public var uploads: UInt64 = 0
         public var uploadBytes: UInt64 = 0
         var replaced: [Replaced] = []
 
         /// Bytes of objects and parts that were replaced or removed, and whose space is not free yet.
-        public var replacedBytes: UInt64 { replaced.bytes }
+        public var replacedBytes: UInt64 = 0
+
+        /// Without the list of replaced data, which can be long.
+        var summary: BucketUsage {
+            var summary = self
+            summary.replaced = []
+            return summary
+        }
     }
 
     /// The usage of each of a user's buckets, sorted by name.
@@ -26,6 +36,16 @@ extension S3Store {
         return found
     }
 
+    /// The totals of a bucket's shards. This is quicker than `usage`.
+    func totals(of bucket: Bucket) async throws(S3Error) -> IndexShardUsage {
+        var (totals, next) = (IndexShardUsage(), IndexShardID?.some(.first))
+        while let shardID = next, let (range, sums) = try await state(of: shardID, in: bucket) {
+            totals.add(sums)
+            next = range.next
+        }
+        return totals
+    }
+
     func usage(of bucket: Bucket) async throws(S3Error) -> BucketUsage {
         var (usage, uploads) = (BucketUsage(bucket: bucket.name), Set<UInt64>())
         var next = IndexShardID?.some(.first)
@@ -35,6 +55,8 @@ extension S3Store {
             let place = Collector.GarbageShard(shardObject: shardID.object(of: bucket.name), bucket: range.bucket)
             usage.objects += sums.objects
             usage.bytes += sums.bytes
+            usage.versions += sums.versions
+            usage.versionBytes += sums.versionBytes
             usage.replaced += try await garbage(of: place.shardObject).map {
                 Replaced(garbage: $0, holder: .shard(place))
             }
@@ -51,6 +73,7 @@ extension S3Store {
                 Replaced(garbage: $0, holder: .upload(upload))
             }
         }
+        usage.replacedBytes = usage.replaced.bytes
         return usage
     }
 }

@@ -38,6 +38,27 @@ extension S3Store {
         return record
     }
 
+    /// The Swift metadata of a user's account.
+    func metadata(of user: Name) async throws(S3Error) -> Bytes? {
+        try await value(UserRecord.metadataKey, of: UserRecord.object(user), "reading user \(user)")
+    }
+
+    /// Returns false if the metadata is no longer `old`.
+    func replaceMetadata(of user: Name, _ old: Bytes?, with new: Bytes) async throws(S3Error) -> Bool {
+        try await requireLevel(for: "Metadata of accounts")
+        let steps: [ObjectOperation] = [
+            .assertExists, .compareOmap(key: UserRecord.metadataKey, expected: old),
+            new.isEmpty
+                ? .removeOmap(keys: [UserRecord.metadataKey])
+                : .setOmap(entries: [KeyValue(UserRecord.metadataKey, new)]),
+        ]
+        return try await perform(steps, on: UserRecord.object(user), unless: [Errno.canceled], "changing user \(user)")
+            != nil
+    }
+
+    /// Whether the administrator allows requests without a signature.
+    var admitsAnonymous: Bool { get async { await services.settings().given(.anonymousAccess) == "true" } }
+
     func displayName(of user: Name) async throws(S3Error) -> String {
         try await self.user(user)?.displayName ?? user.text
     }

@@ -27,8 +27,15 @@ public final class S3Store: Sendable {
     let quotaEstimate = QuotaEstimate()
     let usageScansInFlight = SingleFlight<Name, Void>()
     let reclaimSchedule = Mutex(ReclaimSchedule())
-    /// Free bytes in the data pool; nil if unknown.
-    let freeSpace: @Sendable () async -> UInt64?
+    let services: ClusterServices
+    /// The data pools that this instance has opened, and those that its `run` object lists.
+    let dataPools = Mutex<[PoolID: any ObjectPool]>([:])
+    let recordedPools = Mutex<Set<PoolID>>([])
+    let lastStamp = Mutex<UInt64>(0)
+    /// The latest time that the monitors have confirmed, in milliseconds since 1970.
+    let lastConfirmedTime = Mutex<UInt64>(0)
+    let lastSweep = Mutex(SweepRecord())
+    package let masterKeys = Mutex<MasterKeys?>(nil)
     private let probesInFlight = SingleFlight<UInt64, Void>()
     let shardMaps = IndexShardMaps()
     let manifests = ExpiringCache<ManifestKey, Manifest>(limit: S3Limits.cachedManifests)
@@ -52,11 +59,11 @@ public final class S3Store: Sendable {
         index: any ObjectPool, data: any ObjectPool, instance: UInt64, now: @escaping @Sendable () -> S3Timestamp,
         shardSizes: IndexShardSizes = IndexShardSizes(), memory: MemoryBudget = MemoryBudget(),
         executor: (any TaskExecutor)? = nil,
-        freeSpace: @escaping @Sendable () async -> UInt64? = { nil },
+        services: ClusterServices = ClusterServices(),
         report: @escaping @Sendable (String) -> Void = { _ in }
     ) {
         (self.index, self.data, self.instance, self.now, logLine) = (index, data, instance, now, report)
-        (self.shardSizes, self.memory, self.executor, self.freeSpace) = (shardSizes, memory, executor, freeSpace)
+        (self.shardSizes, self.memory, self.executor, self.services) = (shardSizes, memory, executor, services)
     }
 
     /// Whether the cluster answers in time. Concurrent callers share one request.
@@ -94,9 +101,32 @@ public final class S3Store: Sendable {
         return names
     }
 
-    struct Bucket: Hashable, Sendable {
+    struct Bucket: Sendable {
         var name: Name
         var record: BucketRecord
+        var settings: BucketSettings
+
+        /// Whether it has ever had a setting.
+        var isConfigured: Bool { record.changes > 0 }
+    }
+
+    /// Throws unless all daemons can read what a feature stores.
+    func requireLevel(for feature: String) async throws(S3Error) {
+        guard await index.level < .ninth else { return }
+        throw S3Error(
+            .notImplemented,
+            "\(feature) are off until the cluster needs \(FormatLevel.ninth.release): finish its upgrade")
+    }
+
+    /// The time in milliseconds since 1970. It is at least `wanted` only if the monitors' clocks agree.
+    func confirmedTime(reaching wanted: UInt64) async throws(S3Error) -> UInt64 {
+        let (known, time) = (lastConfirmedTime.withLock { $0 }, now().milliseconds)
+        guard known < wanted, wanted <= time, let clock = index as? any ClusterClock else { return known }
+        do throws(RADOSError) { try await clock.confirm(time / 1000) } catch {
+            throw S3Error(.serviceUnavailable, "Nothing expires while the monitors do not confirm the time: \(error)")
+        }
+        lastConfirmedTime.withLock { $0 = max($0, time) }
+        return time
     }
 
     // MARK: Requests
@@ -124,6 +154,28 @@ public final class S3Store: Sendable {
         return (rows, try reader.readBool())
     }
 
+    /// Decodes the output of `getOmap`.
+    static func rows(in output: Bytes) throws(WireError) -> [KeyValue] {
+        var reader = ByteReader(output)
+        return try reader.readArray(atMost: Int(OperationLimits.listing)) { r throws(WireError) in
+            try KeyValue(from: &r)
+        }
+    }
+
+    /// One omap value of an object; nil if either is missing.
+    func value(_ key: Bytes, of object: ObjectName, _ what: String) async throws(S3Error) -> Bytes? {
+        guard let output = try await perform([.getOmap(keys: [key])], on: object, unless: [Errno.noEntry], what) else {
+            return nil
+        }
+        return try decode(what) { () throws(WireError) in try Self.rows(in: output[0]).first?.value }
+    }
+
+    /// A key before `key`, with no valid key in between. This relies on UTF-8 never containing 0xff.
+    static func predecessor(_ key: Bytes) -> Bytes {
+        guard let last = key.array.last, last > 0 else { return .empty }
+        return Bytes(key.array.dropLast() + [last - 1, 0xff, 0xff])
+    }
+
     /// All omap entries of an object whose keys begin with `prefix`; empty if the object does not exist.
     func rows(
         of object: ObjectName, after: Bytes = .empty, prefix: Bytes, _ what: String
@@ -138,52 +190,4 @@ public final class S3Store: Sendable {
             after = last.key
         }
     }
-}
-
-/// Lets concurrent tasks that need the same result share one computation.
-final class SingleFlight<Key: Hashable & Sendable, Value: Sendable>: Sendable {
-    private let tasks = Mutex<[Key: Task<Result<Value, S3Error>, Never>]>([:])
-
-    func answer(_ key: Key, _ find: @escaping @Sendable () async throws(S3Error) -> Value) async throws(S3Error)
-        -> Value
-    {
-        let task = tasks.withLock { tasks in
-            if let task = tasks[key] { return task }
-            let task = Task { [self] in
-                let result: Result<Value, S3Error>
-                do throws(S3Error) { result = .success(try await find()) } catch { result = .failure(error) }
-                forget(key)
-                return result
-            }
-            tasks[key] = task
-            return task
-        }
-        return try await task.value.get()
-    }
-
-    private func forget(_ key: Key) { tasks.withLock { $0[key] = nil } }
-}
-
-final class ExpiringCache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
-    private let entries = Mutex<[Key: (value: Value, until: S3Timestamp)]>([:])
-    private let limit: Int
-
-    init(limit: Int = S3Limits.maxCachedRecords) { self.limit = limit }
-
-    func value(of key: Key, at now: S3Timestamp) -> Value? {
-        entries.withLock { entries in
-            guard let found = entries[key], now < found.until else { return nil }
-            return found.value
-        }
-    }
-
-    func keep(_ value: Value, for key: Key, at now: S3Timestamp) {
-        entries.withLock { entries in
-            // Each evicted entry costs one request to load again.
-            if entries.count >= limit { entries = [:] }
-            entries[key] = (value, S3Timestamp(milliseconds: now.milliseconds + S3Limits.cacheLifetime))
-        }
-    }
-
-    func forget(_ key: Key) { entries.withLock { $0[key] = nil } }
 }

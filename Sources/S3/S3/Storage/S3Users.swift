@@ -12,8 +12,12 @@ public struct S3Users: Sendable {
         public struct Key: Hashable, Sendable {
             public var access: String
             public var secret: String
+            /// Nil for a key with all rights of its user.
+            public var scope: KeyScope?
 
-            public init(access: String, secret: String) { (self.access, self.secret) = (access, secret) }
+            public init(access: String, secret: String, scope: KeyScope? = nil) {
+                (self.access, self.secret, self.scope) = (access, secret, scope)
+            }
         }
         public var name: Name
         public var displayName: String
@@ -84,6 +88,21 @@ public struct S3Users: Sendable {
         }
     }
 
+    private func check(_ scope: KeyScope) async throws(RADOSError) {
+        guard scope.bucket.map(S3Store.isValidContainerName) ?? true, scope.prefix.utf8.count <= S3FormatLimits.name
+        else {
+            throw RADOSError(
+                errno: Errno.invalid,
+                "a bucket's name has 1 to \(S3FormatLimits.bucketName) bytes and no slash; a prefix has at most \(S3FormatLimits.name) bytes and goes into --prefix"
+            )
+        }
+        guard await index.level >= .ninth else {
+            throw RADOSError(
+                errno: Errno.notSupported,
+                "restricted keys are off until the cluster needs \(FormatLevel.ninth.release): finish its upgrade")
+        }
+    }
+
     /// Creates a user with a key. Throws EEXIST if the name or the access key is in use.
     public func create(
         _ name: Name, displayName: String, key: User.Key, at now: S3Timestamp
@@ -112,7 +131,7 @@ public struct S3Users: Sendable {
     }
 
     private func add(_ key: User.Key, to user: Name) async throws(RADOSError) {
-        let row = KeyValue(Bytes(key.access), KeyRecord(secret: key.secret, user: user).encoded)
+        let row = KeyValue(Bytes(key.access), KeyRecord(secret: key.secret, user: user, scope: key.scope).encoded)
         do throws(RADOSError) {
             _ = try await perform(
                 [.create(exclusive: false), .compareOmap(key: row.key, expected: nil), .setOmap(entries: [row])],
@@ -158,7 +177,9 @@ public struct S3Users: Sendable {
                     try KeyRecord(decoding: try KeyValue(from: &r).value)
                 }.first
             }
-            if let key, key.user == name { user.keys.append(User.Key(access: access, secret: key.secret)) }
+            if let key, key.user == name {
+                user.keys.append(User.Key(access: access, secret: key.secret, scope: key.scope))
+            }
         }
         user.buckets = try await buckets(of: name)
         user.quota = record.quota
@@ -193,6 +214,7 @@ public struct S3Users: Sendable {
     /// Adds an access key to a user.
     public func addKey(_ key: User.Key, to user: Name) async throws(RADOSError) {
         try Self.check(key)
+        if let scope = key.scope { try await check(scope) }
         guard try await record(of: user).record.keys.count < UserRecord.keyLimit else {
             throw RADOSError(
                 errno: Errno.noSpace, "S3 user '\(user)' has \(UserRecord.keyLimit) keys: remove one first")

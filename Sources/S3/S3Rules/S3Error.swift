@@ -1,15 +1,15 @@
-import Protocol
-import RADOS
-import Wire
+import S3Format
 
 /// Why a request is refused, as an S3 error.
 public struct S3Error: Error, Sendable, CustomStringConvertible {
     /// The S3 error codes, each with its HTTP status.
     public enum Code: String, Sendable {
         case accessDenied = "AccessDenied"
+        case accessForbidden = "AccessForbidden"
         case authorizationHeaderMalformed = "AuthorizationHeaderMalformed"
         case authorizationQueryParametersError = "AuthorizationQueryParametersError"
         case badDigest = "BadDigest"
+        case badRequest = "BadRequest"
         case bucketAlreadyExists = "BucketAlreadyExists"
         case bucketAlreadyOwnedByYou = "BucketAlreadyOwnedByYou"
         case bucketNotEmpty = "BucketNotEmpty"
@@ -22,16 +22,24 @@ public struct S3Error: Error, Sendable, CustomStringConvertible {
         case invalidAccessKeyID = "InvalidAccessKeyId"
         case invalidArgument = "InvalidArgument"
         case invalidBucketName = "InvalidBucketName"
+        case invalidBucketState = "InvalidBucketState"
         case invalidDigest = "InvalidDigest"
+        case invalidEncryptionAlgorithmError = "InvalidEncryptionAlgorithmError"
         case invalidLocationConstraint = "InvalidLocationConstraint"
         case invalidPart = "InvalidPart"
         case invalidPartOrder = "InvalidPartOrder"
+        case invalidPolicyDocument = "InvalidPolicyDocument"
         case invalidRange = "InvalidRange"
         case invalidRequest = "InvalidRequest"
+        case invalidRetentionPeriod = "InvalidRetentionPeriod"
         case invalidStorageClass = "InvalidStorageClass"
+        case invalidTag = "InvalidTag"
         case invalidURI = "InvalidURI"
         case keyTooLong = "KeyTooLongError"
+        case malformedPOSTRequest = "MalformedPOSTRequest"
+        case malformedPolicy = "MalformedPolicy"
         case malformedXML = "MalformedXML"
+        case maxVersionsExceeded = "MaxVersionsExceeded"
         case metadataTooLarge = "MetadataTooLarge"
         case methodNotAllowed = "MethodNotAllowed"
         case missingContentLength = "MissingContentLength"
@@ -40,6 +48,7 @@ public struct S3Error: Error, Sendable, CustomStringConvertible {
         case noSuchCORSConfiguration = "NoSuchCORSConfiguration"
         case noSuchKey = "NoSuchKey"
         case noSuchLifecycleConfiguration = "NoSuchLifecycleConfiguration"
+        case noSuchObjectLockConfiguration = "NoSuchObjectLockConfiguration"
         case noSuchPublicAccessBlockConfiguration = "NoSuchPublicAccessBlockConfiguration"
         case noSuchTagSet = "NoSuchTagSet"
         case noSuchUpload = "NoSuchUpload"
@@ -55,6 +64,7 @@ public struct S3Error: Error, Sendable, CustomStringConvertible {
         case requestHeaderSectionTooLarge = "RequestHeaderSectionTooLarge"
         case requestTimeTooSkewed = "RequestTimeTooSkewed"
         case requestTimeout = "RequestTimeout"
+        case segmentConflict = "SegmentConflict"
         case serverSideEncryptionConfigurationNotFound = "ServerSideEncryptionConfigurationNotFoundError"
         case serviceUnavailable = "ServiceUnavailable"
         case signatureDoesNotMatch = "SignatureDoesNotMatch"
@@ -62,18 +72,23 @@ public struct S3Error: Error, Sendable, CustomStringConvertible {
         case tooManyBuckets = "TooManyBuckets"
         case xAmzContentSHA256Mismatch = "XAmzContentSHA256Mismatch"
 
-        var status: Int {
+        package var status: Int {
             switch self {
             case .notModified: 304
-            case .accessDenied, .invalidAccessKeyID, .quotaExceeded, .requestTimeTooSkewed, .signatureDoesNotMatch: 403
+            case .accessDenied, .accessForbidden, .invalidAccessKeyID, .quotaExceeded, .requestTimeTooSkewed,
+                .signatureDoesNotMatch:
+                403
             case .noSuchBucket, .noSuchBucketPolicy, .noSuchCORSConfiguration, .noSuchKey,
-                .noSuchLifecycleConfiguration, .noSuchPublicAccessBlockConfiguration, .noSuchTagSet, .noSuchUpload,
+                .noSuchLifecycleConfiguration, .noSuchObjectLockConfiguration, .noSuchPublicAccessBlockConfiguration,
+                .noSuchTagSet, .noSuchUpload,
                 .noSuchVersion, .noSuchWebsiteConfiguration, .objectLockConfigurationNotFound,
                 .ownershipControlsNotFound, .replicationConfigurationNotFound,
                 .serverSideEncryptionConfigurationNotFound:
                 404
             case .methodNotAllowed: 405
-            case .bucketAlreadyExists, .bucketAlreadyOwnedByYou, .bucketNotEmpty, .conditionalRequestConflict: 409
+            case .bucketAlreadyExists, .bucketAlreadyOwnedByYou, .bucketNotEmpty, .conditionalRequestConflict,
+                .invalidBucketState, .segmentConflict:
+                409
             case .missingContentLength: 411
             case .preconditionFailed: 412
             case .invalidRange: 416
@@ -89,35 +104,36 @@ public struct S3Error: Error, Sendable, CustomStringConvertible {
     public let code: Code
     public let description: String
     /// Additional response headers.
-    var fields: [(String, String)] = []
+    package var fields: [(String, String)] = []
     /// True if an index entry referred to missing content. The entry may have been replaced since.
-    var isContentMissing = false
+    package var isContentMissing = false
     /// True if the cluster did not answer, so the request may still take effect.
-    private(set) var isUncertain = false
+    package var isUncertain = false
 
-    public init(_ code: Code, _ description: String) { (self.code, self.description) = (code, description) }
+    /// Set if the object class refused a change to the versions of a name.
+    package var refusal: VersionRefusal?
+    /// The HTTP status.
+    package let status: Int
+
+    /// An error with the code's status, unless Swift has another one for it.
+    public init(_ code: Code, _ description: String, status: Int? = nil) {
+        (self.code, self.description, self.status) = (code, description, status ?? code.status)
+    }
+
+    package static let denied = S3Error(.accessDenied, "Access Denied")
+    package static let malformed = S3Error(
+        .malformedXML, "The XML you provided was not well-formed or did not validate")
+
+    package static func notImplemented(_ what: String) -> S3Error {
+        S3Error(.notImplemented, "\(what) implies functionality that is not implemented.")
+    }
 
     /// An error for a resent request whose first attempt may have taken effect.
-    init(uncertain code: Code, _ description: String) {
+    package init(uncertain code: Code, _ description: String) {
         self.init(code, description)
         isUncertain = true
     }
 
     /// This error for a request that was queued behind the failed one and never sent.
-    var forUnsentRequest: S3Error { S3Error(code, description) }
-
-    /// A cluster error that the client did not cause. `what` describes the operation.
-    init(_ error: RADOSError, _ what: String) {
-        switch error.errno {
-        case Errno.noSpace: self.init(.insufficientStorage, "The cluster is full")
-        case Errno.quota: self.init(.quotaExceeded, "The pool has reached its quota")
-        case Errno.timedOut, Errno.tryAgain, Errno.blocklisted:
-            self.init(.serviceUnavailable, "The cluster does not answer, try again: \(what)")
-        default: self.init(.internalError, "\(what): \(error.description)")
-        }
-        isUncertain = !error.isAnswer
-    }
-
-    /// Stored data cannot be decoded.
-    init(_ error: WireError, _ what: String) { self.init(.internalError, "\(what): \(error)") }
+    package var forUnsentRequest: S3Error { S3Error(code, description) }
 }

@@ -1,0 +1,45 @@
+import S3Format
+import SecureTransport
+import Wire
+
+/// An ordinary object that is a part of a large object.
+struct Segment: Sendable {
+    var bucket: Name
+    var key: Name
+    var size: UInt64
+    /// The ETag, without the number of parts.
+    var digest: Bytes
+
+    var path: String { "/\(bucket)/\(key)" }
+
+    init(_ bucket: Name, _ key: Name, _ entry: ObjectEntry) {
+        (self.bucket, self.key, size, digest) = (bucket, key, entry.presented.size, entry.presented.tag.digest)
+    }
+
+    /// The segments in the stored manifest of a static large object, which is what Swift's clients get.
+    static func all(in manifest: Bytes) throws(S3Error) -> [Segment] {
+        let segments = JSONValue(parsing: manifest)?.elements.map(Segment.init)
+        guard let all = segments?.compactMap({ $0 }), all.count == segments?.count else {
+            throw S3Error(.internalError, "The manifest of the object cannot be read")
+        }
+        return all
+    }
+
+    private init?(_ value: JSONValue) {
+        let resource = Resource(path: value["name"]?.scalar ?? "", bucketOfHost: nil)
+        guard let bucket = resource.bucket, let key = resource.key,
+            let size = value["bytes"]?.scalar.flatMap({ UInt64($0) }),
+            let digest = value["hash"]?.scalar.flatMap({ Bytes(hexadecimal: $0) })
+        else { return nil }
+        (self.bucket, self.key, self.size, self.digest) = (bucket, key, size, digest)
+    }
+}
+
+extension [Segment] {
+    /// The size and ETag of the whole. The ETag has a number of parts, so that clients of S3 do not take it for an MD5.
+    var joined: ObjectEntry.Joined {
+        let digest = Digest.of(Bytes(map(\.digest.hexadecimal).joined()), .md5)
+        return ObjectEntry.Joined(
+            size: reduce(0) { $0 &+ $1.size }, tag: EntityTag(digest, parts: UInt16(Swift.max(1, count))))
+    }
+}

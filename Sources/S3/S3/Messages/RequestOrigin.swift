@@ -1,0 +1,30 @@
+/// Where a request comes from. Only a trusted proxy is believed when it speaks for another client.
+struct RequestOrigin: Sendable {
+    /// The client's IP address.
+    private(set) var address: String
+    /// Whether the client used TLS.
+    private(set) var isSecure: Bool
+    /// Whether the request may carry an encryption key.
+    private(set) var mayCarryKeys: Bool
+    /// The headers as the client sent them, which policies test.
+    var fields: HeaderFields
+
+    init(_ request: S3Request, proxies: [IPNetwork]) {
+        (address, isSecure, mayCarryKeys, fields) = (
+            request.peer, request.isEncrypted, request.isEncrypted, request.fields
+        )
+        func isTrusted(_ address: String) -> Bool { proxies.contains { $0.contains(address) } }
+        func list(_ name: String) -> [String] {
+            request.fields.values(name).flatMap { $0.split { $0 == "," || $0.isWhitespace } }.map(String.init)
+        }
+        guard isTrusted(address) else { return }
+        // Each proxy appends its own client. What precedes the first untrusted one may be forged.
+        let chain = list("x-forwarded-for")
+        address = chain.last { !isTrusted($0) } ?? chain.first ?? address
+        let schemes = list("x-forwarded-proto")
+        mayCarryKeys = schemes.allSatisfy { $0.lowercased() == "https" }
+        if !schemes.isEmpty { isSecure = mayCarryKeys }
+    }
+
+    var scheme: String { isSecure ? "https" : "http" }
+}

@@ -1,0 +1,113 @@
+import S3Format
+import Wire
+
+/// Retention and legal holds. The object class enforces them.
+extension S3Call {
+    private func requireLock(of bucket: Bucket) throws(S3Error) {
+        guard bucket.record.hasLock else {
+            throw S3Error(.invalidRequest, "Bucket is missing Object Lock Configuration")
+        }
+    }
+
+    private func retention(_ mode: Retention.Mode, until date: String) throws(S3Error) -> Retention {
+        guard let until = S3Timestamp(iso: date), until > store.now() else {
+            throw S3Error(.invalidArgument, "The retain until date must be in the future, as in 2099-01-31T12:00:00Z")
+        }
+        return Retention(mode, until: until.milliseconds)
+    }
+
+    /// The lock that the headers give a new version.
+    func statedLock(_ access: Access, in bucket: Bucket) async throws(S3Error) -> ObjectLock {
+        let (mode, date) = (
+            request.fields["x-amz-object-lock-mode"], request.fields["x-amz-object-lock-retain-until-date"]
+        )
+        var lock = ObjectLock()
+        if mode != nil || date != nil {
+            guard let mode = mode.flatMap(Retention.Mode.init), let date else {
+                throw S3Error(.invalidArgument, "A retention needs a date, and the mode GOVERNANCE or COMPLIANCE")
+            }
+            lock.retention = try retention(mode, until: date)
+            try await authorize(access.with(.putObjectRetention), in: bucket)
+        }
+        if let hold = request.fields["x-amz-object-lock-legal-hold"] {
+            guard hold.uppercased() == "ON" else { throw S3Error(.invalidArgument, "A legal hold is ON or OFF") }
+            lock.isHeld = true
+            try await authorize(access.with(.putObjectLegalHold), in: bucket)
+        }
+        if !lock.isEmpty { try requireLock(of: bucket) }
+        return lock
+    }
+
+    func lockFields(of object: S3Store.Object, _ access: Access, in bucket: Bucket) -> ResponseFields {
+        var fields: ResponseFields = []
+        let (lock, tags) = (object.entry.lock, object.details.tags)
+        if let retention = lock.retention, isAllowed(access.with(.getObjectRetention), in: bucket, tags: tags) {
+            fields.append(("x-amz-object-lock-mode", retention.mode.rawValue))
+            fields.append(("x-amz-object-lock-retain-until-date", S3Timestamp(milliseconds: retention.until).text))
+        }
+        if lock.isHeld, isAllowed(access.with(.getObjectLegalHold), in: bucket, tags: tags) {
+            fields.append(("x-amz-object-lock-legal-hold", "ON"))
+        }
+        return fields
+    }
+
+    func showRetention(_ access: Access, in bucket: Bucket) async throws(S3Error) -> S3Response {
+        try requireLock(of: bucket)
+        guard let retention = try await object(access, in: bucket).entry.lock.retention else {
+            throw S3Error(
+                .noSuchObjectLockConfiguration, "The specified object does not have a ObjectLock configuration")
+        }
+        return S3Response(
+            XMLDocument("Retention") { xml in
+                xml.add("Mode", retention.mode.rawValue)
+                xml.add("RetainUntilDate", S3Timestamp(milliseconds: retention.until).text)
+            })
+    }
+
+    func setRetention(_ access: Access, in bucket: Bucket) async throws(S3Error) -> S3Response {
+        try requireLock(of: bucket)
+        let document = try await document()
+        try document.expect("Retention", ["Mode", "RetainUntilDate"])
+        var new: Retention?
+        if !document.children.isEmpty {
+            guard let mode = document.word("Mode").flatMap(Retention.Mode.init),
+                let date = document.word("RetainUntilDate")
+            else {
+                throw .malformed
+            }
+            new = try retention(mode, until: date)
+        }
+        return S3Response(200, try await change(access, in: bucket) { _ in .retain(new) })
+    }
+
+    func showHold(_ access: Access, in bucket: Bucket) async throws(S3Error) -> S3Response {
+        try requireLock(of: bucket)
+        let isHeld = try await object(access, in: bucket).entry.lock.isHeld
+        return S3Response(XMLDocument("LegalHold") { $0.add("Status", isHeld ? "ON" : "OFF") })
+    }
+
+    func setHold(_ access: Access, in bucket: Bucket) async throws(S3Error) -> S3Response {
+        try requireLock(of: bucket)
+        let document = try await document()
+        try document.expect("LegalHold", ["Status"])
+        guard let status = document.word("Status"), ["ON", "OFF"].contains(status) else { throw .malformed }
+        let access = status == "ON" ? access : access.with(.liftLegalHold)
+        return S3Response(200, try await change(access, in: bucket) { _ in .hold(status == "ON") })
+    }
+
+    /// Changes a version in place, and returns the header with its ID.
+    func change(
+        _ access: Access, in bucket: Bucket, _ action: (S3Store.Object) throws(S3Error) -> VersionChange.Action?
+    ) async throws(S3Error) -> ResponseFields {
+        while true {
+            let object = try await object(access, in: bucket)
+            guard let action = try action(object) else { return Self.versionFields(of: object.entry, in: bucket) }
+            let bypasses = bypassesGovernance(access, in: bucket, of: object)
+            if try await store.change(
+                object.entry, of: access.key ?? "", in: bucket, action, bypassesGovernance: bypasses)
+            {
+                return Self.versionFields(of: object.entry, in: bucket)
+            }
+        }
+    }
+}

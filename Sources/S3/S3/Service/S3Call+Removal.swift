@@ -1,0 +1,112 @@
+import S3Format
+import Wire
+
+/// Removes objects and versions.
+extension S3Call {
+    /// Removes a version, or the current object. Returns the delete marker that was added or removed, if any.
+    func remove(
+        _ access: Access, in bucket: Bucket, _ conditions: RemovalConditions? = nil
+    ) async throws(S3Error) -> ObjectEntry? {
+        let key = access.key ?? ""
+        let addsMarker = access.version == nil && bucket.record.versioning != .off
+        if access.version == nil, conditions?.isEmpty ?? true, bucket.settings.policy?.needsObjectTags != true {
+            if addsMarker { return try await store.addMarker(to: key, in: bucket) }
+            if let failure = try await store.remove([key], in: bucket).first { throw failure.reason }
+            return nil
+        }
+        while let object = try await store.version(access.version, of: key, in: bucket) {
+            guard isAllowed(access, in: bucket, tags: object.details.tags) else { throw .denied }
+            try conditions?.check(object.entry.presented)
+            if addsMarker {
+                if let marker = try await store.addMarker(to: key, in: bucket, covering: object.entry) { return marker }
+                continue
+            }
+            let bypasses = bypassesGovernance(access, in: bucket, of: object)
+            if try await store.change(object.entry, of: key, in: bucket, .remove, bypassesGovernance: bypasses) {
+                return object.entry.isMarker ? object.entry : nil
+            }
+        }
+        return addsMarker ? try await store.addMarker(to: key, in: bucket) : nil
+    }
+
+    func delete(_ access: Access, in bucket: Bucket) async throws(S3Error) -> S3Response {
+        let marker = try await remove(access, in: bucket, try RemovalConditions(request.fields))
+        var fields: ResponseFields = marker == nil ? [] : [("x-amz-delete-marker", "true")]
+        if bucket.record.versioning != .off, let version = access.version ?? marker?.version {
+            fields.append(("x-amz-version-id", version.description))
+        }
+        return S3Response(204, fields)
+    }
+
+    /// An object in a multi-object delete.
+    private struct Listed: Sendable {
+        var key: Name
+        var version: String?
+        var conditions: RemovalConditions
+
+        init(_ element: XMLElement) throws(S3Error) {
+            for other in element.children
+            where !["Key", "VersionId", "ETag", "LastModifiedTime", "Size"].contains(other.name) {
+                throw .notImplemented(other.name)
+            }
+            guard let text = element["Key"]?.text, !text.isEmpty else { throw .malformed }
+            (key, conditions) = (Name(text), try RemovalConditions(element))
+            version = element["VersionId"].flatMap { $0.text.isEmpty ? nil : $0.text }
+        }
+    }
+
+    func deleteSeveral(in bucket: Bucket) async throws(S3Error) -> S3Response {
+        let document = try await document()
+        let elements = document.all("Object")
+        guard document.name == "Delete", (1...S3Limits.maxKeysPerRequest).contains(elements.count) else {
+            throw .malformed
+        }
+        // Nothing is removed unless the whole request is understood.
+        let objects = try elements.map(Listed.init)
+        let results = try await remove(objects, in: bucket)
+        let isQuiet = document["Quiet"]?.text.lowercased() == "true"
+        return S3Response(
+            XMLDocument("DeleteResult") { xml in
+                for case (let object, .success(let marker)) in zip(objects, results) where !isQuiet {
+                    xml.add("Deleted") { xml in
+                        xml.add("Key", object.key.text)
+                        xml.add("VersionId", ifAny: object.version)
+                        guard let marker else { return }
+                        xml.add("DeleteMarker", true)
+                        xml.add("DeleteMarkerVersionId", marker.version.description)
+                    }
+                }
+                for case (let object, .failure(let reason)) in zip(objects, results) {
+                    xml.add("Error") { xml in
+                        xml.add("Key", object.key.text)
+                        xml.add("VersionId", ifAny: object.version)
+                        xml.add("Code", reason.code.rawValue)
+                        xml.add("Message", reason.description)
+                    }
+                }
+            })
+    }
+
+    private func remove(_ objects: [Listed], in bucket: Bucket) async throws(S3Error) -> [Result<ObjectEntry?, S3Error>]
+    {
+        let isPlain = { (object: Listed) in
+            object.version == nil && object.conditions.isEmpty && (try? object.key.checkLengthOfKey()) != nil
+                && isAllowed(Access(.deleteObject, object.key), in: bucket)
+        }
+        // These need one request for each shard.
+        if bucket.record.versioning == .off, bucket.settings.policy?.needsObjectTags != true,
+            objects.allSatisfy(isPlain)
+        {
+            let failures = Dictionary(
+                try await store.remove(objects.map(\.key), in: bucket).map { ($0.key, $0.reason) }
+            ) { $1 }
+            return objects.map { failures[$0.key].map { .failure($0) } ?? .success(nil) }
+        }
+        return await objects.map(width: S3Limits.deletesInFlight) { object throws(S3Error) in
+            try object.key.checkLengthOfKey()
+            let access = Access(.deleteObject, object.key, try Self.version(object.version))
+            try await authorize(access, in: bucket)
+            return try await remove(access, in: bucket, object.conditions)
+        }
+    }
+}

@@ -1,0 +1,120 @@
+import S3Format
+import SecureTransport
+import Wire
+
+/// Requests about the settings of a bucket.
+extension S3Call {
+    /// Changes settings. Throws if that would open the bucket further than its owner or the administrator allows.
+    func configure(
+        _ bucket: Bucket, _ edit: (inout BucketRecord, inout S3Store.Documents) throws(S3Error) -> Void
+    ) async throws(S3Error) {
+        let admitsAnonymous = await store.admitsAnonymous
+        try await store.configure(
+            bucket, check: { old, new throws(S3Error) in try Self.checkOpening(old, new, admitsAnonymous) }, edit)
+    }
+
+    static func checkOpening(_ old: BucketSettings?, _ new: BucketSettings, _ admitsAnonymous: Bool) throws(S3Error) {
+        let byACL = new.acl != nil && new.acl != old?.acl
+        let byPolicy = new.policy?.isPublic == true && new.documents[.policy] != old?.documents[.policy]
+        guard !(byACL && new.publicAccessBlock.blocksPublicACLs),
+            !(byPolicy && new.publicAccessBlock.blocksPublicPolicy)
+        else {
+            throw S3Error(.accessDenied, "The bucket's public access block forbids this")
+        }
+        guard admitsAnonymous || !byPolicy && (!byACL || new.acl == .authenticatedRead) else {
+            throw S3Error(
+                .accessDenied,
+                "Public buckets are off: an administrator can run `nacre config set global s3_anonymous_access true`")
+        }
+    }
+
+    func show(_ setting: BucketSettings.Setting, of bucket: Bucket) throws(S3Error) -> S3Response {
+        if let document = bucket.settings.documents[setting] {
+            return S3Response(
+                200, [("Content-Type", setting == .policy ? "application/json" : "application/xml")], .bytes(document))
+        }
+        if setting == .objectLock, bucket.record.hasLock {
+            return S3Response(XMLDocument("ObjectLockConfiguration") { $0.add("ObjectLockEnabled", "Enabled") })
+        }
+        let codes: [BucketSettings.Setting: S3Error.Code] = [
+            .policy: .noSuchBucketPolicy, .lifecycle: .noSuchLifecycleConfiguration, .cors: .noSuchCORSConfiguration,
+            .tagging: .noSuchTagSet, .encryption: .serverSideEncryptionConfigurationNotFound,
+            .publicAccessBlock: .noSuchPublicAccessBlockConfiguration, .ownershipControls: .ownershipControlsNotFound,
+        ]
+        throw S3Error(
+            codes[setting] ?? .objectLockConfigurationNotFound, "The bucket has no \(setting.rawValue) configuration")
+    }
+
+    func set(_ setting: BucketSettings.Setting, of bucket: Bucket) async throws(S3Error) -> S3Response {
+        var document = try await body.document(within: store.memory)
+        if setting != .policy {
+            var element = try XMLElement(document: document)
+            for index in element.children.indices
+            where setting == .lifecycle && element.children[index]["ID"]?.text ?? "" == "" {
+                element.children[index].children.removeAll { $0.name == "ID" }
+                element.children[index].children.insert(XMLElement("ID", Bytes.unguessable(8).hexadecimal), at: 0)
+            }
+            document = XMLDocument(element).bytes
+        }
+        _ = try BucketSettings([setting: document], of: bucket.name)
+        if setting == .encryption { _ = try store.requireMasterKeys() }
+        try await configure(bucket) { record, documents throws(S3Error) in
+            documents[setting] = document
+            guard setting == .objectLock else { return }
+            guard record.versioning == .enabled else {
+                throw S3Error(.invalidBucketState, "Object lock needs a bucket whose versioning is enabled")
+            }
+            record.hasLock = true
+        }
+        return S3Response([.policy, .tagging].contains(setting) ? 204 : 200)
+    }
+
+    func showPolicyStatus(of bucket: Bucket) throws(S3Error) -> S3Response {
+        let settings = bucket.settings
+        guard settings.policy != nil || settings.acl != nil else { return try show(.policy, of: bucket) }
+        return S3Response(
+            XMLDocument("PolicyStatus") { $0.add("IsPublic", settings.acl != nil || settings.policy?.isPublic == true) }
+        )
+    }
+
+    func showVersioning(of bucket: Bucket) -> S3Response {
+        let status: [BucketRecord.Versioning: String] = [.enabled: "Enabled", .suspended: "Suspended"]
+        return S3Response(
+            XMLDocument("VersioningConfiguration") { $0.add("Status", ifAny: status[bucket.record.versioning]) })
+    }
+
+    func setVersioning(of bucket: Bucket) async throws(S3Error) -> S3Response {
+        let document = try await document()
+        try document.expect("VersioningConfiguration", ["Status", "MfaDelete", "MFADelete"])
+        guard document.word("MfaDelete") ?? document.word("MFADelete") ?? "Disabled" == "Disabled" else {
+            throw .notImplemented("MfaDelete")
+        }
+        guard let status = document.word("Status") else { return S3Response() }
+        guard ["Enabled", "Suspended"].contains(status) else { throw .malformed }
+        try await configure(bucket) { record, _ throws(S3Error) in
+            record.versioning = status == "Enabled" ? .enabled : .suspended
+            guard record.versioning == .enabled || !record.hasLock else {
+                throw S3Error(.invalidBucketState, "A bucket with object lock cannot suspend versioning")
+            }
+        }
+        return S3Response()
+    }
+
+    /// Answers a request for a setting that no bucket can have.
+    func fixedSetting(_ word: String) throws(S3Error) -> S3Response {
+        func document(_ name: String, _ body: (inout XMLDocument) -> Void = { _ in }) -> S3Response {
+            S3Response(XMLDocument(name, body))
+        }
+        switch word {
+        case "requestPayment": return document("RequestPaymentConfiguration") { $0.add("Payer", "BucketOwner") }
+        case "logging": return document("BucketLoggingStatus")
+        case "notification": return document("NotificationConfiguration")
+        case "accelerate": return document("AccelerateConfiguration")
+        case "website":
+            throw S3Error(.noSuchWebsiteConfiguration, "The specified bucket does not have a website configuration")
+        case "replication":
+            throw S3Error(.replicationConfigurationNotFound, "The replication configuration was not found")
+        default: preconditionFailure("S3Operation lists the setting \(word), which has no answer")
+        }
+    }
+}

@@ -1,0 +1,154 @@
+/// Every operation, with the permission that it needs, and the query parameters and headers that it supports.
+extension S3Operation {
+    static let copySource = "x-amz-copy-source"
+    private static let conditions = Conditions.headers
+    private static let checksums = ChecksumKind.allCases.map(\.field)
+    private static let checksumChoice = ["x-amz-checksum-algorithm", "x-amz-checksum-type"]
+    private static let body = checksums + checksumChoice + ["x-amz-trailer"]
+    private static let clientKey = Encryption.clientHeaders(prefix: "x-amz-")
+    /// s3fs sends a metadata directive with uploads too, whose metadata always replaces the old.
+    private static let creation =
+        conditions + clientKey + [
+            "x-amz-acl", "x-amz-metadata-directive", "x-amz-storage-class", "x-amz-website-redirect-location",
+            "x-amz-tagging",
+            "x-amz-object-lock-mode", "x-amz-object-lock-retain-until-date", "x-amz-object-lock-legal-hold",
+            Encryption.header, Encryption.header + "-aws-kms-key-id",
+        ]
+    private static let source =
+        [copySource, "x-amz-source-expected-bucket-owner"] + conditions.map { "\(copySource)-\($0)" }
+        + Encryption.clientHeaders(prefix: "\(copySource)-")
+    private static let listing = ["delimiter", "encoding-type", "prefix"]
+    private static let version = ["versionId"]
+
+    static let table = ofService + ofBuckets + ofSettings + ofObjects + ofVersions + ofUploads
+
+    private static let ofService: [S3Operation] = [
+        S3Operation(
+            "ListBuckets", .listBuckets, "GET",
+            parameters: ["bucket-region", "continuation-token", "max-buckets", "prefix"]),
+        S3Operation(
+            "CreateBucket", .createBucket, "PUT", headers: body + ["x-amz-acl", "x-amz-bucket-object-lock-enabled"]),
+        S3Operation("DeleteObjects", .deleteObjects, "POST", "delete", headers: body),
+    ]
+
+    private static let ofBuckets: [S3Operation] = [
+        S3Operation("HeadBucket", .onBucket(.head, .headBucket), "HEAD"),
+        S3Operation("DeleteBucket", .onBucket(.delete, .deleteBucket), "DELETE"),
+        S3Operation(
+            "ListObjects", .onBucket(.list, .listBucket), "GET",
+            parameters: listing + [
+                "continuation-token", "fetch-owner", "list-type", "marker", "max-keys", "start-after",
+            ]),
+        S3Operation(
+            "ListObjectVersions", .onBucket(.listVersions, .listBucketVersions), "GET", "versions",
+            parameters: listing + ["key-marker", "max-keys", "version-id-marker"]),
+        S3Operation(
+            "ListMultipartUploads", .onBucket(.listUploads, .listBucketMultipartUploads), "GET", "uploads",
+            parameters: listing + ["key-marker", "max-uploads", "upload-id-marker"]),
+        S3Operation("GetBucketAcl", .onBucket(.getACL, .getBucketAcl), "GET", "acl"),
+        S3Operation("PutBucketAcl", .onBucket(.putACL, .putBucketAcl), "PUT", "acl", headers: body + ["x-amz-acl"]),
+        S3Operation("GetBucketVersioning", .onBucket(.getVersioning, .getBucketVersioning), "GET", "versioning"),
+        S3Operation(
+            "PutBucketVersioning", .onBucket(.putVersioning, .putBucketVersioning), "PUT", "versioning", headers: body),
+        S3Operation("GetBucketLocation", .onBucket(.getLocation, .getBucketLocation), "GET", "location"),
+        S3Operation(
+            "GetBucketPolicyStatus", .onBucket(.getPolicyStatus, .getBucketPolicyStatus), "GET", "policyStatus"),
+        fixed("Accelerate", "accelerate", .getAccelerateConfiguration), fixed("Logging", "logging", .getBucketLogging),
+        fixed("Notification", "notification", .getBucketNotification), fixed("Website", "website", .getBucketWebsite),
+        fixed("Replication", "replication", .getReplicationConfiguration),
+        fixed("RequestPayment", "requestPayment", .getBucketRequestPayment),
+        S3Operation("DeleteBucketWebsite", .onBucket(.deleteFixed, .deleteBucketWebsite), "DELETE", "website"),
+    ]
+
+    private static func fixed(_ name: String, _ word: String, _ action: S3Action) -> S3Operation {
+        S3Operation("GetBucket" + name, .onBucket(.getFixed(word), action), "GET", word)
+    }
+
+    private static let ofSettings: [S3Operation] = [
+        rows("Policy", .policy, .getBucketPolicy, .putBucketPolicy, .deleteBucketPolicy),
+        rows(
+            "Lifecycle", .lifecycle, .getLifecycleConfiguration, .putLifecycleConfiguration, .putLifecycleConfiguration),
+        rows("Cors", .cors, .getBucketCORS, .putBucketCORS, .putBucketCORS),
+        rows("Tagging", .tagging, .getBucketTagging, .putBucketTagging, .putBucketTagging),
+        rows(
+            "Encryption", .encryption, .getEncryptionConfiguration, .putEncryptionConfiguration,
+            .putEncryptionConfiguration),
+        rows(
+            "PublicAccessBlock", .publicAccessBlock, .getBucketPublicAccessBlock, .putBucketPublicAccessBlock,
+            .putBucketPublicAccessBlock),
+        rows(
+            "OwnershipControls", .ownershipControls, .getBucketOwnershipControls, .putBucketOwnershipControls,
+            .putBucketOwnershipControls),
+        rows("ObjectLock", .objectLock, .getBucketObjectLockConfiguration, .putBucketObjectLockConfiguration, nil),
+    ].flatMap { $0 }
+
+    private static func rows(
+        _ name: String, _ setting: BucketSettings.Setting, _ get: S3Action, _ put: S3Action, _ delete: S3Action?
+    ) -> [S3Operation] {
+        let word = setting.rawValue
+        let (read, write) = (
+            S3Operation("GetBucket" + name, .onBucket(.getSetting(setting), get), "GET", word),
+            S3Operation("PutBucket" + name, .onBucket(.putSetting(setting), put), "PUT", word, headers: body)
+        )
+        guard let delete else { return [read, write] }
+        return [
+            read, write, S3Operation("DeleteBucket" + name, .onBucket(.deleteSetting(setting), delete), "DELETE", word),
+        ]
+    }
+
+    private static let reading = version + ["partNumber"] + S3Call.keptHeaders.map { "response-\($0)" }
+    private static let readHeaders = conditions + clientKey + [Encryption.header]
+
+    private static let ofObjects: [S3Operation] = [
+        S3Operation("GetObject", .onObject(.get, .getObject), "GET", parameters: reading, headers: readHeaders),
+        S3Operation("HeadObject", .onObject(.get, .getObject), "HEAD", parameters: reading, headers: readHeaders),
+        S3Operation("PutObject", .onObject(.put, .putObject), "PUT", headers: body + creation),
+        S3Operation(
+            "CopyObject", .onObject(.copy, .putObject), "PUT",
+            headers: source + creation + ["x-amz-checksum-algorithm", "x-amz-tagging-directive"]),
+        S3Operation(
+            "DeleteObject", .onObject(.delete, .deleteObject), "DELETE", parameters: version,
+            headers: conditions + ["x-amz-if-match-last-modified-time", "x-amz-if-match-size"]),
+        S3Operation(
+            "GetObjectAttributes", .onObject(.getAttributes, .getObject), "GET", "attributes", parameters: version,
+            headers: readHeaders + ["x-amz-max-parts", "x-amz-object-attributes", "x-amz-part-number-marker"]),
+    ]
+
+    private static let ofVersions: [S3Operation] = [
+        onVersion("GetObjectAcl", .getACL, .getObjectAcl, "GET", "acl"),
+        onVersion("PutObjectAcl", .putACL, .putObjectAcl, "PUT", "acl", headers: body + ["x-amz-acl"]),
+        onVersion("GetObjectTagging", .getTags, .getObjectTagging, "GET", "tagging"),
+        onVersion("PutObjectTagging", .putTags, .putObjectTagging, "PUT", "tagging", headers: body),
+        onVersion("DeleteObjectTagging", .deleteTags, .deleteObjectTagging, "DELETE", "tagging"),
+        onVersion("GetObjectRetention", .getRetention, .getObjectRetention, "GET", "retention"),
+        onVersion("PutObjectRetention", .putRetention, .putObjectRetention, "PUT", "retention", headers: body),
+        onVersion("GetObjectLegalHold", .getHold, .getObjectLegalHold, "GET", "legal-hold"),
+        onVersion("PutObjectLegalHold", .putHold, .putObjectLegalHold, "PUT", "legal-hold", headers: body),
+    ]
+
+    private static func onVersion(
+        _ name: String, _ operation: OnObject, _ action: S3Action, _ method: String, _ word: String,
+        headers: [String] = []
+    ) -> S3Operation {
+        S3Operation(name, .onObject(operation, action), method, word, parameters: version, headers: headers)
+    }
+
+    private static let ofUploads: [S3Operation] = [
+        S3Operation(
+            "CreateMultipartUpload", .onObject(.beginUpload, .putObject), "POST", "uploads",
+            headers: creation + checksumChoice),
+        S3Operation(
+            "UploadPart", .onObject(.putPart, .putObject), "PUT", "uploadId", parameters: ["partNumber"],
+            headers: body + clientKey + [Encryption.header]),
+        S3Operation(
+            "UploadPartCopy", .onObject(.copyPart, .putObject), "PUT", "uploadId", parameters: ["partNumber"],
+            headers: source + clientKey + ["x-amz-copy-source-range"]),
+        S3Operation(
+            "CompleteMultipartUpload", .onObject(.completeUpload, .putObject), "POST", "uploadId",
+            headers: checksums + conditions + checksumChoice + clientKey + ["x-amz-mp-object-size", Encryption.header]),
+        S3Operation("AbortMultipartUpload", .onObject(.abortUpload, .abortMultipartUpload), "DELETE", "uploadId"),
+        S3Operation(
+            "ListParts", .onObject(.listParts, .listMultipartUploadParts), "GET", "uploadId",
+            parameters: ["encoding-type", "max-parts", "part-number-marker"], headers: clientKey),
+    ]
+}

@@ -1,0 +1,164 @@
+import S3Format
+import Wire
+
+/// Accounts and containers.
+extension SwiftCall {
+    // MARK: Accounts
+
+    func showAccount() async throws(S3Error) -> S3Response {
+        let (parameters, scope) = (try SwiftListing(request, query), call.caller.scope)
+        let names = try await store.buckets(of: account).map(\.name).filter { scope?.reaches($0) ?? true }
+        var containers: [(bucket: Bucket, sums: IndexShardUsage)] = []
+        for result in await names.map(width: S3Limits.removalsInFlight, totals) {
+            if let container = try result.get() { containers.append(container) }
+        }
+        let fields: ResponseFields = [
+            ("X-Account-Container-Count", "\(containers.count)"),
+            ("X-Account-Object-Count", "\(containers.reduce(0) { $0 + $1.sums.objects })"),
+            ("X-Account-Bytes-Used", "\(containers.reduce(0) { $0 + $1.sums.bytes })"),
+            Self.timestamp(try await store.user(account)?.created ?? 0),
+        ]
+        let metadata = SwiftMetadata(try await store.metadata(of: account)).headers(withSecrets: isOwner)
+        guard request.method == "GET" else { return S3Response(text: "", status: 204).adding(fields + metadata) }
+        var (items, after) = ([SwiftListing.Item](), parameters.listing.after)
+        for (bucket, sums) in containers where parameters.isBeforeEnd(bucket.name) && items.count < parameters.limit {
+            let name = Bytes(bucket.name.text)
+            let common = parameters.listing.commonPrefix(of: name)
+            guard name > after, common != after, bucket.name.utf8.starts(with: parameters.listing.prefix.utf8) else {
+                continue
+            }
+            after = common ?? name
+            let members: [(name: String, value: JSONValue)] = [
+                ("count", JSONValue(sums.objects)), ("bytes", JSONValue(sums.bytes)),
+                ("last_modified", .text(Self.date(bucket.record.created))),
+            ]
+            items.append(common.map { .directory(Name(String($0))) } ?? .named(bucket.name, members))
+        }
+        return parameters.response(items, root: "account", named: "AUTH_\(account)", element: "container").adding(
+            fields + metadata)
+    }
+
+    /// Nil if the bucket has just been removed.
+    @Sendable private func totals(of name: Name) async throws(S3Error) -> (bucket: Bucket, sums: IndexShardUsage)? {
+        guard let bucket = try await store.findBucket(name) else { return nil }
+        return (bucket, try await visibleTotals(of: bucket))
+    }
+
+    /// Zero unless the caller may list the whole bucket.
+    private func visibleTotals(of bucket: Bucket) async throws(S3Error) -> IndexShardUsage {
+        call.isAllowed(Access(.listBucket, prefix: ""), in: bucket)
+            ? try await store.totals(of: bucket) : IndexShardUsage()
+    }
+
+    func changeAccount() async throws(S3Error) -> S3Response {
+        let changes = try SwiftMetadata.changes(in: request.fields, of: "account")
+        guard isOwner else { throw .denied }
+        while true {
+            let old = try await store.metadata(of: account)
+            let new = try SwiftMetadata(old).applying(changes).encoded
+            if new == old ?? .empty { return S3Response(204) }
+            if try await store.replaceMetadata(of: account, old, with: new) { return S3Response(204) }
+        }
+    }
+
+    // MARK: Containers
+
+    private static let readACLs: [BucketACL: String] = [
+        .publicObjects: ".r:*", .publicRead: ".r:*,.rlistings", .publicReadWrite: ".r:*,.rlistings",
+    ]
+
+    func showContainer(_ name: Name) async throws(S3Error) -> S3Response {
+        let parameters = try SwiftListing(request, query)
+        let isHead = request.method == "HEAD"
+        let access = isHead ? Access(.headBucket) : Access(.listBucket, prefix: parameters.listing.prefix)
+        let bucket = try await call.bucket(name, for: access)
+        if isHead { _ = try await store.bucket(name, isFresh: true) }
+        let sums = try await visibleTotals(of: bucket)
+        var fields: ResponseFields = [
+            ("X-Container-Object-Count", "\(sums.objects)"), ("X-Container-Bytes-Used", "\(sums.bytes)"),
+            ("X-Storage-Policy", SwiftLimits.policy), Self.timestamp(bucket.record.created),
+            ("Last-Modified", S3Timestamp(milliseconds: bucket.record.created).header),
+        ]
+        fields += SwiftMetadata(bucket.settings.documents[.metadata]).headers(withSecrets: isOwner)
+        if isOwner, let acl = bucket.settings.acl.flatMap({ Self.readACLs[$0] }) {
+            fields.append(("X-Container-Read", acl))
+        }
+        guard !isHead else { return S3Response(text: "", status: 204).adding(fields) }
+        return parameters.response(
+            try await items(of: bucket, parameters), root: "container", named: name.text, element: "object"
+        )
+        .adding(fields)
+    }
+
+    /// A page is never shorter than the limit, because clients take that for the end.
+    private func items(of bucket: Bucket, _ parameters: SwiftListing) async throws(S3Error) -> [SwiftListing.Item] {
+        var (items, listing) = ([SwiftListing.Item](), parameters.listing)
+        while items.count < parameters.limit {
+            listing.limit = min(parameters.limit - items.count, S3Limits.maxKeysPerRequest)
+            let page = try await store.list(listing, in: bucket)
+            let wanted = page.items.prefix { parameters.isBeforeEnd($0.name) }
+            var objects: [(name: Name, entry: ObjectEntry)] = []
+            for case .object(let name, let entry) in wanted where parameters.format != .text {
+                objects.append((name, entry))
+            }
+            let details = try await store.details(of: objects, in: bucket)
+            for item in wanted {
+                switch item {
+                case .prefix(let name): if !parameters.hidesDirectories { items.append(.directory(name)) }
+                case .object(let name, let entry): items.append(.named(name, Self.members(of: entry, details[name])))
+                }
+            }
+            guard page.isTruncated, wanted.count == page.items.count, let last = wanted.last else { break }
+            listing.after = Bytes(last.name.text)
+        }
+        return items
+    }
+
+    static func members(of stored: ObjectEntry, _ details: ObjectDetails?) -> [(name: String, value: JSONValue)] {
+        let entry = stored.presented
+        let members: [(name: String, value: JSONValue)] = [
+            ("hash", .text(entry.tag.digest.hexadecimal)), ("bytes", JSONValue(entry.size)),
+            ("content_type", .text(details?.fields.first { $0.name == "content-type" }?.value ?? defaultType)),
+            ("last_modified", .text(date(entry.modified))),
+        ]
+        return members + (entry.tag.parts > 0 ? [("slo_etag", .text("\"\(entry.tag.digest.hexadecimal)\""))] : [])
+    }
+
+    /// The change that the headers ask for; nil for none.
+    private func stated() throws(S3Error) -> ((inout S3Store.Documents) throws(S3Error) -> Void)? {
+        let changes = try SwiftMetadata.changes(in: request.fields, of: "container")
+        let read = request.fields["x-remove-container-read"] == nil ? request.fields["x-container-read"] : ""
+        let words = Set((read ?? "").split { $0 == "," || $0.isWhitespace })
+        guard words.isEmpty || words.subtracting([".rlistings"]) == [".r:*"] else {
+            throw S3Error(
+                .notImplemented, "X-Container-Read can be .r:* and .rlistings: give other rights with a bucket policy")
+        }
+        guard read != nil || !changes.isEmpty else { return nil }
+        let acl: BucketACL? = words.isEmpty ? nil : words.count == 2 ? .publicRead : .publicObjects
+        return { documents throws(S3Error) in
+            let metadata = try SwiftMetadata(documents[.metadata]).applying(changes).encoded
+            documents[.metadata] = metadata.isEmpty ? nil : metadata
+            if read != nil { documents[.acl] = acl.map { Bytes($0.rawValue) } }
+        }
+    }
+
+    func createContainer(_ name: Name) async throws(S3Error) -> S3Response {
+        guard call.caller.user == account else { throw .denied }
+        guard S3Store.isValidContainerName(name) else {
+            throw S3Error(
+                .invalidBucketName, "A container's name has at most \(S3FormatLimits.bucketName) bytes, in one line")
+        }
+        var documents: S3Store.Documents = [:]
+        try stated()?(&documents)
+        guard let old = try await call.create(name, documents) else { return S3Response(201) }
+        try await change(old)
+        return S3Response(202)
+    }
+
+    func change(_ bucket: Bucket) async throws(S3Error) {
+        guard let edit = try stated() else { return }
+        // A key for temporary URLs opens the container as an ACL does.
+        guard isOwner, call.isAllowed(Access(.putBucketAcl), in: bucket) else { throw .denied }
+        try await call.configure(bucket) { _, documents throws(S3Error) in try edit(&documents) }
+    }
+}

@@ -1,0 +1,146 @@
+import S3Format
+import Wire
+
+/// Reads, writes and copies objects.
+extension SwiftCall {
+    static let defaultType = "application/octet-stream"
+
+    func get(_ key: Name, in bucket: Bucket) async throws(S3Error) -> S3Response {
+        let (access, isRaw) = (Access(.getObject, key), query["multipart-manifest"] == "get")
+        if isRaw, let response = try await showManifest(access, in: bucket) { return response }
+        return try await call.download(access, in: bucket, isRaw: isRaw) { object in
+            let fields = fields(of: object) + disposition(of: key, object.details)
+            object.entry.tag.parts = 0
+            return fields
+        }
+    }
+
+    /// An ETag is in quotes unless it is the MD5 of the content. Objects that S3 got in parts count as static large
+    /// objects, so that clients do not compare theirs.
+    func fields(of object: S3Store.Object) -> ResponseFields {
+        let (entry, details) = (object.entry, object.details)
+        let digest = entry.tag.digest.hexadecimal
+        var fields: ResponseFields = [
+            ("Etag", entry.tag.parts > 0 ? "\"\(digest)\"" : digest), ("Accept-Ranges", "bytes"),
+            Self.timestamp(entry.modified),
+            ("Last-Modified", S3Timestamp(milliseconds: entry.modified).header),
+        ]
+        for field in details.fields where field.name != "content-disposition" {
+            if let word = Name(field.name).dropping(S3Call.metadataPrefix) {
+                fields.append((Self.metadataPrefix + word.text, field.value))
+            } else if !field.name.hasPrefix("x-amz-") {
+                fields.append((field.name, field.value))
+            }
+        }
+        if !fields.contains(where: { $0.name == "content-type" }) { fields.append(("content-type", Self.defaultType)) }
+        if let time = entry.expires { fields.append(("X-Delete-At", "\(time / 1000)")) }
+        if let prefix = details.segmentPrefix {
+            fields.append(("X-Object-Manifest", prefix))
+        } else if entry.joined != nil || entry.tag.parts > 0 {
+            fields.append(("X-Static-Large-Object", "True"))
+        }
+        return fields
+    }
+
+    /// A temporary URL downloads a file, under a name that its query may give.
+    private func disposition(of key: Name, _ details: ObjectDetails) -> ResponseFields {
+        var value = details.fields.first { $0.name == "content-disposition" }?.value
+        if query.has("temp_url_sig"), value == nil || query.has("filename") || query.has("inline") {
+            let name = PercentCoding.encode(query["filename"] ?? String(key.text.split(atByte: "/").last ?? ""))
+            value = "\(query.has("inline") ? "inline" : "attachment"); filename=\"\(name)\"; filename*=UTF-8''\(name)"
+        }
+        return value.map { [("content-disposition", $0)] } ?? []
+    }
+
+    /// What the headers give a new version.
+    func draft(of key: Name, in bucket: Bucket) async throws(S3Error) -> ObjectDraft {
+        var draft = try await call.draft(of: key, in: bucket)
+        if let prefix = request.fields["x-object-manifest"], !prefix.isEmpty {
+            let resource = Resource(path: "/" + (PercentCoding.decode(prefix) ?? ""), bucketOfHost: nil)
+            guard resource.bucket != nil, prefix.contains("/") || prefix.uppercased().contains("%2F"),
+                query["multipart-manifest"] != "put"
+            else { throw S3Error(.invalidArgument, "X-Object-Manifest must be CONTAINER/PREFIX") }
+            try resource.key?.checkLengthOfKey()
+            try await store.requireLevel(for: "Large objects")
+            draft.details.segmentPrefix = prefix
+        }
+        draft.expires = try expiry()
+        guard draft.expires != nil else { return draft }
+        try await call.authorize(Access(.deleteObject, key), in: bucket)
+        // The sweep walks only buckets that have rules, or this mark.
+        if bucket.settings.documents[.expiring] == nil {
+            try await store.configure(bucket) { $1[.expiring] = Bytes("1") }
+        }
+        return draft
+    }
+
+    private func expiry() throws(S3Error) -> UInt64? {
+        let (after, now) = (request.fields["x-delete-after"], store.now().seconds)
+        guard let text = after ?? request.fields["x-delete-at"], !text.isEmpty else { return nil }
+        guard let number = Int64(text), (after == nil ? now + 1 : 1)..<10_000_000_000 ~= number else {
+            throw S3Error(
+                .invalidArgument, "X-Delete-At and X-Delete-After are whole seconds, and must lie in the future")
+        }
+        return UInt64(number + (after == nil ? 0 : now)) * 1000
+    }
+
+    func put(_ key: Name, in bucket: Bucket) async throws(S3Error) -> S3Response {
+        try call.checkLength()
+        var draft = try await draft(of: key, in: bucket)
+        var body = call.body
+        if query["multipart-manifest"] == "put" { body = try await manifest(for: &draft, of: key, in: bucket) }
+        return Self.created(try await call.write(body, as: key, &draft, in: bucket).entry)
+    }
+
+    private static func created(_ entry: ObjectEntry) -> S3Response {
+        let tag = entry.joined.map { "\"\($0.tag.digest.hexadecimal)\"" } ?? entry.tag.digest.hexadecimal
+        return S3Response(201, [("Etag", tag), ("Last-Modified", S3Timestamp(milliseconds: entry.modified).header)])
+    }
+
+    func copy(_ from: (container: Name, key: Name), to: (container: Name, key: Name)) async throws(S3Error)
+        -> S3Response
+    {
+        guard call.body.length ?? 0 == 0 else { throw S3Error(.invalidRequest, "A copy has no body.") }
+        guard request.fields["range"] == nil else { throw .notImplemented("A copy of a range") }
+        let bucket = try await call.bucket(to.container, for: Access(.putObject, to.key))
+        let source = CopySource(
+            bucket: try await call.bucket(from.container), access: Access(.getObject, from.key),
+            isRaw: query["multipart-manifest"] == "get")
+        let (stated, isFresh) = (
+            try await draft(of: to.key, in: bucket), SwiftListing.isTrue(request.fields["x-fresh-metadata"])
+        )
+        let (entry, _) = try await call.withSource(source) { object throws(S3Error) in
+            var draft = stated
+            draft.details.fields += object.details.fields.filter { old in
+                !old.isChecksum && (!isFresh || old.name == "content-type")
+                    && !stated.details.fields.contains { $0.name == old.name }
+            }
+            if source.isRaw {
+                draft.joined = object.entry.joined
+                draft.details.segmentPrefix = stated.details.segmentPrefix ?? object.details.segmentPrefix
+            }
+            try await call.copyTags(of: object, source, to: &draft, to.key, in: bucket)
+            return try await call.copy(object, source, to: to.key, draft, in: bucket)?.entry
+        }
+        let path = PercentCoding.encode("\(from.container)/\(from.key)", keepsSlashes: true)
+        return Self.created(entry).adding([("X-Copied-From", path)])
+    }
+
+    /// Replaces an object's metadata. In a bucket with versions, this makes a new version.
+    func describe(_ key: Name, in bucket: Bucket) async throws(S3Error) -> S3Response {
+        let stated = try await draft(of: key, in: bucket)
+        let source = CopySource(bucket: bucket, access: Access(.putObject, key), isRaw: true)
+        _ = try await call.withSource(source) { object throws(S3Error) in
+            var draft = stated
+            if call.request.fields["content-type"] == nil {
+                draft.details.fields += object.details.fields.filter { $0.name == "content-type" }
+            }
+            (draft.joined, draft.details.tags) = (object.entry.joined, object.details.tags)
+            // A client that sets one header does not mean to drop the content.
+            if request.fields["x-object-manifest"] == nil { draft.details.segmentPrefix = object.details.segmentPrefix }
+            if object.key != nil, draft.key == nil { try store.encrypt(&draft, .cluster) }
+            return try await call.copy(object, source, to: key, draft, in: bucket)
+        }
+        return S3Response(202)
+    }
+}

@@ -1,0 +1,125 @@
+import CommandSupport
+import Reports
+import S3
+import S3Format
+import Wire
+
+/// An access key, in the output of `nacre s3 user create`.
+struct S3KeyReport: Report, Hashable, Sendable {
+    var user: Name
+    var accessKey: String
+    var secretKey: String
+    /// The scope of a restricted key.
+    var bucket: Name?
+    var prefix: Name?
+    var allow: [String]?
+
+    init(_ user: Name, _ key: S3Users.User.Key) {
+        (self.user, accessKey, secretKey) = (user, key.access, key.secret)
+        (bucket, prefix, allow) = (key.scope?.bucket, key.scope?.prefix, key.scope?.words)
+    }
+
+    /// What a restricted key may do.
+    var scope: String? {
+        allow.map { rights in
+            rights.joined(separator: ",") + " in " + (bucket.map { "bucket \($0)" } ?? "all buckets")
+                + (prefix?.isEmpty == false ? " under '\(prefix ?? "")'" : "")
+        }
+    }
+}
+
+/// A user, in the output of `nacre s3 user info`.
+struct S3UserReport: Report, Hashable, Sendable {
+    var user: Name
+    var displayName: String
+    var keys: [S3KeyReport]
+    var buckets: [Name]
+    /// The limits; 0 for none.
+    var maxObjects: UInt64
+    var maxSize: UInt64
+    var usage: [S3BucketReport]
+
+    var text: String {
+        let keys = keys.map {
+            "access key    \($0.accessKey)\nsecret key    \($0.secretKey)\n"
+                + ($0.scope.map { "  may only    \($0)\n" } ?? "")
+        }
+        var text = "user          \(user)\ndisplay name  \(displayName)\n" + keys.joined()
+        if maxObjects > 0 { text += "max objects   \(maxObjects)\n" }
+        if maxSize > 0 { text += "max size      \(Layout.bytes(maxSize))\n" }
+        text += "buckets       \(buckets.map(\.text).joined(separator: " "))\n"
+        return text + usage.map(\.line).joined()
+    }
+}
+
+/// The usage of a bucket.
+struct S3BucketReport: Report, Hashable, Sendable {
+    var bucket: Name
+    var objects: UInt64
+    var size: UInt64
+    var uploads: UInt64
+    var uploadSize: UInt64
+    /// Bytes that were replaced or removed, and whose space is not free yet.
+    var replacedSize: UInt64
+    /// Older versions and delete markers.
+    var versions: UInt64
+    var versionSize: UInt64
+
+    init(_ usage: S3Store.BucketUsage) {
+        (bucket, objects, size, uploads) = (usage.bucket, usage.objects, usage.bytes, usage.uploads)
+        (uploadSize, replacedSize) = (usage.uploadBytes, usage.replacedBytes)
+        (versions, versionSize) = (usage.versions, usage.versionBytes)
+    }
+
+    var line: String {
+        var text = "\(bucket): \(objects) objects, \(Layout.bytes(size))"
+        if versions > 0 { text += "; \(versions) older versions and markers, \(Layout.bytes(versionSize))" }
+        if uploads > 0 { text += "; \(uploads) open uploads, \(Layout.bytes(uploadSize))" }
+        if replacedSize > 0 { text += "; \(Layout.bytes(replacedSize)) replaced or removed" }
+        return text + "\n"
+    }
+}
+
+/// A bucket, in the output of `nacre s3 bucket info`.
+struct S3BucketInfo: Report, Hashable, Sendable {
+    var owner: Name
+    var versioning: String
+    var objectLock: Bool
+    var dataPool: Name
+    /// The names of the settings that it has.
+    var settings: [String]
+    var usage: S3BucketReport
+
+    var text: String {
+        """
+        owner        \(owner)
+        versioning   \(versioning)\(objectLock ? ", with object lock" : "")
+        data pool    \(dataPool)
+        settings     \(settings.joined(separator: " "))
+        \(usage.line)
+        """
+    }
+}
+
+/// Example commands that configure clients with a key.
+enum S3ClientLines {
+    static func text(_ key: S3KeyReport, _ endpoint: String) -> String {
+        """
+        access key  \(key.accessKey)
+        secret key  \(key.secretKey)\(key.scope.map { "\nmay only    \($0)" } ?? "")
+
+        For aws-cli and restic:
+
+            export AWS_ACCESS_KEY_ID='\(key.accessKey)' AWS_SECRET_ACCESS_KEY='\(key.secretKey)'
+            aws --endpoint-url \(endpoint) s3 mb s3://backups
+            restic -r s3:\(endpoint)/backups/restic init
+
+        For rclone:
+
+            rclone config create nacre s3 provider=Other endpoint=\(endpoint) access_key_id='\(key.accessKey)' \
+        secret_access_key='\(key.secretKey)'
+            rclone ls nacre:backups
+
+        """
+    }
+}

@@ -1,0 +1,67 @@
+import Wire
+
+/// The period in which a version cannot be removed.
+public struct Retention: Hashable, Sendable {
+    public enum Mode: String, Sendable {
+        /// Yields to the permission to bypass it.
+        case governance = "GOVERNANCE"
+        /// Yields to nobody.
+        case compliance = "COMPLIANCE"
+    }
+
+    public var mode: Mode
+    /// Milliseconds since 1970.
+    public var until: UInt64
+
+    public init(_ mode: Mode, until: UInt64) { (self.mode, self.until) = (mode, until) }
+
+    init(from reader: inout ByteReader) throws(WireError) {
+        self.init(try reader.readBool() ? .compliance : .governance, until: try reader.readU64())
+    }
+
+    func encode(into writer: inout ByteWriter) {
+        writer.writeBool(mode == .compliance)
+        writer.writeU64(until)
+    }
+}
+
+/// What a request may do to locks.
+public struct LockAuthority: Hashable, Sendable {
+    /// A time that the monitors have confirmed, in milliseconds since 1970. With 0, no retention counts as expired.
+    public var time: UInt64
+    public var bypassesGovernance: Bool
+
+    public init(time: UInt64 = 0, bypassesGovernance: Bool = false) {
+        (self.time, self.bypassesGovernance) = (time, bypassesGovernance)
+    }
+}
+
+/// What protects a version against removal.
+public struct ObjectLock: Hashable, Sendable {
+    public var retention: Retention?
+    /// Whether the version is under a legal hold.
+    public var isHeld = false
+
+    public init() {}
+
+    public var isEmpty: Bool { retention == nil && !isHeld }
+
+    public func allowsRemoval(with authority: LockAuthority) -> Bool { !isHeld && allows(nil, with: authority) }
+
+    /// Whether `new` may replace the retention. Anybody may extend it.
+    public func allows(_ new: Retention?, with authority: LockAuthority) -> Bool {
+        guard let retention, retention.until > authority.time else { return true }
+        if let new, new.mode == retention.mode, new.until >= retention.until { return true }
+        return retention.mode == .governance && authority.bypassesGovernance
+    }
+
+    init(from reader: inout ByteReader) throws(WireError) {
+        retention = try reader.readOptional { r throws(WireError) in try Retention(from: &r) }
+        isHeld = try reader.readBool()
+    }
+
+    func encode(into writer: inout ByteWriter) {
+        writer.writeOptional(retention) { $1.encode(into: &$0) }
+        writer.writeBool(isHeld)
+    }
+}

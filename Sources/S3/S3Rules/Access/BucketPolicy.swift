@@ -1,0 +1,167 @@
+import Wire
+
+/// A bucket policy. One with an element that is not understood is refused, because ignoring it could open the bucket.
+package struct BucketPolicy: Sendable {
+    enum Effect: String {
+        case allow = "Allow"
+        case deny = "Deny"
+    }
+
+    private struct Statement {
+        var effect: Effect
+        /// Nil for everybody.
+        var users: Set<Name>?
+        var excludesUsers: Bool
+        var actions: Set<S3Action>
+        var resources: [Wildcard]
+        var excludesResources: Bool
+        var conditions: [PolicyCondition]
+
+        func applies(to request: AccessRequest, _ resource: String) -> Bool {
+            let user = request.caller.user
+            let isNamed = users.map { users in user.map(users.contains) ?? false } ?? true
+            return actions.contains(request.action) && isNamed != excludesUsers
+                && resources.contains { $0.matches(resource, user: user) } != excludesResources
+                && conditions.allSatisfy { $0.holds(for: request) }
+        }
+    }
+
+    /// The maximum size of a policy, in bytes.
+    package static let maxBytes = 64 << 10
+    private static let resourcePrefix = "arn:aws:s3:::"
+    private static let userPrefix = "arn:aws:iam:::user/"
+
+    private let statements: [Statement]
+    /// Whether a condition asks for the tags of the object.
+    package let needsObjectTags: Bool
+    /// Whether it allows something to everybody, from anywhere.
+    package let isPublic: Bool
+
+    package init(_ document: Bytes, of bucket: Name) throws(S3Error) {
+        guard document.count <= Self.maxBytes else { throw Self.refused("A policy has at most \(Self.maxBytes) bytes") }
+        guard let policy = JSONValue(parsing: document) else {
+            throw Self.refused("The policy is not valid JSON, or has the same member twice")
+        }
+        try Self.expect(["Version", "Id", "Statement"], in: policy)
+        guard ["2012-10-17", "2008-10-17"].contains(policy["Version"].map(\.scalar) ?? "2012-10-17") else {
+            throw Self.refused("The Version of a policy is 2012-10-17")
+        }
+        guard let list = policy["Statement"]?.elements, !list.isEmpty else {
+            throw Self.refused("A policy needs a Statement")
+        }
+        statements = try list.map { value throws(S3Error) in try Self.statement(value, of: bucket) }
+        needsObjectTags = statements.contains { $0.conditions.contains(where: \.needsObjectTags) }
+        isPublic = statements.contains { statement in
+            statement.effect == .allow && statement.users == nil
+                && !statement.conditions.contains(where: \.limitsCallers)
+        }
+    }
+
+    /// Nil if no statement applies.
+    func effect(on request: AccessRequest) -> Effect? {
+        let resource = request.bucket.text + (request.key.map { "/\($0)" } ?? "")
+        let effects = statements.filter { $0.applies(to: request, resource) }.map(\.effect)
+        return effects.contains(.deny) ? .deny : effects.first
+    }
+
+    // MARK: Parsing
+
+    static func refused(_ reason: String) -> S3Error { S3Error(.malformedPolicy, reason) }
+
+    static func members(of value: JSONValue) throws(S3Error) -> [String: JSONValue] {
+        guard case .object(let members) = value else { throw refused("The policy has a value where {…} is expected") }
+        return members
+    }
+
+    private static func expect(_ names: Set<String>, in value: JSONValue) throws(S3Error) {
+        for name in try members(of: value).keys where !names.contains(name) {
+            throw refused("The element \(name) is not supported here: use \(names.sorted().joined(separator: ", "))")
+        }
+    }
+
+    /// A string, or a list of at least one.
+    static func texts(_ value: JSONValue, of name: String) throws(S3Error) -> [String] {
+        let texts = value.elements.compactMap(\.scalar)
+        guard !texts.isEmpty, texts.count == value.elements.count else {
+            throw refused("\(name) needs a string, or a list of strings")
+        }
+        return texts
+    }
+
+    static func pattern(_ text: String, isLiteral: Bool = false) throws(S3Error) -> Wildcard {
+        guard let pattern = Wildcard(policy: text, isLiteral: isLiteral) else {
+            throw refused("'\(text)' has a variable that is not supported: there is ${aws:username}")
+        }
+        return pattern
+    }
+
+    /// The value of `name` or of its negation, of which a statement has exactly one.
+    private static func either(
+        _ name: String, in statement: JSONValue
+    ) throws(S3Error) -> (value: JSONValue, isNegated: Bool) {
+        switch (statement[name], statement["Not" + name]) {
+        case (let value?, nil): return (value, false)
+        case (nil, let value?): return (value, true)
+        default: throw refused("A statement needs either \(name) or Not\(name)")
+        }
+    }
+
+    private static func statement(_ value: JSONValue, of bucket: Name) throws(S3Error) -> Statement {
+        try expect(
+            [
+                "Sid", "Effect", "Principal", "NotPrincipal", "Action", "NotAction", "Resource", "NotResource",
+                "Condition",
+            ],
+            in: value)
+        guard let effect = value["Effect"]?.scalar.flatMap(Effect.init) else {
+            throw refused("The Effect of a statement is Allow or Deny")
+        }
+        let (principal, action) = (try either("Principal", in: value), try either("Action", in: value))
+        let resource = try either("Resource", in: value)
+        guard effect == .deny || !principal.isNegated else { throw refused("NotPrincipal goes only with Deny") }
+        let named = try actions(action.value)
+        return Statement(
+            effect: effect, users: try users(principal.value), excludesUsers: principal.isNegated,
+            actions: action.isNegated ? Set(S3Action.allCases).subtracting(named) : named,
+            resources: try resources(resource.value, of: bucket), excludesResources: resource.isNegated,
+            conditions: try PolicyCondition.all(in: value["Condition"] ?? .object([:])))
+    }
+
+    private static func users(_ value: JSONValue) throws(S3Error) -> Set<Name>? {
+        if value == .text("*") { return nil }
+        try expect(["AWS"], in: value)
+        let all = try texts(value["AWS"] ?? .null, of: "Principal")
+        let users = try all.filter { $0 != "*" }.map { text throws(S3Error) in
+            guard let user = Name(text).dropping(userPrefix), !user.isEmpty, !user.text.contains("*") else {
+                throw refused("The principal '\(text)' is not supported: use * or \(userPrefix)NAME")
+            }
+            return user
+        }
+        return all.contains("*") ? nil : Set(users)
+    }
+
+    private static func actions(_ value: JSONValue) throws(S3Error) -> Set<S3Action> {
+        var actions: Set<S3Action> = []
+        let names = S3Action.allCases.map { (action: $0, name: $0.name) }
+        for text in Set(try texts(value, of: "Action")) {
+            let pattern = Wildcard(text.lowercased())
+            let found = names.filter { pattern.matches($0.name) }.map(\.action)
+            guard !found.isEmpty || S3Action.otherNames.contains(where: { pattern.matches($0) }) else {
+                throw refused("Policy has invalid action '\(text)'")
+            }
+            actions.formUnion(found)
+        }
+        return actions
+    }
+
+    private static func resources(_ value: JSONValue, of bucket: Name) throws(S3Error) -> [Wildcard] {
+        try texts(value, of: "Resource").map { text throws(S3Error) in
+            guard let path = text == "*" ? text : Name(text).dropping(resourcePrefix)?.text,
+                Wildcard(path.prefix { $0 != "/" }).matches(bucket.text)
+            else {
+                throw refused("Policy has invalid resource '\(text)': it must begin with \(resourcePrefix)\(bucket)")
+            }
+            return try pattern(path)
+        }
+    }
+}

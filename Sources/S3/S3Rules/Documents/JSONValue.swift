@@ -1,0 +1,104 @@
+import FoundationEssentials
+import Wire
+
+/// A JSON document of any shape.
+package enum JSONValue: Codable, Hashable, Sendable {
+    case null
+    case flag(Bool)
+    case number(Int64)
+    case text(String)
+    case list([JSONValue])
+    case object([String: JSONValue])
+
+    /// Decoding recurses, and tasks have small stacks.
+    private static let maxDepth = 16
+
+    /// Nil unless the bytes are JSON whose numbers are whole. A repeated member is refused, because one of its values
+    /// would be ignored.
+    package init?(parsing bytes: Bytes) {
+        var (members, depth, isInText, isEscaped) = (0, 0, false, false)
+        for byte in bytes.array {
+            if isInText {
+                (isInText, isEscaped) = (
+                    isEscaped || byte != UInt8(ascii: "\""), !isEscaped && byte == UInt8(ascii: "\\")
+                )
+                continue
+            }
+            switch byte {
+            case UInt8(ascii: "\""): isInText = true
+            case UInt8(ascii: ":"): members += 1
+            case UInt8(ascii: "["), UInt8(ascii: "{"): depth += 1
+            case UInt8(ascii: "]"), UInt8(ascii: "}"): depth -= 1
+            default: break
+            }
+            guard depth <= Self.maxDepth else { return nil }
+        }
+        guard String(validating: bytes.array, as: UTF8.self) != nil,
+            let value = try? JSONDecoder().decode(JSONValue.self, from: Data(bytes.array)), value.members == members
+        else { return nil }
+        self = value
+    }
+
+    private var members: Int {
+        switch self {
+        case .list(let values): values.reduce(0) { $0 + $1.members }
+        case .object(let values): values.values.reduce(values.count) { $0 + $1.members }
+        default: 0
+        }
+    }
+
+    package init(from decoder: any Decoder) throws {
+        let value = try decoder.singleValueContainer()
+        if value.decodeNil() {
+            self = .null
+        } else if let text = try? value.decode(String.self) {
+            self = .text(text)
+        } else if let number = try? value.decode(Int64.self) {
+            self = .number(number)
+        } else if let flag = try? value.decode(Bool.self) {
+            self = .flag(flag)
+        } else if (try? decoder.unkeyedContainer()) != nil {
+            self = .list(try value.decode([JSONValue].self))
+        } else {
+            self = .object(try value.decode([String: JSONValue].self))
+        }
+    }
+
+    package func encode(to encoder: any Encoder) throws {
+        var value = encoder.singleValueContainer()
+        switch self {
+        case .null: try value.encodeNil()
+        case .flag(let flag): try value.encode(flag)
+        case .number(let number): try value.encode(number)
+        case .text(let text): try value.encode(text)
+        case .list(let list): try value.encode(list)
+        case .object(let object): try value.encode(object)
+        }
+    }
+
+    package init(_ number: UInt64) { self = .number(Int64(clamping: number)) }
+
+    /// The document, with sorted members.
+    package var bytes: Bytes {
+        let encoder = JSONEncoder()
+        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+        do { return Bytes([UInt8](try encoder.encode(self))) } catch {
+            preconditionFailure("a value does not encode: \(error)")
+        }
+    }
+
+    package subscript(name: String) -> JSONValue? { if case .object(let object) = self { object[name] } else { nil } }
+
+    /// The elements of a list; any other value alone.
+    package var elements: [JSONValue] { if case .list(let list) = self { list } else { [self] } }
+
+    /// A string, number or flag as text.
+    package var scalar: String? {
+        switch self {
+        case .text(let text): text
+        case .number(let number): "\(number)"
+        case .flag(let flag): "\(flag)"
+        default: nil
+        }
+    }
+}

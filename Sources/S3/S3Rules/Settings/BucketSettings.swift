@@ -1,0 +1,95 @@
+import S3Format
+import S3Wire
+import Wire
+
+/// The documents that configure a bucket, and what they say. They are stored as clients wrote them.
+package final class BucketSettings: Sendable {
+    /// The raw value is the key of the stored row. For S3's documents it is also the query word.
+    package enum Setting: String, CaseIterable, Sendable {
+        case policy, lifecycle, cors, tagging, encryption, publicAccessBlock, ownershipControls
+        case objectLock = "object-lock"
+        /// A `BucketACL`.
+        case acl
+        /// Swift's container metadata, as `ObjectDetails`.
+        case metadata
+        /// The decimal ID of the pool for new content.
+        case dataPool = "data-pool"
+        /// Present once an object has been given a time of removal.
+        case expiring
+    }
+
+    /// The maximum size of a document, in bytes.
+    package static let maxBytes = 512 << 10
+    private static let maxRetentionDays: Int64 = 36_500
+
+    package let documents: [Setting: Bytes]
+    package let policy: BucketPolicy?
+    package let acl: BucketACL?
+    package let publicAccessBlock: PublicAccessBlock
+    package let lifecycle: [LifecycleRule]
+    package let cors: CORSRules?
+    /// The retention of new versions.
+    package let retention: (mode: Retention.Mode, days: UInt64)?
+    package let dataPool: PoolID?
+
+    /// Whether new objects are encrypted with the cluster's key.
+    package var encrypts: Bool { documents[.encryption] != nil }
+
+    /// Throws the error for the client if a document is not valid.
+    package init(_ documents: [Setting: Bytes], of bucket: Name) throws(S3Error) {
+        func xml<Value>(_ setting: Setting, _ read: (XMLElement) throws(S3Error) -> Value?) throws(S3Error) -> Value? {
+            guard let document = documents[setting] else { return nil }
+            guard document.count <= Self.maxBytes else {
+                throw S3Error(.malformedXML, "A bucket's configuration has at most \(Self.maxBytes) bytes")
+            }
+            return try read(try XMLElement(document: document))
+        }
+        self.documents = documents
+        policy = try documents[.policy].map { text throws(S3Error) in try BucketPolicy(text, of: bucket) }
+        acl = documents[.acl].flatMap { BucketACL(rawValue: String($0)) }
+        dataPool = documents[.dataPool].flatMap { Int64(String($0)) }.map { PoolID($0) }
+        publicAccessBlock = try xml(.publicAccessBlock, PublicAccessBlock.init) ?? PublicAccessBlock()
+        lifecycle = try xml(.lifecycle, LifecycleRule.all) ?? []
+        cors = try xml(.cors, CORSRules.init)
+        retention = try xml(.objectLock, Self.retention)
+        _ = try xml(.tagging) { document throws(S3Error) in try TagSet.tags(in: document, atMost: TagSet.ofBucket) }
+        _ = try xml(.encryption, Self.checkEncryption)
+        _ = try xml(.ownershipControls, Self.checkOwnership)
+    }
+
+    private static func retention(_ document: XMLElement) throws(S3Error) -> (mode: Retention.Mode, days: UInt64)? {
+        try document.expect("ObjectLockConfiguration", ["ObjectLockEnabled", "Rule"])
+        guard document.word("ObjectLockEnabled") == "Enabled" else { throw .malformed }
+        guard let rule = document["Rule"] else { return nil }
+        try rule.expect(nil, ["DefaultRetention"])
+        guard let retention = rule["DefaultRetention"], let mode = retention.word("Mode").flatMap(Retention.Mode.init)
+        else { throw .malformed }
+        try retention.expect(nil, ["Mode", "Days", "Years"])
+        let (days, years) = (try retention.number("Days"), try retention.number("Years"))
+        guard let number = days ?? years, days == nil || years == nil else { throw .malformed }
+        guard (1...(days == nil ? maxRetentionDays / 365 : maxRetentionDays)).contains(number) else {
+            throw S3Error(.invalidRetentionPeriod, "A default retention lasts from 1 day to 100 years")
+        }
+        // Years are rounded up for leap days.
+        return (mode, UInt64(days ?? number * 365 + (number + 3) / 4))
+    }
+
+    private static func checkEncryption(_ document: XMLElement) throws(S3Error) {
+        try document.expect("ServerSideEncryptionConfiguration", ["Rule"])
+        guard let rule = document["Rule"], let method = rule["ApplyServerSideEncryptionByDefault"] else {
+            throw .malformed
+        }
+        try rule.expect(nil, ["ApplyServerSideEncryptionByDefault", "BucketKeyEnabled"])
+        try method.expect(nil, ["SSEAlgorithm", "KMSMasterKeyID"])
+        guard method.word("SSEAlgorithm") == "AES256", method.word("KMSMasterKeyID") ?? "" == "" else {
+            throw S3Error(.notImplemented, "There is no key management service: use the algorithm AES256")
+        }
+    }
+
+    private static func checkOwnership(_ document: XMLElement) throws(S3Error) {
+        try document.expect("OwnershipControls", ["Rule"])
+        guard document["Rule"]?.word("ObjectOwnership") == "BucketOwnerEnforced" else {
+            throw S3Error(.notImplemented, "The owner of a bucket owns all its objects: use BucketOwnerEnforced")
+        }
+    }
+}
