@@ -190,7 +190,7 @@ extension IndexShardChange {
                 name: try Self.name(&reader),
                 entry: try ObjectEntry(decoding: try reader.readBytes(atMost: S3FormatLimits.entry)),
                 details: try reader.readBytes(atMost: S3FormatLimits.details),
-                content: try reader.readBytes(atMost: S3FormatLimits.content),
+                content: try reader.readBytes(atMost: S3FormatLimits.content + Int(S3FormatLimits.segmentTag)),
                 upload: try reader.readOptional { r throws(WireError) in try r.readU64() })
         case 2: self = .remove(name: try Self.name(&reader))
         case 3:

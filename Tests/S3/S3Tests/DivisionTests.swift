@@ -27,16 +27,6 @@ import Wire
         }
     }
 
-    /// Splits every shard that is too large.
-    private func settle(_ fixture: Fixture) async throws {
-        let names = fixture.index.objects.names.filter { $0.hasPrefix("leaf.") }
-        for shardID in [IndexShardID.first]
-            + names.compactMap({ UInt64($0.dropFirst(5), radix: 16) }).map({ IndexShardID($0) })
-        {
-            try await fixture.store.splitNow(shardID, of: "mails")
-        }
-    }
-
     @Test(arguments: testSeeds(6)) func splitsAndMergesNeitherLoseNorDuplicateObjects(seed: UInt64) async throws {
         var generator = SeededGenerator(seed: seed)
         let other = fixture.another()
@@ -56,7 +46,7 @@ import Wire
             if generator.oneIn(6) {
                 // The gateway dies after a few requests of a split or merge.
                 fixture.index.begin(stopsBefore: Int(generator.next() % 14))
-                if generator.oneIn(3) { try? await gateway.store.sweep() } else { try? await settle(gateway) }
+                if generator.oneIn(3) { try? await gateway.store.sweep() } else { try? await gateway.splitShards() }
                 fixture.index.begin()
             }
             if generator.oneIn(20) { #expect(try await keys(gateway) == expected.keys.sorted(), "seed \(seed)") }
@@ -71,7 +61,7 @@ import Wire
     @Test func concurrentTasksShareOneMove() async throws {
         for number in 10..<40 { #expect(await fixture.ask("PUT", "/mails/\(number)", [1]).status == 200) }
         // The splitting gateway dies before anything is copied.
-        fixture.index.begin(stopsBefore: 4)
+        fixture.index.begin(stopsBefore: 5)
         try? await fixture.store.splitNow(.first, of: "mails")
         let others = 50
         fixture.index.interpose(before: 1) { [fixture] in
@@ -89,7 +79,9 @@ import Wire
     private func makeThreeShards() async throws -> [String] {
         let names = (10..<45).map { "\($0)" }
         for name in names { #expect(await fixture.ask("PUT", "/mails/\(name)", [1]).status == 200) }
-        while fixture.index.objects.names.count(where: { $0.hasPrefix("leaf.") }) < 2 { try await settle(fixture) }
+        while fixture.index.objects.names.count(where: { $0.hasPrefix("leaf.") }) < 2 {
+            try await fixture.splitShards()
+        }
         let kept = names.prefix(8) + ["31", "44"]
         for name in names where !kept.contains(name) {
             #expect(await fixture.ask("DELETE", "/mails/\(name)").status == 204)
@@ -108,7 +100,7 @@ import Wire
         _ = try await fixture.index.perform([.remove], on: ObjectName(shardID))
         #expect(await fixture.ask("PUT", "/mails/39", [2]).status == 200)
         #expect(try await keys(fixture) == names)
-        try await settle(fixture)
+        try await fixture.splitShards()
         #expect(fixture.index.objects.names.count { $0.hasPrefix("leaf.") } == 1)
         #expect(try await keys(fixture.another()) == names)
     }
@@ -199,7 +191,7 @@ import Wire
 
     @Test func listingSpansShards() async throws {
         for number in 0..<60 { #expect(await fixture.ask("PUT", "/mails/d\(number % 3)/\(number)", [1]).status == 200) }
-        for _ in 0..<4 { try await settle(fixture) }
+        for _ in 0..<4 { try await fixture.splitShards() }
         #expect(fixture.index.objects.names.count { $0.hasPrefix("leaf.") } > 3)
         let page = try await fixture.text("GET", "/mails?delimiter=/")
         #expect(page.matches(of: #/<CommonPrefixes><Prefix>([^<]*)</#).map { String($0.1) } == ["d0/", "d1/", "d2/"])

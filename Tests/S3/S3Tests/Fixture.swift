@@ -15,7 +15,19 @@ struct Fixture {
     let store: S3Store
     private let shardSizes: IndexShardSizes
     let service: S3Service
+    let shared: Shared
+    /// The default is a trusted proxy.
+    var peer = "10.0.0.1"
     var key = S3Users.User.Key(access: "AKIDEXAMPLE12345678", secret: "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY")
+
+    /// What the gateways of a cluster have in common.
+    final class Shared: Sendable {
+        let settings = Mutex<[String: String]>([:])
+        let stores = Mutex<[@Sendable () -> S3Store?]>([])
+        let accessLog = Mutex<[String]>([])
+    }
+
+    static let masterKey = "1 " + String(repeating: "A", count: 43) + "="
 
     final class Clock: Sendable {
         private let time = Mutex(S3Timestamp(milliseconds: 1_801_396_800_000))
@@ -31,25 +43,33 @@ struct Fixture {
 
     private init(
         _ index: MemoryPool, _ data: MemoryPool, _ clock: Clock, _ shardSizes: IndexShardSizes, run: UInt64,
-        memory: MemoryBudget = MemoryBudget(), freeSpace: UInt64? = nil
+        shared: Shared = Shared(), memory: MemoryBudget = MemoryBudget(), freeSpace: UInt64? = nil
     ) {
         (self.index, self.data, self.clock, self.shardSizes) = (index, data, clock, shardSizes)
         var services = ClusterServices()
         services.freeSpace = { freeSpace }
+        services.settings = { DaemonSettings(shared.settings.withLock { $0 }) }
+        services.announce = { name in for store in shared.stores.withLock({ $0 }) { store()?.invalidate(name) } }
+        self.shared = shared
         store = S3Store(
             index: index, data: data, instance: run, now: { clock.now }, shardSizes: shardSizes, memory: memory,
             services: services)
-        service = S3Service(store)
+        store.masterKeys.withLock { $0 = try? MasterKeys(Self.masterKey) }
+        shared.stores.withLock { [store] in $0.append { [weak store] in store } }
+        var options = S3Service.Options()
+        options.proxies = IPNetwork("10.0.0.1").map { [$0] } ?? []
+        options.accessLog = { line in shared.accessLog.withLock { $0.append(line) } }
+        service = S3Service(store, options)
     }
 
     /// Another gateway of the same cluster.
-    func another(memory: MemoryBudget = MemoryBudget(), freeSpace: UInt64? = nil) -> Fixture {
-        Fixture(index, data, clock, shardSizes, run: 8, memory: memory, freeSpace: freeSpace)
+    func another(run: UInt64 = 8, memory: MemoryBudget = MemoryBudget(), freeSpace: UInt64? = nil) -> Fixture {
+        Fixture(index, data, clock, shardSizes, run: run, shared: shared, memory: memory, freeSpace: freeSpace)
     }
 
-    init(shardSizes: IndexShardSizes = IndexShardSizes()) async throws {
+    init(shardSizes: IndexShardSizes = IndexShardSizes(), level: FormatLevel = .newest) async throws {
         let clock = Clock()
-        func pool(_ name: Name) -> MemoryPool { MemoryPool(name: name) { clock.wallNanoseconds } }
+        func pool(_ name: Name) -> MemoryPool { MemoryPool(name: name, level: level) { clock.wallNanoseconds } }
         self.init(pool("s3.index"), pool("s3.data"), clock, shardSizes, run: 7)
         _ = try await S3Users(index: index).create("alice", displayName: "Alice", key: key, at: clock.now)
     }
@@ -58,6 +78,7 @@ struct Fixture {
     func signed(_ method: String, _ target: String, _ fields: [String: String], length: Int) -> S3Request {
         var request = S3Request(method: method, target: target, fields: HeaderFields())
         request.fields.add("host", "s3.example.com")
+        request.peer = peer
         if fields["content-length"] == nil, fields["transfer-encoding"] == nil {
             request.fields.add("content-length", "\(length)")
         }
@@ -80,6 +101,82 @@ struct Fixture {
         -> String
     {
         try await ask(method, target, Array(body.utf8), fields).text
+    }
+
+    /// The status of an answer.
+    func status(_ method: String, _ target: String, _ body: String = "", _ fields: [String: String] = [:]) async -> Int
+    {
+        await ask(method, target, Array(body.utf8), fields).status
+    }
+
+    /// Sends a request that must succeed.
+    @discardableResult
+    func must(
+        _ method: String, _ target: String, _ body: String = "", _ fields: [String: String] = [:],
+        sourceLocation: SourceLocation = #_sourceLocation
+    ) async throws -> S3Response {
+        let response = await ask(method, target, Array(body.utf8), fields)
+        let reason = response.status < 300 ? "" : try await response.text
+        try #require(response.status < 300, "\(method) \(target): \(reason)", sourceLocation: sourceLocation)
+        return response
+    }
+
+    /// Sends a request without a signature.
+    func unsigned(
+        _ method: String, _ target: String, _ body: String = "", _ fields: [String: String] = [:], pieces: Int = 1000
+    ) async -> S3Response {
+        var request = S3Request(method: method, target: target, fields: HeaderFields())
+        request.peer = peer
+        request.fields.add("host", "s3.example.com")
+        request.fields.add("content-length", "\(body.utf8.count)")
+        for (name, value) in fields { request.fields.add(name, value) }
+        return await service.answer(request, Pieces(Array(body.utf8), pieces))
+    }
+
+    /// The same gateway, with a new key of a user, who is created if that is not alice.
+    func with(user: Name = "alice", scope: KeyScope? = nil) async throws -> Fixture {
+        var other = self
+        other.key = S3Users.newKey()
+        other.key.scope = scope
+        let users = S3Users(index: index)
+        if user == "alice" {
+            try await users.addKey(other.key, to: user)
+        } else {
+            _ = try await users.create(user, displayName: user.text, key: other.key, at: clock.now)
+        }
+        return other
+    }
+
+    func setVersioning(_ status: String, of bucket: String = "mails") async throws {
+        try await must(
+            "PUT", "/\(bucket)?versioning",
+            "<VersioningConfiguration><Status>\(status)</Status></VersioningConfiguration>")
+    }
+
+    /// All versions as `KEY ID`, with a star for the latest and a cross for a delete marker.
+    func versions(pageSize: Int = 1000, _ query: String = "") async throws -> [String] {
+        var (all, markers) = ([String](), "")
+        while true {
+            let text = try await must("GET", "/mails?versions&max-keys=\(pageSize)\(markers)\(query)").text
+            let page = try XMLElement(document: Bytes(text))
+            for item in page.children where item["VersionId"] != nil {
+                let marks = (item.name == "DeleteMarker" ? "x" : "") + (item.word("IsLatest") == "true" ? "*" : "")
+                all.append("\(item.word("Key") ?? "") \(item.word("VersionId") ?? "")\(marks)")
+            }
+            all += page.all("CommonPrefixes").compactMap { $0.word("Prefix") }
+            guard let key = page.word("NextKeyMarker"), let id = page.word("NextVersionIdMarker") else { return all }
+            markers = "&key-marker=\(key)&version-id-marker=\(id)"
+        }
+    }
+
+    /// Splits every shard of `mails` that is too large.
+    func splitShards() async throws {
+        let names = index.objects.names.filter { $0.hasPrefix("leaf.") }
+        for shardID in [IndexShardID.first]
+            + names.compactMap({ UInt64($0.dropFirst(5), radix: 16) }).map({ IndexShardID($0) })
+        {
+            try await store.splitNow(shardID, of: "mails")
+        }
     }
 
     /// Begins an upload, and returns the target of its requests.

@@ -19,7 +19,7 @@ import Wire
     @Test(arguments: [
         "PUT /mails/a?annotation&annotationName=n", "DELETE /mails/a?annotation&annotationName=n",
         "GET /mails/a?annotation&annotationName=n", "PUT /mails/a?future=1", "PUT /mails/a?versionId=null",
-        "DELETE /mails/a?tagging", "DELETE /mails?future", "PUT /mails?future", "GET /mails?future",
+        "DELETE /mails/a?retention", "DELETE /mails?future", "PUT /mails?future", "GET /mails?future",
         "POST /mails/a?restore", "PUT /mails/a?acl&tagging", "GET /mails/a?uploads", "GET /mails/a?torrent=true",
     ])
     func unknownQueryParametersAreRejected(line: String) async throws {
@@ -34,7 +34,7 @@ import Wire
     }
 
     @Test(arguments: [
-        ("PUT", "x-amz-future", "1", 501), ("PUT", "x-amz-tagging", "a=b", 501),
+        ("PUT", "x-amz-future", "1", 501), ("PUT", "x-amz-grant-read", "id=bob", 501),
         ("PUT", "content-range", "bytes 0-3/9", 501),
         ("PUT", "x-amz-checksum-sha512", "AAAA", 501), ("PUT", "x-amz-copy-source", "", 400),
         ("PUT", "x-amz-storage-class", "GLACIER", 400), ("PUT", "x-amz-decoded-content-length", "3", 400),
@@ -42,7 +42,7 @@ import Wire
         ("PUT", "if-unmodified-since", "soon", 400),
         ("PUT", "if-modified-since", "Mon, 01 Jan 2035 00:00:00 GMT", 412), ("DELETE", "if-none-match", "*", 412),
         ("DELETE", "if-unmodified-since", "Mon, 01 Jan 2001 00:00:00 GMT", 412),
-        ("GET", "x-amz-server-side-encryption-customer-algorithm", "AES256", 501),
+        ("GET", "x-amz-server-side-encryption-customer-algorithm", "AES256", 400),
         ("PUT", "content-disposition", "Stra\u{fffd}e", 400),
     ])
     func unsupportedHeadersAreNotIgnored(method: String, name: String, value: String, status: Int) async throws {
@@ -61,7 +61,7 @@ import Wire
 
     @Test func headersInQueryAreCaseInsensitive() async throws {
         let wrong = String(repeating: "0", count: 64)
-        #expect(await fixture.ask("PUT", "/mails/a?X-Amz-Server-Side-Encryption=AES256", [1]).status == 501)
+        #expect(await fixture.ask("PUT", "/mails/a?X-Amz-Server-Side-Encryption=aws:kms", [1]).status == 501)
         #expect(await fixture.ask("PUT", "/mails/a?X-Amz-Content-Sha256=\(wrong)", [1]).status == 400)
         try await expectUnchanged()
         #expect(

@@ -85,7 +85,7 @@ import Wire
         try await S3Users(index: fixture.index).limit("alice", objects: 0, bytes: 0)
         let (gateway, upload) = (fixture.another(), try await fixture.beginUpload("/mails/a"))
         let tag = await gateway.ask("PUT", upload + "&partNumber=1", [1])["etag"]
-        fixture.index.interpose(before: 3) { [fixture] in
+        fixture.index.interpose(before: 2) { [fixture] in
             #expect(await fixture.ask("PUT", upload + "&partNumber=1", [2]).status == 200)
             try? await fixture.store.sweep(isAll: true)
         }

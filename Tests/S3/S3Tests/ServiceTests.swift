@@ -183,7 +183,7 @@ import Wire
         #expect(await fixture.ask("PUT", "/mails/b", [1], ["x-amz-write-offset-bytes": "1"]).status == 501)
         #expect(await fixture.ask("GET", "/mails/b").status == 404)
         #expect(await fixture.ask("GET", "/mails?session").status == 501)
-        #expect(await fixture.ask("PUT", "/mails?acl", [], ["x-amz-acl": "public-read"]).status == 501)
+        #expect(await fixture.ask("PUT", "/mails?acl", [], ["x-amz-acl": "log-delivery-write"]).status == 501)
         #expect(await fixture.ask("PUT", "/mails?acl", [], ["x-amz-acl": "public-ready"]).status == 400)
     }
 

@@ -26,7 +26,7 @@ public final class MemoryPool: ObjectPool {
     public let name: Name
     public let id: PoolID
     public let namespace: Name
-    public let level = FormatLevel.newest
+    public let level: FormatLevel
     private let groups: UInt32
     private let others = Mutex<[MemoryPool]>([])
     /// The time of the OSDs in nanoseconds since 1970; nil if their clock does not advance.
@@ -34,8 +34,9 @@ public final class MemoryPool: ObjectPool {
 
     public init(
         groups: UInt32 = 4, name: Name = "rbd", id: PoolID = PoolID(1), namespace: Name = "",
-        clock: (@Sendable () -> UInt64)? = nil
+        level: FormatLevel = .newest, clock: (@Sendable () -> UInt64)? = nil
     ) {
+        self.level = level
         (self.groups, self.name, self.id, self.namespace, self.clock) = (groups, name, id, namespace, clock)
     }
 

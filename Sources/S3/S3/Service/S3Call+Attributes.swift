@@ -10,7 +10,7 @@ extension S3Call {
         }
         guard !wanted.isEmpty, wanted.isSubset(of: ["ETag", "Checksum", "ObjectParts", "StorageClass", "ObjectSize"])
         else { throw S3Error(.invalidArgument, "Invalid attribute name specified.") }
-        let object = try await open(access, in: bucket, hasContent: false)
+        let object = try await open(access.with(.getObject), in: bucket, hasContent: false)
         let entry = object.entry
         try Conditions(request.fields).check(entry, isRead: true)
         let parts = wanted.contains("ObjectParts") ? try await store.parts(of: object) : nil

@@ -87,7 +87,8 @@ extension S3Call {
         case "s3:prefix": return access.prefix?.text
         case "s3:delimiter", "s3:max-keys": return access.prefix == nil ? nil : address[word]
         case "s3:versionid": return access.version?.description
-        case "s3:x-amz-copy-source": return origin.fields[word].flatMap { PercentCoding.decode($0.drop { $0 == "/" }) }
+        case "s3:x-amz-copy-source":
+            return origin.fields[word].flatMap { PercentCoding.decode($0) }.map { String($0.trimmingPrefix("/")) }
         default:
             guard let upload = access.upload else { return origin.fields[word] }
             let stated = Encryption.fields(for: upload.key, answering: HeaderFields())

@@ -126,7 +126,10 @@ extension S3Call {
             let body = RequestBody(
                 copying: try await content(of: object, 0..<object.entry.size), length: object.entry.size)
             let kind = kind ?? object.details.checksumKind
-            return (try await write(body, as: key, &draft, checksum: kind, in: bucket).entry, draft.details)
+            let row = isOntoItself ? object.row : nil
+            return (
+                try await write(body, as: key, &draft, checksum: kind, in: bucket, replacing: row).entry, draft.details
+            )
         }
         try Conditions(ofChange: request.fields).checkWriting(over: object.entry)
         draft.details.fields += object.details.fields.filter(\.isChecksum)

@@ -3,6 +3,10 @@ import Wire
 
 /// Retention and legal holds. The object class enforces them.
 extension S3Call {
+    static let manifestWithLock = S3Error(
+        .invalidRequest,
+        "Object lock cannot protect the segments of a large object: upload it whole, or in parts through S3")
+
     private func requireLock(of bucket: Bucket) throws(S3Error) {
         guard bucket.record.hasLock else {
             throw S3Error(.invalidRequest, "Bucket is missing Object Lock Configuration")
@@ -77,7 +81,7 @@ extension S3Call {
             }
             new = try retention(mode, until: date)
         }
-        return S3Response(200, try await change(access, in: bucket) { _ in .retain(new) })
+        return S3Response(200, try await lock(access, in: bucket, .retain(new)))
     }
 
     func showHold(_ access: Access, in bucket: Bucket) async throws(S3Error) -> S3Response {
@@ -92,7 +96,18 @@ extension S3Call {
         try document.expect("LegalHold", ["Status"])
         guard let status = document.word("Status"), ["ON", "OFF"].contains(status) else { throw .malformed }
         let access = status == "ON" ? access : access.with(.liftLegalHold)
-        return S3Response(200, try await change(access, in: bucket) { _ in .hold(status == "ON") })
+        return S3Response(200, try await lock(access, in: bucket, .hold(status == "ON")))
+    }
+
+    private func lock(_ access: Access, in bucket: Bucket, _ action: VersionChange.Action) async throws(S3Error)
+        -> ResponseFields
+    {
+        try await change(access, in: bucket) { object throws(S3Error) in
+            guard !object.isManifest || action == .retain(nil) || action == .hold(false) else {
+                throw Self.manifestWithLock
+            }
+            return action
+        }
     }
 
     /// Changes a version in place, and returns the header with its ID.

@@ -17,7 +17,7 @@ extension S3Call {
         let clientKey = try Encryption.clientKey(in: request.fields, ofSource: isSource, origin)
         let object = try store.unlock(
             try await object(access, in: bucket, hasContent: hasContent), clientKey: clientKey)
-        return isRaw ? object : try await joined(object, hasContent: hasContent)
+        return isRaw ? object : try await joined(object, in: bucket, hasContent: hasContent)
     }
 
     func get(_ access: Access, in bucket: Bucket) async throws(S3Error) -> S3Response {
@@ -126,10 +126,12 @@ extension S3Call {
         return S3Response(200, fields + self.fields(ofNew: entry, key, draft.details, in: bucket))
     }
 
-    /// Stores content as a new version, if the request's conditions hold. Adds its checksum to the draft.
+    /// Stores content as a new version, if the request's conditions hold. Adds its checksum to the draft. Content
+    /// that comes from the entry `row` of the same name is missing once that entry has been replaced.
     func write(
         _ source: RequestBody, as key: Name, _ draft: inout ObjectDraft, checksum kind: ChecksumKind? = nil,
-        in bucket: Bucket
+        in bucket: Bucket,
+        replacing row: Bytes? = nil
     ) async throws(S3Error) -> (entry: ObjectEntry, content: StoredContent) {
         let conditions = try Conditions(ofChange: request.fields)
         if let kind { source.compute(kind) }
@@ -137,6 +139,7 @@ extension S3Call {
         defer { withExtendedLifetime(reservation) {} }
         // Check the conditions first, so that a rejected client need not send the whole body.
         var expected = try await expectedEntry(conditions, key, in: bucket)
+        if let row { expected = .exactly(row) }
         var target = ContentTarget(object: key, in: bucket, draft.key)
         var content = try await store.store(source, to: target, within: reservation)
         if let kind, let value = content.checksums[kind] { draft.details.fields.append(.init(kind.field, value)) }
@@ -145,6 +148,7 @@ extension S3Call {
                 if let entry = try await store.put(key, content, draft, in: bucket, expecting: expected) {
                     return (entry, content)
                 }
+                guard row == nil else { throw ContentReader.removedError }
                 expected = try await expectedEntry(conditions, key, in: bucket)
             } catch {
                 guard error.refusal == .notInline else {

@@ -4,19 +4,20 @@ import Wire
 /// Reads large objects, whose content is in other objects. The reader needs the permission for each segment.
 extension S3Call {
     /// The object with the size and ETag of its segments, if it has any.
-    func joined(_ object: S3Store.Object, hasContent: Bool) async throws(S3Error) -> S3Store.Object {
+    func joined(_ object: S3Store.Object, in bucket: Bucket, hasContent: Bool) async throws(S3Error) -> S3Store.Object {
         var object = object
+        let owner = bucket.record.owner
         if object.entry.joined != nil {
             object.segments = hasContent ? try Segment.all(in: try await manifest(of: object)) : []
         } else if let prefix = object.details.segmentPrefix {
-            object.segments = try await segments(under: prefix)
+            object.segments = try await segments(under: prefix, of: owner)
             object.entry.joined = object.segments?.joined
         }
         object.entry = object.entry.presented
         // Refuse before the first byte is sent.
         var checked: Bucket?
         for segment in object.segments ?? [] where hasContent {
-            if checked?.name != segment.bucket { checked = try await segmentBucket(segment.bucket) }
+            if checked?.name != segment.bucket { checked = try await segmentBucket(segment.bucket, of: owner) }
             guard let checked, checked.settings.policy?.needsObjectTags != true else { continue }
             guard isAllowed(Access(.getObject, segment.key), in: checked) else { throw .denied }
         }
@@ -29,11 +30,11 @@ extension S3Call {
         return try await RequestBody(copying: source, length: object.entry.size).document(within: store.memory)
     }
 
-    private func segments(under prefix: String) async throws(S3Error) -> [Segment] {
+    private func segments(under prefix: String, of owner: Name) async throws(S3Error) -> [Segment] {
         let resource = Resource(path: "/" + (PercentCoding.decode(prefix) ?? ""), bucketOfHost: nil)
         var (listing, segments) = (S3Store.Listing(), [Segment]())
         listing.prefix = resource.key ?? ""
-        let bucket = try await segmentBucket(resource.bucket ?? "")
+        let bucket = try await segmentBucket(resource.bucket ?? "", of: owner)
         try await authorize(Access(.listBucket, prefix: listing.prefix), in: bucket)
         while true {
             let page = try await store.list(listing, in: bucket)
@@ -46,11 +47,15 @@ extension S3Call {
         }
     }
 
-    private func segmentBucket(_ name: Name) async throws(S3Error) -> Bucket {
-        do throws(S3Error) { return try await bucket(name) } catch {
-            throw error.code == .noSuchBucket
-                ? S3Error(.segmentConflict, "The container \(name) of the segments is missing") : error
+    /// Another user may have taken the name of a container that was removed.
+    private func segmentBucket(_ name: Name, of owner: Name) async throws(S3Error) -> Bucket {
+        do throws(S3Error) {
+            let bucket = try await bucket(name)
+            if bucket.record.owner == owner { return bucket }
+        } catch {
+            guard error.code == .noSuchBucket else { throw error }
         }
+        throw S3Error(.segmentConflict, "The container \(name) of the segments is missing")
     }
 
     /// A range of an opened object.
@@ -67,7 +72,7 @@ extension S3Call {
     }
 
     private func open(_ segment: Segment) async throws(S3Error) -> S3Store.Object {
-        let bucket = try await segmentBucket(segment.bucket)
+        let bucket = try await self.bucket(segment.bucket)
         let found = try await store.object(segment.key, in: bucket)
         guard isAllowed(Access(.getObject, segment.key), in: bucket, tags: found?.details.tags ?? []) else {
             throw .denied
@@ -77,7 +82,7 @@ extension S3Call {
             throw S3Error(.segmentConflict, "The segment \(segment.path) is missing, or has changed")
         }
         let object = try store.unlock(found, clientKey: nil)
-        return object.entry.joined == nil ? object : try await joined(object, hasContent: true)
+        return object.entry.joined == nil ? object : try await joined(object, in: bucket, hasContent: true)
     }
 }
 

@@ -28,10 +28,16 @@ extension S3Call {
         }
     }
 
+    /// Terraform waits for this header.
+    private static func fields(of setting: BucketSettings.Setting) -> ResponseFields {
+        setting == .lifecycle ? [("x-amz-transition-default-minimum-object-size", "all_storage_classes_128K")] : []
+    }
+
     func show(_ setting: BucketSettings.Setting, of bucket: Bucket) throws(S3Error) -> S3Response {
         if let document = bucket.settings.documents[setting] {
             return S3Response(
-                200, [("Content-Type", setting == .policy ? "application/json" : "application/xml")], .bytes(document))
+                200, [("Content-Type", setting == .policy ? "application/json" : "application/xml")], .bytes(document)
+            ).adding(Self.fields(of: setting))
         }
         if setting == .objectLock, bucket.record.hasLock {
             return S3Response(XMLDocument("ObjectLockConfiguration") { $0.add("ObjectLockEnabled", "Enabled") })
@@ -66,7 +72,7 @@ extension S3Call {
             }
             record.hasLock = true
         }
-        return S3Response([.policy, .tagging].contains(setting) ? 204 : 200)
+        return S3Response([.policy, .tagging].contains(setting) ? 204 : 200, Self.fields(of: setting))
     }
 
     func showPolicyStatus(of bucket: Bucket) throws(S3Error) -> S3Response {

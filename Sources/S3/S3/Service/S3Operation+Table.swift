@@ -110,7 +110,8 @@ extension S3Operation {
             "DeleteObject", .onObject(.delete, .deleteObject), "DELETE", parameters: version,
             headers: conditions + ["x-amz-if-match-last-modified-time", "x-amz-if-match-size"]),
         S3Operation(
-            "GetObjectAttributes", .onObject(.getAttributes, .getObject), "GET", "attributes", parameters: version,
+            "GetObjectAttributes", .onObject(.getAttributes, .getObjectAttributes), "GET", "attributes",
+            parameters: version,
             headers: readHeaders + ["x-amz-max-parts", "x-amz-object-attributes", "x-amz-part-number-marker"]),
     ]
 

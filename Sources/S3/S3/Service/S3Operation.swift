@@ -86,7 +86,7 @@ final class S3Operation: Sendable {
         "x-amz-metadata-directive": ["copy"],
         "x-amz-object-annotation-directive": ["copy", "exclude"],
         "x-amz-object-lock-legal-hold": ["off"],
-        "x-amz-transition-default-minimum-object-size": ["all_storage_classes_128k", "varies_by_storage_class"],
+        "x-amz-transition-default-minimum-object-size": ["all_storage_classes_128k"],
         "x-amz-confirm-remove-self-bucket-access": ["false"],
         "x-amz-object-ownership": ["bucketownerenforced", "bucketownerpreferred", "objectwriter"],
         "x-amz-server-side-encryption-bucket-key-enabled": ["false"],

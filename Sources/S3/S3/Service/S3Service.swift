@@ -27,6 +27,9 @@ public final class S3Service: Sendable {
         requestIDPrefix = String(store.now().milliseconds, radix: 16, uppercase: true)
     }
 
+    /// The names of S3's operations in metrics and in the access log.
+    package static var operationNames: [String] { S3Operation.table.map(\.name) }
+
     /// The current time in header format.
     public var dateHeader: String { store.now().header }
     /// The memory of all requests and connections.

@@ -84,9 +84,9 @@ extension S3Store {
     {
         let results = await verdicts.map(width: S3Limits.expiriesInFlight) { [self] verdict throws(S3Error) in
             let (key, entry) = (Name(String(verdict.name)), verdict.entry)
-            if verdict.needsTags {
+            if verdict.needsDetails {
                 guard let object = try await version(entry.version, of: key, in: bucket), object.entry == entry,
-                    verdict.holds(for: object.details.tags)
+                    verdict.holds(for: object.details)
                 else { return }
             }
             // Versioning may have been enabled since the pass began.

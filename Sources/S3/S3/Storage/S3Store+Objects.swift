@@ -49,6 +49,9 @@ extension S3Store {
         var key: ObjectKey?
         /// Set once a large object is joined. `entry` then has their size and ETag.
         var segments: [Segment]?
+
+        /// Whether its content is in other objects.
+        var isManifest: Bool { entry.joined != nil || details.segmentPrefix != nil }
     }
 
     static let noSuchKey = S3Error(.noSuchKey, "The specified key does not exist.")

@@ -38,6 +38,10 @@ extension S3Service {
         record.user = caller.user
         // Policies must not be satisfied by headers that have no effect here.
         record.origin.fields = request.fields.removing { name, _ in name.hasPrefix("x-amz-") }
+        let source =
+            request.method == "COPY"
+            ? PercentCoding.encode("\(resource.bucket ?? "")/\(resource.key ?? "")") : request.fields["x-copy-from"]
+        if let source { record.origin.fields.add(S3Operation.copySource, source) }
         let swift = try SwiftCall(request, address, account, body, caller, record.origin, store)
         record.body = swift.call.body
         return try await swift.answer(resource)

@@ -83,6 +83,7 @@ extension SwiftCall {
         if isOwner, let acl = bucket.settings.acl.flatMap({ Self.readACLs[$0] }) {
             fields.append(("X-Container-Read", acl))
         }
+        if isOwner, bucket.settings.acl == .publicReadWrite { fields.append(("X-Container-Write", "*:*")) }
         guard !isHead else { return S3Response(text: "", status: 204).adding(fields) }
         return parameters.response(
             try await items(of: bucket, parameters), root: "container", named: name.text, element: "object"
@@ -133,11 +134,16 @@ extension SwiftCall {
             throw S3Error(
                 .notImplemented, "X-Container-Read can be .r:* and .rlistings: give other rights with a bucket policy")
         }
-        guard read != nil || !changes.isEmpty else { return nil }
+        let endsWriting =
+            request.fields["x-remove-container-write"] != nil || request.fields["x-container-write"] != nil
+        guard read != nil || endsWriting || !changes.isEmpty else { return nil }
         let acl: BucketACL? = words.isEmpty ? nil : words.count == 2 ? .publicRead : .publicObjects
         return { documents throws(S3Error) in
             let metadata = try SwiftMetadata(documents[.metadata]).applying(changes).encoded
             documents[.metadata] = metadata.isEmpty ? nil : metadata
+            if endsWriting, documents[.acl] == Bytes(BucketACL.publicReadWrite.rawValue) {
+                documents[.acl] = Bytes(BucketACL.publicRead.rawValue)
+            }
             if read != nil { documents[.acl] = acl.map { Bytes($0.rawValue) } }
         }
     }

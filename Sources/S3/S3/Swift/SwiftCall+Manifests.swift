@@ -4,9 +4,22 @@ import Wire
 
 /// Static large objects, and removing many objects at once.
 extension SwiftCall {
+    /// Whoever reads a dynamic large object gets all objects under its prefix, so its writer must be able to read them.
+    func allowManifest(in bucket: Bucket, listing prefix: String?) async throws(S3Error) {
+        try await store.requireLevel(for: "Large objects")
+        guard !bucket.record.hasLock else { throw S3Call.manifestWithLock }
+        guard let prefix, !isOwner else { return }
+        let resource = Resource(path: "/" + (PercentCoding.decode(prefix) ?? ""), bucketOfHost: nil)
+        // A policy may treat each object differently.
+        guard call.caller.user == account else { throw .denied }
+        let segments = try await call.bucket(
+            resource.bucket ?? "", for: Access(.listBucket, prefix: resource.key ?? ""))
+        try await call.authorize(Access(.getObject, resource.key ?? ""), in: segments)
+    }
+
     /// Checks the client's manifest against its segments, and returns the manifest to store.
     func manifest(for draft: inout ObjectDraft, of key: Name, in bucket: Bucket) async throws(S3Error) -> RequestBody {
-        try await store.requireLevel(for: "Large objects")
+        try await allowManifest(in: bucket, listing: nil)
         guard case .list(let list)? = JSONValue(parsing: try await call.body.document(within: store.memory)),
             !list.isEmpty
         else {

@@ -27,6 +27,8 @@ extension SwiftCall {
         ]
         for field in details.fields where field.name != "content-disposition" {
             if let word = Name(field.name).dropping(S3Call.metadataPrefix) {
+                // As in Swift, a temporary URL shows only public metadata.
+                guard !query.has("temp_url_sig") || word.text.hasPrefix("public-") else { continue }
                 fields.append((Self.metadataPrefix + word.text, field.value))
             } else if !field.name.hasPrefix("x-amz-") {
                 fields.append((field.name, field.value))
@@ -61,7 +63,7 @@ extension SwiftCall {
                 query["multipart-manifest"] != "put"
             else { throw S3Error(.invalidArgument, "X-Object-Manifest must be CONTAINER/PREFIX") }
             try resource.key?.checkLengthOfKey()
-            try await store.requireLevel(for: "Large objects")
+            try await allowManifest(in: bucket, listing: prefix)
             draft.details.segmentPrefix = prefix
         }
         draft.expires = try expiry()
@@ -118,8 +120,13 @@ extension SwiftCall {
             if source.isRaw {
                 draft.joined = object.entry.joined
                 draft.details.segmentPrefix = stated.details.segmentPrefix ?? object.details.segmentPrefix
+                if object.isManifest { try await allowManifest(in: bucket, listing: draft.details.segmentPrefix) }
+                if draft.joined != nil { _ = try await call.joined(object, in: source.bucket, hasContent: true) }
             }
             try await call.copyTags(of: object, source, to: &draft, to.key, in: bucket)
+            // A client of Swift cannot ask for encryption.
+            if object.key != nil, draft.key == nil { try store.encrypt(&draft, .cluster) }
+            if from == to { draft.expires = stated.expires ?? object.entry.expires }
             return try await call.copy(object, source, to: to.key, draft, in: bucket)?.entry
         }
         let path = PercentCoding.encode("\(from.container)/\(from.key)", keepsSlashes: true)
@@ -138,6 +145,7 @@ extension SwiftCall {
             (draft.joined, draft.details.tags) = (object.entry.joined, object.details.tags)
             // A client that sets one header does not mean to drop the content.
             if request.fields["x-object-manifest"] == nil { draft.details.segmentPrefix = object.details.segmentPrefix }
+            if object.isManifest, bucket.record.hasLock { throw S3Call.manifestWithLock }
             if object.key != nil, draft.key == nil { try store.encrypt(&draft, .cluster) }
             return try await call.copy(object, source, to: key, draft, in: bucket)
         }

@@ -55,7 +55,7 @@ package enum BucketACL: String, Sendable {
     fileprivate func allows(_ request: AccessRequest) -> Bool {
         guard self != .authenticatedRead || request.caller.user != nil else { return false }
         return switch request.action {
-        case .getObject: true
+        case .getObject, .getObjectAttributes: true
         case .headBucket, .listBucket: self != .publicObjects
         case .putObject, .putObjectTagging, .abortMultipartUpload, .deleteObject: self == .publicReadWrite
         default: false

@@ -4,7 +4,7 @@ import Wire
 /// What a request needs the permission for. The raw value is the action's name in policies, apart from case.
 package enum S3Action: String, CaseIterable, Sendable {
     case getObject, getObjectVersion, getObjectAcl, getObjectVersionAcl, getObjectTagging, getObjectVersionTagging
-    case getObjectRetention, getObjectLegalHold
+    case getObjectAttributes, getObjectVersionAttributes, getObjectRetention, getObjectLegalHold
     case putObject, putObjectAcl, putObjectVersionAcl, putObjectTagging, putObjectVersionTagging
     case deleteObjectTagging, deleteObjectVersionTagging, putObjectRetention, putObjectLegalHold
     case abortMultipartUpload, listMultipartUploadParts
@@ -32,7 +32,7 @@ package enum S3Action: String, CaseIterable, Sendable {
 
     /// Actions that common policies name, and that no request here needs from a bucket's policy.
     static let otherNames = [
-        "CreateBucket", "ListAllMyBuckets", "GetObjectAttributes", "GetObjectVersionAttributes", "GetObjectTorrent",
+        "CreateBucket", "ListAllMyBuckets", "GetObjectTorrent",
         "GetObjectVersionTorrent", "RestoreObject", "PutAccelerateConfiguration", "PutBucketLogging",
         "PutBucketNotification", "PutBucketRequestPayment", "PutBucketWebsite", "PutReplicationConfiguration",
         "GetObjectVersionForReplication", "ReplicateObject", "ReplicateDelete", "ReplicateTags",
@@ -45,6 +45,7 @@ package enum S3Action: String, CaseIterable, Sendable {
         switch self {
         case .getObject: .getObjectVersion
         case .getObjectAcl: .getObjectVersionAcl
+        case .getObjectAttributes: .getObjectVersionAttributes
         case .getObjectTagging: .getObjectVersionTagging
         case .putObjectAcl: .putObjectVersionAcl
         case .putObjectTagging: .putObjectVersionTagging
@@ -58,7 +59,8 @@ package enum S3Action: String, CaseIterable, Sendable {
     fileprivate var right: KeyScope.Right? {
         switch self {
         case .getObject, .getObjectVersion, .getObjectAcl, .getObjectVersionAcl, .getObjectTagging,
-            .getObjectVersionTagging, .getObjectRetention, .getObjectLegalHold:
+            .getObjectVersionTagging, .getObjectAttributes, .getObjectVersionAttributes, .getObjectRetention,
+            .getObjectLegalHold:
             .read
         case .putObject, .putObjectAcl, .putObjectVersionAcl, .putObjectTagging, .putObjectVersionTagging,
             .deleteObjectTagging, .deleteObjectVersionTagging, .putObjectRetention, .putObjectLegalHold,

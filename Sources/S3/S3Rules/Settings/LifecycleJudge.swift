@@ -9,12 +9,19 @@ package struct LifecycleJudge: Sendable {
         package var entry: ObjectEntry
         /// Where the version must still be: `newest` for a current version, `only` for an expired delete marker.
         package var rank: VersionChange.Rank
-        /// The tags of each rule that makes it due.
-        fileprivate var tagFilters: [[TagSet.Tag]]
+        /// The rules that make it due, if its details match one of them; nil if it is due in any case.
+        fileprivate var rules: [LifecycleRule]?
 
-        package var needsTags: Bool { !tagFilters.contains([]) }
+        package var needsDetails: Bool {
+            rules?.allSatisfy { !$0.tags.isEmpty || $0.filtersBySize && entry.size == 0 } ?? false
+        }
 
-        package func holds(for tags: [TagSet.Tag]) -> Bool { tagFilters.contains { $0.allSatisfy(tags.contains) } }
+        /// The size of a dynamic large object is not known.
+        package func holds(for details: ObjectDetails) -> Bool {
+            rules?.contains {
+                $0.tags.allSatisfy(details.tags.contains) && !($0.filtersBySize && details.segmentPrefix != nil)
+            } ?? true
+        }
     }
 
     private struct NameState {
@@ -48,7 +55,7 @@ package struct LifecycleJudge: Sendable {
         state.successorTime = entry.modified
         if due.isEmpty { state.marker = nil }
         self.state = state
-        return due.isEmpty ? [] : [Verdict(name: name, entry: entry, rank: .older, tagFilters: due.map(\.tags))]
+        return due.isEmpty ? [] : [Verdict(name: name, entry: entry, rank: .older, rules: due)]
     }
 
     private mutating func begin(_ name: Bytes, _ entry: ObjectEntry) -> [Verdict] {
@@ -57,12 +64,12 @@ package struct LifecycleJudge: Sendable {
         let expired = matching.filter { $0.expiry(of: entry, day: day) ?? .max <= now }
         if entry.isMarker {
             if matching.contains(where: \.removesMarkers) || expired.contains(where: { $0.days != nil }) {
-                state?.marker = Verdict(name: name, entry: entry, rank: .only, tagFilters: [[]])
+                state?.marker = Verdict(name: name, entry: entry, rank: .only, rules: nil)
             }
             return []
         }
-        let filters = entry.expires ?? .max <= now ? [[]] : expired.map(\.tags)
-        return filters.isEmpty ? [] : [Verdict(name: name, entry: entry, rank: .newest, tagFilters: filters)]
+        let rules = entry.expires ?? .max <= now ? nil : expired
+        return rules?.isEmpty == true ? [] : [Verdict(name: name, entry: entry, rank: .newest, rules: rules)]
     }
 
     /// Ends the last name.

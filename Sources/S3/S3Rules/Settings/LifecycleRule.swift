@@ -114,7 +114,8 @@ package struct LifecycleRule: Sendable {
         guard !expiration.children.isEmpty, days == nil || date == nil else { throw .malformed }
     }
 
-    var filtersByContent: Bool { !tags.isEmpty || largerThan != nil || smallerThan != nil }
+    var filtersBySize: Bool { largerThan != nil || smallerThan != nil }
+    var filtersByContent: Bool { !tags.isEmpty || filtersBySize }
 
     /// Whether the rule does anything but abort uploads.
     package var concernsVersions: Bool { days != nil || date != nil || removesMarkers || noncurrentDays != nil }
