@@ -1,7 +1,9 @@
 """Prints signed paths for a load generator, which signs nothing itself.
 
 usage: s3_urls.py URL BUCKET make              makes the bucket
-       s3_urls.py URL BUCKET put|get COUNT     objects `o/NUMBER`
+       s3_urls.py URL BUCKET versioning        enables its versions
+       s3_urls.py URL BUCKET lifecycle         lets its objects expire after a day
+       s3_urls.py URL BUCKET put|get COUNT     objects `o/NUMBER`; a further argument is the first number
        s3_urls.py URL BUCKET list COUNT        pages of 1000 names of COUNT such objects
 
 The keys are in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
@@ -40,10 +42,19 @@ def signed(method, path, query=""):
 if what == "make":
     with urllib.request.urlopen(urllib.request.Request(endpoint + signed("PUT", f"/{bucket}"), method="PUT")):
         sys.exit()
-count = int(sys.argv[4])
+documents = {
+    "versioning": "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>",
+    "lifecycle": "<LifecycleConfiguration><Rule><Status>Enabled</Status><Expiration><Days>1</Days></Expiration></Rule>"
+    "</LifecycleConfiguration>",
+}
+if what in documents:
+    url, headers = endpoint + signed("PUT", f"/{bucket}", f"&{what}="), {"Content-Type": "application/xml"}
+    with urllib.request.urlopen(urllib.request.Request(url, documents[what].encode(), headers, method="PUT")):
+        sys.exit()
+count, start = int(sys.argv[4]), int(sys.argv[5]) if len(sys.argv) > 5 else 0
 if what == "list":
     for first in range(0, count, 1000):
         print(signed("GET", f"/{bucket}", f"&list-type=2&max-keys=1000&start-after=o%2F{first:07}"))
 else:
-    for number in range(count):
+    for number in range(start, start + count):
         print(signed(what.upper(), f"/{bucket}/o/{number:07}"))

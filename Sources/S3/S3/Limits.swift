@@ -50,6 +50,8 @@ public enum S3Limits {
     static let wholePieceOrder: UInt8 = 22
     /// Smaller content stays in `s3.data`.
     static let minBytesInDataPool: UInt64 = 256 << 10
+    /// The longest retention, in milliseconds.
+    static let maxRetention: UInt64 = 36_525 * 86_400_000
     /// Attempts to add a version while other gateways add newer ones.
     static let stampAttempts = 64
     /// Concurrent removals of versions, for a request and for lifecycle rules.
@@ -60,6 +62,8 @@ public enum S3Limits {
     /// The maximum number of segments of a large object, and the depth to which manifests may list manifests.
     static let maxSegments = 10_000
     static let maxManifestDepth = 10
+    /// The maximum size of a large object, in bytes.
+    static let maxJoinedBytes: UInt64 = 1 << 48
     /// The maximum number of bytes that one RADOS request reads or writes.
     static let transferBytes = 1 << 20
     /// Concurrent requests to the cluster for one transfer.

@@ -173,6 +173,15 @@ import Wire
         }
     }
 
+    @Test func nestedManifestsCannotGrowWithoutBound() async throws {
+        #expect(await ask("PUT", "/mails/0", "x").status == 201)
+        for (level, status) in [201, 201, 201, 201, 413].enumerated() {
+            let list = [String](repeating: #"{"path": "mails/\#(level)"}"#, count: 1000).joined(separator: ",")
+            #expect(await ask("PUT", "/mails/\(level + 1)?multipart-manifest=put", "[\(list)]").status == status)
+        }
+        #expect(await ask("COPY", "/mails/4", "", ["destination": "mails/copy"]).status == 413)
+    }
+
     @Test func manifestCannotBeLocked() async throws {
         await addLargeObjects()
         try await fixture.setVersioning("Enabled")

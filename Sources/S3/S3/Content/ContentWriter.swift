@@ -97,6 +97,7 @@ extension S3Store {
             let digest = target.key?.conceal(digest: body.digest) ?? body.digest
             return StoredContent(size: body.received, location: location, digest: digest, checksums: body.checksums)
         }
+        guard body.length ?? 0 <= S3Limits.maxPutBytes else { throw RequestBody.tooLarge }
         let buffers = BodyBuffers(body, memory)
         var first: Buffer? = try await buffers.next(for: target)
         // A first buffer that is not full holds the whole body.

@@ -163,7 +163,7 @@ package final class RequestBody: ContentSource, @unchecked Sendable {
         decodedBuffers.append(bytes)
     }
 
-    private static let tooLarge = S3Error(
+    static let tooLarge = S3Error(
         .entityTooLarge, "Your proposed upload exceeds the maximum allowed size")
     private static let wrongLength = S3Error(
         .incompleteBody, "You did not provide the number of bytes specified by the Content-Length HTTP header")

@@ -37,9 +37,13 @@ struct Segment: Sendable {
 
 extension [Segment] {
     /// The size and ETag of the whole. The ETag has a number of parts, so that clients of S3 do not take it for an MD5.
-    var joined: ObjectEntry.Joined {
+    func joined() throws(S3Error) -> ObjectEntry.Joined {
+        let size = reduce(0) { Swift.min($0 + $1.size, S3Limits.maxJoinedBytes + 1) }
+        guard size <= S3Limits.maxJoinedBytes else {
+            throw S3Error(.entityTooLarge, "A large object has at most \(S3Limits.maxJoinedBytes) bytes")
+        }
         let digest = Digest.of(Bytes(map(\.digest.hexadecimal).joined()), .md5)
         return ObjectEntry.Joined(
-            size: reduce(0) { $0 &+ $1.size }, tag: EntityTag(digest, parts: UInt16(Swift.max(1, count))))
+            size: size, tag: EntityTag(digest, parts: UInt16(Swift.max(1, count))))
     }
 }

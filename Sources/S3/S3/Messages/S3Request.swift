@@ -152,6 +152,11 @@ struct Resource: Hashable, Sendable {
 
     init(_ bucket: Name?, _ key: Name?) { (self.bucket, self.key) = (bucket, key) }
 
+    /// Parses `BUCKET/KEY`, with or without a leading slash.
+    init(named path: String) {
+        self.init(path: path.utf8.first == UInt8(ascii: "/") ? path : "/" + path, bucketOfHost: nil)
+    }
+
     /// Parses a path: first the bucket, unless the host name gave it, then the object.
     init(path: String, bucketOfHost: Name?) {
         let path = path.utf8.dropFirst()

@@ -101,12 +101,14 @@ extension S3Call {
         let key = access.key ?? ""
         let found = try await store.version(access.version, of: key, in: bucket, hasContent: hasContent)
         guard isAllowed(access, in: bucket, tags: found?.details.tags ?? []) else { throw .denied }
-        if let found, access.version == nil ? found.entry.isVisible(at: store.now()) : !found.entry.isMarker {
+        let isCurrent = access.version == nil || bucket.record.versioning == .off
+        if let found, isCurrent ? found.entry.isVisible(at: store.now()) : !found.entry.isMarker {
             return found
         }
         // Only who may list learns which objects exist.
         guard isAllowed(Access(.listBucket, prefix: key), in: bucket) else { throw .denied }
         var error = access.version == nil ? S3Store.noSuchKey : Self.noSuchVersion
+        error.fields = [("x-amz-delete-marker", "false")]
         if let marker = found?.entry, marker.isMarker {
             if access.version != nil { error = S3Error(.methodNotAllowed, "The specified version is a delete marker.") }
             error.fields = [("x-amz-delete-marker", "true"), ("x-amz-version-id", marker.version.description)]

@@ -51,8 +51,10 @@ extension S3Call {
             !upload.record.checksum.isEmpty || completion.checksum != nil
             || request.fields["x-amz-checksum-algorithm"] != nil
             || completion.parts.contains { !$0.checksums.isEmpty }
-        // Only checksums need the key.
-        let secret = hasChecksums ? try self.key(of: upload) : nil
+        // Only checksums need the key, but a wrong one is always refused.
+        let secret =
+            hasChecksums || request.fields[Encryption.clientHeaders(prefix: "x-amz-")[0]] != nil
+            ? try self.key(of: upload) : nil
         var (details, stated) = (upload.record.details, request.fields)
         for field in details.fields where Conditions.headers.contains(field.name) && request.fields[field.name] == nil {
             stated.add(field.name, field.value)

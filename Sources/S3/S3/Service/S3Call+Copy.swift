@@ -19,7 +19,7 @@ extension S3Call {
         guard let header = request.fields["x-amz-copy-source"] else { throw Self.invalid }
         let parts = header.split(atByte: "?", maxSplits: 1, omittingEmptySubsequences: false)
         guard let path = PercentCoding.decode(parts[0]) else { throw Self.invalid }
-        let resource = Resource(path: path.hasPrefix("/") ? path : "/" + path, bucketOfHost: nil)
+        let resource = Resource(named: path)
         guard let name = resource.bucket, let key = resource.key else { throw Self.invalid }
         try key.checkLengthOfKey()
         var access = Access(.getObject, key)

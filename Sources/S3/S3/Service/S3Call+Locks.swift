@@ -14,8 +14,11 @@ extension S3Call {
     }
 
     private func retention(_ mode: Retention.Mode, until date: String) throws(S3Error) -> Retention {
-        guard let until = S3Timestamp(iso: date), until > store.now() else {
-            throw S3Error(.invalidArgument, "The retain until date must be in the future, as in 2099-01-31T12:00:00Z")
+        guard let until = S3Timestamp(iso: date), until > store.now(),
+            until.milliseconds - store.now().milliseconds <= S3Limits.maxRetention
+        else {
+            throw S3Error(
+                .invalidArgument, "The retain until date must be within the next 100 years, as in 2099-01-31T12:00:00Z")
         }
         return Retention(mode, until: until.milliseconds)
     }

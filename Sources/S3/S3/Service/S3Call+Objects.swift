@@ -192,7 +192,11 @@ extension S3Call {
     ) async throws(S3Error) -> S3Store.ExpectedEntry {
         guard !conditions.isEmpty else { return .any }
         let old = try await store.version(nil, of: key, in: bucket)
-        try conditions.checkWriting(over: old?.entry.isVisible(at: store.now()) == true ? old?.entry.presented : nil)
+        var visible: ObjectEntry?
+        if let old, old.entry.isVisible(at: store.now()) {
+            visible = try await joined(old, in: bucket, hasContent: false).entry
+        }
+        try conditions.checkWriting(over: visible)
         return .exactly(old?.entry.isMarker == true ? nil : old?.row)
     }
 

@@ -16,7 +16,9 @@ extension S3Call {
         }
         while let object = try await store.version(access.version, of: key, in: bucket) {
             guard isAllowed(access, in: bucket, tags: object.details.tags) else { throw .denied }
-            try conditions?.check(object.entry.presented)
+            if let conditions, !conditions.isEmpty {
+                try conditions.check(try await joined(object, in: bucket, hasContent: false).entry)
+            }
             if addsMarker {
                 if let marker = try await store.addMarker(to: key, in: bucket, covering: object.entry) { return marker }
                 continue
@@ -26,10 +28,13 @@ extension S3Call {
                 return object.entry.isMarker ? object.entry : nil
             }
         }
-        return addsMarker ? try await store.addMarker(to: key, in: bucket) : nil
+        return addsMarker && conditions?.isEmpty ?? true ? try await store.addMarker(to: key, in: bucket) : nil
     }
 
     func delete(_ access: Access, in bucket: Bucket) async throws(S3Error) -> S3Response {
+        guard address["versionId"] != "" else {
+            throw S3Error(.invalidArgument, "Version id cannot be the empty string")
+        }
         let marker = try await remove(access, in: bucket, try RemovalConditions(request.fields))
         var fields: ResponseFields = marker == nil ? [] : [("x-amz-delete-marker", "true")]
         if bucket.record.versioning != .off, let version = access.version ?? marker?.version {

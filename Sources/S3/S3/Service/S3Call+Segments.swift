@@ -11,7 +11,7 @@ extension S3Call {
             object.segments = hasContent ? try Segment.all(in: try await manifest(of: object)) : []
         } else if let prefix = object.details.segmentPrefix {
             object.segments = try await segments(under: prefix, of: owner)
-            object.entry.joined = object.segments?.joined
+            object.entry.joined = try object.segments?.joined()
         }
         object.entry = object.entry.presented
         // Refuse before the first byte is sent.

@@ -57,7 +57,9 @@ public final class S3Service: Sendable {
             response.fields += await corsFields(for: request, in: record.bucket) ?? []
             response.fields.append(("Vary", "Origin"))
         }
-        response.fields.append((record.isSwift ? "X-Trans-Id" : "x-amz-request-id", record.id))
+        for name in record.isSwift ? ["X-Trans-Id", "X-Openstack-Request-Id"] : ["x-amz-request-id"] {
+            response.fields.append((name, record.id))
+        }
         response.fields = HeaderText.safe(response.fields)
         let time = began.duration(to: .now)
         statistics.add(record, response, time)
@@ -76,7 +78,7 @@ public final class S3Service: Sendable {
                 record.operation = "HealthCheck"
                 return try await health(request, address)
             }
-            if let path = SwiftPath(request.target) {
+            if let path = SwiftPath(request) {
                 return try await answer(swift: request, address, path, body, &record)
             }
         }

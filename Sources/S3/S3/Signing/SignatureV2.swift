@@ -66,7 +66,7 @@ struct SignatureV2: Sendable {
         }
         let path = (bucketOfHost.map { "/\($0)" } ?? "") + request.target.prefix { $0 != "?" }
         let signed = address.query.filter { Self.subresources.contains($0.name) }
-        // Whoever has a presigned URL could add these, because they are not signed.
+        // The holder of a presigned URL could add these, because they are not signed.
         guard end == nil || !Self.unsignedSelectors.contains(where: address.has) else { return false }
         // The signed text has decoded values, so a value with `&` could stand for several parameters.
         guard signed.allSatisfy({ $0.name.hasPrefix("response-") || !$0.value.contains("&") }) else { return false }

@@ -38,10 +38,10 @@ extension S3Store {
         return bucket
     }
 
-    /// Swift allows almost any name, and S3 reaches such a bucket by its path.
+    /// Swift allows any name that XML can carry, and S3 reaches such a bucket by its path.
     static func isValidContainerName(_ name: Name) -> Bool {
         (1...S3FormatLimits.bucketName).contains(name.utf8.count)
-            && name.utf8.allSatisfy { $0 >= 0x20 && $0 != UInt8(ascii: "/") }
+            && name.text.unicodeScalars.allSatisfy { $0.value >= 0x20 && $0.value | 1 != 0xffff && $0 != "/" }
     }
 
     /// A valid name has letters, digits, hyphens and dots, and does not look like an IP address.

@@ -13,7 +13,7 @@ extension S3Service {
     ) async throws(S3Error) -> S3Response {
         record.isSwift = true
         guard case .storage(let account, let resource) = path else {
-            guard request.method == "GET" else { throw SwiftCall.wrongMethod }
+
             if case .login = path { return try await logIn(request, &record) }
             record.operation = "SwiftInfo"
             return S3Response(json: SwiftLimits.info)
@@ -103,7 +103,9 @@ extension S3Response {
     init(swift error: S3Error, isHead: Bool, isAnonymous: Bool) {
         let status = error.swiftStatus == 403 && isAnonymous ? 401 : error.swiftStatus
         self.init(text: isHead || status == 304 ? "" : error.description + "\n", status: status)
-        fields += error.fields.filter { !$0.0.hasPrefix("x-amz-") } + [("X-Content-Type-Options", "nosniff")]
+        fields +=
+            error.fields.filter { !$0.0.hasPrefix("x-amz-") }.map { ($0, $0 == "ETag" ? $1.filter { $0 != "\"" } : $1) }
+            + [("X-Content-Type-Options", "nosniff")]
         if status == 401 { fields.append(("WWW-Authenticate", "Swift realm=\"nacre\"")) }
     }
 }

@@ -29,7 +29,8 @@ extension SwiftCall {
             }
             after = common ?? name
             let members: [(name: String, value: JSONValue)] = [
-                ("count", JSONValue(sums.objects)), ("bytes", JSONValue(sums.bytes)),
+                ("count", JSONValue(sums.objects)), ("storage_policy", .text(SwiftLimits.policy)),
+                ("bytes", JSONValue(sums.bytes)),
                 ("last_modified", .text(Self.date(bucket.record.created))),
             ]
             items.append(common.map { .directory(Name(String($0))) } ?? .named(bucket.name, members))

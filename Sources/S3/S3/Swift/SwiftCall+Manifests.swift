@@ -4,7 +4,7 @@ import Wire
 
 /// Static large objects, and removing many objects at once.
 extension SwiftCall {
-    /// Whoever reads a dynamic large object gets all objects under its prefix, so its writer must be able to read them.
+    /// The reader of a dynamic large object gets all objects under its prefix, so its writer must be able to read them.
     func allowManifest(in bucket: Bucket, listing prefix: String?) async throws(S3Error) {
         try await store.requireLevel(for: "Large objects")
         guard !bucket.record.hasLock else { throw S3Call.manifestWithLock }
@@ -38,10 +38,7 @@ extension SwiftCall {
             segments.append(segment)
             described.append(value)
         }
-        draft.joined = segments.joined
-        guard segments.allSatisfy({ $0.size < 1 << 49 }) else {
-            throw S3Error(.entityTooLarge, "The segments are too large")
-        }
+        draft.joined = try segments.joined()
         if let tag = request.fields["etag"], !tag.isEmpty, Self.digest(in: tag) != draft.joined?.tag.digest {
             throw S3Error(.badDigest, "The ETag is not the MD5 of the segments' ETags")
         }
@@ -56,7 +53,7 @@ extension SwiftCall {
     @Sendable private func check(_ stated: JSONValue) async throws(S3Error) -> (Segment, JSONValue) {
         let path = stated["path"]?.scalar ?? ""
         func invalid(_ reason: String) -> S3Error { S3Error(.invalidArgument, "The segment '\(path)' \(reason)") }
-        let resource = Self.resource(path)
+        let resource = Resource(named: path)
         guard case .object(let members) = stated, let container = resource.bucket, let key = resource.key else {
             throw invalid("needs a path like /CONTAINER/OBJECT")
         }
@@ -114,7 +111,7 @@ extension SwiftCall {
             var (level, nested) = ([Resource](), [Resource]())
             for manifest in manifests {
                 for value in try await entries(ofManifest: manifest, mustExist: levels.count == 1) {
-                    let resource = Self.resource(value["name"]?.scalar ?? "")
+                    let resource = Resource(named: value["name"]?.scalar ?? "")
                     guard resource.key != nil, seen.insert(resource).inserted else { continue }
                     level.append(resource)
                     if value["sub_slo"] != nil { nested.append(resource) }
@@ -151,7 +148,7 @@ extension SwiftCall {
             throw S3Error(.entityTooLarge, "A bulk delete has at most \(SwiftLimits.namesPerRequest) names")
         }
         let resources = try lines.map { line throws(S3Error) in
-            let resource = Self.resource(PercentCoding.decode(line) ?? "")
+            let resource = Resource(named: PercentCoding.decode(line) ?? "")
             guard let first = resource.bucket else {
                 throw S3Error(.invalidArgument, "Each line must be CONTAINER or CONTAINER/OBJECT")
             }

@@ -4,6 +4,16 @@ import Wire
 /// Reads, writes and copies objects.
 extension SwiftCall {
     static let defaultType = "application/octet-stream"
+    /// Clients expect the server to choose a type. These are the ones that browsers need.
+    private static let types = [
+        "css": "text/css", "csv": "text/csv", "gif": "image/gif", "htm": "text/html", "html": "text/html",
+        "jpeg": "image/jpeg",
+        "jpg": "image/jpeg", "js": "text/javascript", "json": "application/json", "mp3": "audio/mpeg",
+        "mp4": "video/mp4",
+        "pdf": "application/pdf", "png": "image/png", "svg": "image/svg+xml", "txt": "text/plain",
+        "wasm": "application/wasm",
+        "wav": "audio/x-wav", "webp": "image/webp", "xml": "application/xml", "zip": "application/zip",
+    ]
 
     func get(_ key: Name, in bucket: Bucket) async throws(S3Error) -> S3Response {
         let (access, isRaw) = (Access(.getObject, key), query["multipart-manifest"] == "get")
@@ -89,6 +99,10 @@ extension SwiftCall {
     func put(_ key: Name, in bucket: Bucket) async throws(S3Error) -> S3Response {
         try call.checkLength()
         var draft = try await draft(of: key, in: bucket)
+        let ending = key.text.split(atByte: ".").dropFirst().last?.lowercased() ?? ""
+        if call.request.fields["content-type"] == nil, let type = Self.types[ending] {
+            draft.details.fields.append(.init("content-type", type))
+        }
         var body = call.body
         if query["multipart-manifest"] == "put" { body = try await manifest(for: &draft, of: key, in: bucket) }
         return Self.created(try await call.write(body, as: key, &draft, in: bucket).entry)

@@ -110,14 +110,9 @@ struct SwiftCall: Sendable {
         }
     }
 
-    /// Parses `CONTAINER/OBJECT`, with or without a leading slash.
-    static func resource(_ path: String) -> Resource {
-        Resource(path: path.hasPrefix("/") ? path : "/" + path, bucketOfHost: nil)
-    }
-
     /// The object in a header.
     private static func object(_ header: String) throws(S3Error) -> (container: Name, key: Name) {
-        let resource = resource(PercentCoding.decode(header) ?? "")
+        let resource = Resource(named: PercentCoding.decode(header) ?? "")
         guard let container = resource.bucket, let key = resource.key else {
             throw S3Error(.preconditionFailed, "A copy needs its other object as CONTAINER/OBJECT")
         }

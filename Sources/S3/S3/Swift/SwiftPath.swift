@@ -8,10 +8,10 @@ enum SwiftPath: Sendable {
     static let prefix = "/swift"
     private static let accountPrefix = prefix + "/v1/AUTH_"
 
-    /// Nil for any other target.
-    init?(_ target: String) {
-        let path = String(Substring(target.utf8.prefix { $0 != UInt8(ascii: "?") }))
-        switch path {
+    /// Nil for any other request.
+    init?(_ request: S3Request) {
+        let path = String(Substring(request.target.utf8.prefix { $0 != UInt8(ascii: "?") }))
+        switch request.method == "GET" ? path : "" {
         case "/auth", "/auth/", "/auth/1.0", "/auth/v1.0", "/auth/v1.0/": self = .login
         case "/info", "/swift/info", "/swift/v1/info": self = .info
         default:

@@ -40,7 +40,8 @@ package struct BucketPolicy: Sendable {
     package init(_ document: Bytes, of bucket: Name) throws(S3Error) {
         guard document.count <= Self.maxBytes else { throw Self.refused("A policy has at most \(Self.maxBytes) bytes") }
         guard let policy = JSONValue(parsing: document) else {
-            throw Self.refused("The policy is not valid JSON, or has the same member twice")
+            throw Self.refused(
+                "The policy is not valid JSON, has the same member twice, or has a number that is not whole")
         }
         try Self.expect(["Version", "Id", "Statement"], in: policy)
         guard ["2012-10-17", "2008-10-17"].contains(policy["Version"].map(\.scalar) ?? "2012-10-17") else {
