@@ -139,6 +139,11 @@ extension Name {
     /// such names.
     func checkLengthOfKey() throws(S3Error) {
         guard utf8.count <= S3Limits.maxKeyBytes else { throw S3Error(.keyTooLong, "Your key is too long") }
+    }
+
+    /// The rows of versions end a key with NUL.
+    func checkKey() throws(S3Error) {
+        try checkLengthOfKey()
         guard !utf8.contains(0) else { throw S3Error(.invalidArgument, "A key cannot contain a NUL character") }
     }
 }

@@ -21,7 +21,7 @@ extension S3Call {
         guard let path = PercentCoding.decode(parts[0]) else { throw Self.invalid }
         let resource = Resource(named: path)
         guard let name = resource.bucket, let key = resource.key else { throw Self.invalid }
-        try key.checkLengthOfKey()
+        try key.checkKey()
         var access = Access(.getObject, key)
         if parts.count > 1, !parts[1].isEmpty {
             guard let version = Name(String(parts[1])).dropping("versionId=") else { throw Self.invalid }

@@ -133,6 +133,7 @@ extension S3Call {
 
     func listVersions(of bucket: Bucket) async throws(S3Error) -> S3Response {
         let (request, marker) = (try ListRequest(address, within: store.memory), try address.key("key-marker"))
+        for key in [marker, request.listing.prefix] { try key.checkKey() }
         let page = try await store.listVersions(
             request.listing, after: try await position(after: marker, in: bucket), in: bucket)
         let owner = try await owner(of: bucket)

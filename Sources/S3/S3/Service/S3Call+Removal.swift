@@ -95,7 +95,7 @@ extension S3Call {
     private func remove(_ objects: [Listed], in bucket: Bucket) async throws(S3Error) -> [Result<ObjectEntry?, S3Error>]
     {
         let isPlain = { (object: Listed) in
-            object.version == nil && object.conditions.isEmpty && (try? object.key.checkLengthOfKey()) != nil
+            object.version == nil && object.conditions.isEmpty && (try? object.key.checkKey()) != nil
                 && isAllowed(Access(.deleteObject, object.key), in: bucket)
         }
         // These need one request for each shard.
@@ -108,7 +108,7 @@ extension S3Call {
             return objects.map { failures[$0.key].map { .failure($0) } ?? .success(nil) }
         }
         return await objects.map(width: S3Limits.deletesInFlight) { object throws(S3Error) in
-            try object.key.checkLengthOfKey()
+            try object.key.checkKey()
             let access = Access(.deleteObject, object.key, try Self.version(object.version))
             try await authorize(access, in: bucket)
             return try await remove(access, in: bucket, object.conditions)

@@ -18,7 +18,7 @@ extension S3Service {
         guard let key = fields["key"].map({ Name($0.replacing("${filename}", with: fileName)) }), !key.isEmpty else {
             throw S3Error(.invalidArgument, "The form needs the field 'key' before its file")
         }
-        try key.checkLengthOfKey()
+        try key.checkKey()
         guard Name(fields["bucket"] ?? bucket.text) == bucket else {
             throw S3Error(.accessDenied, "The form is for another bucket")
         }

@@ -84,7 +84,7 @@ public final class S3Service: Sendable {
         }
         let resource = Resource(path: address.path, bucketOfHost: bucketOfHost)
         record.bucket = resource.bucket
-        try resource.key?.checkLengthOfKey()
+        try resource.key?.checkKey()
         if request.method == "OPTIONS" { return try await preflight(request, &record) }
         if request.method == "POST", resource.key == nil, let bucket = resource.bucket, !address.has("delete"),
             request.fields["content-type"]?.lowercased().hasPrefix("multipart/form-data") == true

@@ -22,7 +22,7 @@ extension S3Service {
         guard resource.bucket != nil || resource.key == nil else {
             throw S3Error(.invalidURI, "The container has no name")
         }
-        try resource.key?.checkLengthOfKey()
+        try resource.key?.checkKey()
         if request.method == "OPTIONS" { return try await preflight(request, &record) }
         guard let verb = SwiftCall.verbs[request.method] else { throw SwiftCall.wrongMethod }
         record.operation =

@@ -60,7 +60,7 @@ extension SwiftCall {
         for (name, value) in members where !["path", "etag", "size_bytes"].contains(name) && value != .null {
             throw invalid("has \(name), which is not supported")
         }
-        try key.checkLengthOfKey()
+        try key.checkKey()
         let object: S3Store.Object
         do throws(S3Error) {
             object = try await call.object(Access(.getObject, key), in: try await call.bucket(container))

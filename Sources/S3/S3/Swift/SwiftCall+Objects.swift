@@ -72,7 +72,7 @@ extension SwiftCall {
             guard resource.bucket != nil, prefix.contains("/") || prefix.uppercased().contains("%2F"),
                 query["multipart-manifest"] != "put"
             else { throw S3Error(.invalidArgument, "X-Object-Manifest must be CONTAINER/PREFIX") }
-            try resource.key?.checkLengthOfKey()
+            try resource.key?.checkKey()
             try await allowManifest(in: bucket, listing: prefix)
             draft.details.segmentPrefix = prefix
         }

@@ -116,7 +116,7 @@ struct SwiftCall: Sendable {
         guard let container = resource.bucket, let key = resource.key else {
             throw S3Error(.preconditionFailed, "A copy needs its other object as CONTAINER/OBJECT")
         }
-        try key.checkLengthOfKey()
+        try key.checkKey()
         return (container, key)
     }
 
@@ -125,7 +125,7 @@ struct SwiftCall: Sendable {
         guard let key = resource.key else {
             return try await store.remove(try await call.bucket(resource.bucket ?? "", for: Access(.deleteBucket)))
         }
-        try key.checkLengthOfKey()
+        try key.checkKey()
         let access = Access(.deleteObject, key)
         let bucket = try await call.bucket(resource.bucket ?? "", for: access)
         _ = try await call.object(access, in: bucket)
