@@ -114,10 +114,17 @@ struct IndexShardRows {
 
     mutating func newest(_ name: Bytes) throws(ClassFailure) -> Version? {
         if let current = try current(name) { return current }
-        guard try history(name).count > 0 else { return nil }
-        if pendingNames.contains(name) { try write() }
-        let first = try rows(.listOmap(after: .empty, prefix: VersionPosition.prefix(name), limit: 1)).first
-        return try version(name, first?.value, .version)
+        let history = try history(name)
+        guard history.count > 0 else { return nil }
+        let value = try value(VersionPosition(name, history.topStamp).key)
+        return try version(name, value, .version)
+    }
+
+    /// The stamp of the `version` row that follows another; 0 if there is none.
+    private mutating func stamp(after version: Version) throws(ClassFailure) -> UInt64 {
+        if pendingNames.contains(version.name) { try write() }
+        let next = try rows(.listOmap(after: version.key, prefix: VersionPosition.prefix(version.name), limit: 1)).first
+        return try self.version(version.name, next?.value, .version)?.entry.stamp ?? 0
     }
 
     mutating func find(_ id: VersionID, of name: Bytes) throws(ClassFailure) -> Version? {
@@ -133,6 +140,7 @@ struct IndexShardRows {
         let version = Version(name: name, entry: entry, encoded: entry.encoded, kind: kind)
         try changeHistory(for: version) { history in
             history.count += 1
+            history.topStamp = max(history.topStamp, entry.stamp)
             if !entry.isNumbered { history.nullStamp = entry.stamp }
         }
         set(version.key, version.encoded)
@@ -141,7 +149,10 @@ struct IndexShardRows {
 
     /// Removes the row with a version's entry. Its details and content stay.
     mutating func unlink(_ version: Version) throws(ClassFailure) {
+        let old = version.kind == .version ? try history(version.name) : VersionHistory()
+        let top = old.count > 1 && old.topStamp == version.entry.stamp ? try stamp(after: version) : old.topStamp
         try changeHistory(for: version) { history in
+            history.topStamp = top
             history.count -= min(history.count, 1)
             if !version.entry.isNumbered { history.nullStamp = nil }
         }

@@ -86,6 +86,8 @@ public struct VersionPosition: Hashable, Comparable, Sendable {
 public struct VersionHistory: Hashable, Sendable {
     /// The number of those rows.
     public var count: UInt32 = 0
+    /// The stamp of the first of them. A search for it would have to skip all removed rows.
+    public var topStamp: UInt64 = 0
     /// The stamp of the null version, if it is among them.
     public var nullStamp: UInt64?
 
@@ -93,13 +95,14 @@ public struct VersionHistory: Hashable, Sendable {
 
     public init(decoding bytes: Bytes) throws(WireError) {
         var reader = ByteReader(bytes)
-        count = try reader.readU32()
+        (count, topStamp) = (try reader.readU32(), try reader.readU64())
         nullStamp = try reader.readOptional { r throws(WireError) in try r.readU64() }
     }
 
     public var encoded: Bytes {
-        .encoding(capacity: 16) { writer in
+        .encoding(capacity: 24) { writer in
             writer.writeU32(count)
+            writer.writeU64(topStamp)
             writer.writeOptional(nullStamp) { $0.writeU64($1) }
         }
     }
