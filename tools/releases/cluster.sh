@@ -7,8 +7,10 @@ mon_addr=
 uri= # of the NBD server
 s3_addr=
 
-# start_up DIR: all of it in one process.
+# start_up DIR: all of it in one process. Its master keys for S3 are beside the directory, if it has any.
 start_up() {
+  local options=()
+  [[ ! -f $1.master-keys ]] || options=(--s3-master-keys "$1.master-keys")
   pick_port
   mon_addr=127.0.0.1:$port
   pick_port
@@ -16,7 +18,7 @@ start_up() {
   pick_port
   uri=nbd://127.0.0.1:$port
   spawn up "$NACRE" up --data "$1" --osds 4 --capacity 1G --mon-listen "$mon_addr" --nbd-listen "127.0.0.1:$port" \
-    --s3-listen "$s3_addr"
+    --s3-listen "$s3_addr" "${options[@]}"
   await_ready up 90
 }
 

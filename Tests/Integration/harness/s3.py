@@ -2,12 +2,20 @@
 
 import os
 import socket
+from datetime import UTC, datetime
 from urllib.parse import urlsplit
 
 import boto3
+import pytest
 from botocore.config import Config
+from botocore.exceptions import ClientError
 
+from .commands import Command
 from .processes import TIMEOUT
+
+# Dates of locks that do not end, and of rules that are due.
+FUTURE = datetime(2099, 1, 1, tzinfo=UTC)
+PAST = datetime(2020, 1, 1, tzinfo=UTC)
 
 
 def s3_client(url, key, signature="s3v4", region="us-east-1", retries=0, certificate=None):
@@ -38,21 +46,66 @@ def all_keys(client, bucket):
     return [entry["Key"] for page in pages for entry in page.get("Contents", [])]
 
 
+def all_versions(client, bucket, prefix="", page_size=1000):
+    """The entries of the versions, and those of the delete markers."""
+    paginator = client.get_paginator("list_object_versions")
+    pages = list(paginator.paginate(Bucket=bucket, Prefix=prefix, MaxKeys=page_size))
+    return [[entry for page in pages for entry in page.get(kind, [])] for kind in ("Versions", "DeleteMarkers")]
+
+
+def read(client, bucket, key, **options):
+    return client.get_object(Bucket=bucket, Key=key, **options)["Body"].read()
+
+
+def error_code(call, **arguments):
+    with pytest.raises(ClientError) as failure:
+        call(**arguments)
+    return failure.value.response["Error"]["Code"]
+
+
+def set_versioning(client, bucket, status="Enabled"):
+    client.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": status})
+
+
+def set_rules(client, bucket, *rules):
+    rules = [{"Status": "Enabled", "Filter": {}} | rule for rule in rules]
+    client.put_bucket_lifecycle_configuration(Bucket=bucket, LifecycleConfiguration={"Rules": rules})
+
+
+def make_certificate(workspace):
+    """Makes the workspace a directory for `--tls-certificates`, and returns the file that clients must trust."""
+    subject = ("-subj", "/CN=127.0.0.1", "-addext", "subjectAltName=IP:127.0.0.1")
+    files = ("-keyout", "server-key.pem", "-out", "server-cert.pem")
+    Command(workspace, "openssl")("req", "-x509", "-newkey", "rsa:2048", "-nodes", "-days", 2, *subject, *files)
+    return workspace / "server-cert.pem"
+
+
 class S3Gateway:
     """A gateway of a cluster. Without a `key`, it gets a new user."""
 
     def __init__(self, cluster, name="s3", key=None, options=()):
         self.cluster, self.name, self.address = cluster, name, cluster.workspace.address()
         self.url = f"http://{self.address}"
-        self.options = options
+        self.options, self.clients = options, []
         self.start()
         self.key = key or cluster.nacre.json("s3", "user", "create", f"user-of-{name}")
 
     def start(self):
         self.process = self.cluster.start_daemon(self.name, "s3", "serve", "--listen", self.address, *self.options)
 
-    def client(self, signature="s3v4"):
-        return s3_client(self.url, self.key, signature)
+    def stop(self):
+        """Closes its clients first, because the gateway waits some seconds for each that is still connected."""
+        for client in self.clients:
+            client.close()
+        self.process.stop()
+
+    def client(self, signature="s3v4", key=None):
+        self.clients.append(s3_client(self.url, key or self.key, signature))
+        return self.clients[-1]
+
+    def restricted_key(self, *options):
+        """A new key of the same user."""
+        return self.cluster.nacre.json("s3", "key", "create", self.key["user"], *options)
 
     def begin(self, method, url, *headers):
         """Sends the head of a request to a presigned URL. The socket has the small buffers of a slow link."""

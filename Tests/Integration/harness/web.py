@@ -4,6 +4,7 @@ import json
 import urllib.error
 import urllib.request
 
+from .commands import Command
 from .processes import TIMEOUT
 
 direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
@@ -22,3 +23,11 @@ def request(url, method=None, headers=None, body=None):
 def get_json(url):
     with direct.open(url, timeout=TIMEOUT) as response:
         return json.load(response)
+
+
+def browser(workspace):
+    """Headless Chromium, which reaches only loopback."""
+    options = "--headless --no-sandbox --disable-gpu --disable-dev-shm-usage --window-size=1180,1000"
+    offline = ("--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1")
+    profile = f"--user-data-dir={workspace / 'browser'}"
+    return Command(workspace, "chromium", *options.split(), *offline, profile, "--virtual-time-budget=4000")

@@ -10,7 +10,7 @@ import pytest
 from harness.commands import Command
 from harness.processes import wait_until
 from harness.single_host import SingleHost
-from harness.web import get_json, request
+from harness.web import browser, get_json, request
 from harness.workspace import NACRE, Workspace
 
 MARKUP = "<img src=x onerror=document.title=1>"
@@ -68,10 +68,7 @@ def test_post_is_refused(host):
 
 
 def test_browser_shows_names_as_text(host, workspace):
-    options = "--headless --no-sandbox --disable-gpu --disable-dev-shm-usage --window-size=1180,1000"
-    offline = ("--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1")
-    profile = f"--user-data-dir={workspace / 'browser'}"
-    chromium = Command(workspace, "chromium", *options.split(), *offline, profile, "--virtual-time-budget=4000")
+    chromium = browser(workspace)
     page = chromium("--dump-dom", f"http://{host.metrics}/")
     assert f"<title>lab {html.escape(MARKUP)} · " in page
     assert "<td>rbd/team/idle</td><td>3 GiB</td><td>1</td>" in page

@@ -7,13 +7,12 @@ import threading
 
 import pytest
 from botocore.exceptions import BotoCoreError, ClientError
-from harness.commands import Command
-from harness.disks import MIB, assert_same, random_bytes
+from harness.disks import assert_same
 from harness.processes import wait_until
-from harness.s3 import S3Gateway, all_keys, key_environment, s3_client
+from harness.restic import new_repository, verify_backup
+from harness.s3 import S3Gateway, all_keys, make_certificate, s3_client
 from harness.single_host import SingleHost
 from harness.web import request
-from harness.workspace import TOP
 
 BUCKET = "objects"
 HAPROXY = """\
@@ -76,23 +75,6 @@ class Writer:
             assert_same(client.get_object(Bucket=BUCKET, Key=key, ChecksumMode="ENABLED")["Body"].read(), content(key))
 
 
-def new_repository(workspace, url, key):
-    """Returns restic for a new repository. The workspace gets a `tree` of files."""
-    for name in ("tools", "docs"):
-        shutil.copytree(TOP / name, workspace / "tree" / name)
-    (workspace / "tree/large").write_bytes(random_bytes(30 * MIB))
-    env = key_environment(key) | {"RESTIC_PASSWORD": "secret", "RESTIC_REPOSITORY": f"s3:{url}/backups/restic"}
-    restic = Command(workspace, "restic", "--no-cache", env=env)
-    restic("init")
-    return restic
-
-
-def verify_backup(restic):
-    restic("check", "--read-data")
-    restic("restore", "latest", "--target", "restored")
-    Command(restic.workspace, "diff")("-r", "tree", "restored/tree")
-
-
 @pytest.fixture
 def host(workspace):
     """A `nacre up` that serves S3 at `url`, to the user with `key`."""
@@ -121,14 +103,12 @@ def test_acknowledged_objects_survive_a_kill_and_are_served_over_https(host, wor
     host.up()
     writer.verify(s3_client(host.url, host.key, retries=4))
 
-    subject = ("-subj", "/CN=127.0.0.1", "-addext", "subjectAltName=IP:127.0.0.1")
-    files = ("-keyout", "server-key.pem", "-out", "server-cert.pem")
-    Command(workspace, "openssl")("req", "-x509", "-newkey", "rsa:2048", "-nodes", "-days", 2, *subject, *files)
+    certificate = make_certificate(workspace)
     address = workspace.address()
     options = ("--listen", address, "--tls-certificates", workspace.path, "--domain", "s3.test")
     gateway = host.nacre.spawn("s3", "s3", "serve", *options)
     gateway.wait_for_output("^ready")
-    writer.verify(s3_client(f"https://{address}", host.key, certificate=workspace / "server-cert.pem"))
+    writer.verify(s3_client(f"https://{address}", host.key, certificate=certificate))
     gateway.stop()
     host.process.stop()
 

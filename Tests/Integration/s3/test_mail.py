@@ -3,6 +3,7 @@
 import imaplib
 import os
 import re
+import shlex
 from base64 import encodebytes
 from concurrent.futures import ThreadPoolExecutor
 
@@ -55,9 +56,13 @@ def has_unread_request(gateway):
 
 
 def test_acknowledged_mail_survives_the_loss_of_a_gateway_and_of_the_mail_host(cluster, workspace):
-    for_cluster, _ = page_blocks()
-    key = cluster.nacre.json(*for_cluster.split()[1:])
-    gateways = [S3Gateway(cluster, name, key) for name in ("s3-mail-a", "s3-mail-b")]
+    create_user, create_bucket, create_key = page_blocks()[0].replace("\\\n", "").splitlines()
+    owner = cluster.nacre.json(*create_user.split()[1:])
+    gateways = [S3Gateway(cluster, name, owner) for name in ("s3-mail-a", "s3-mail-b")]
+    create_bucket = create_bucket.replace("OWNER_KEY:OWNER_SECRET", f"{owner['access_key']}:{owner['secret_key']}")
+    assert create_bucket.endswith(" http://10.0.0.1:7480/mail")
+    Command(workspace, env={"no_proxy": "*"})(*shlex.split(create_bucket)[:-1], f"{gateways[0].url}/mail")
+    key = cluster.nacre.json(*create_key.split()[1:])
     host = MailHost(workspace, gateways, key)
     imap = host.imap()
     inbox = {}

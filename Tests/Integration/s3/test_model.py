@@ -3,21 +3,22 @@
 import hashlib
 import random
 import threading
+from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from botocore.exceptions import BotoCoreError, ClientError
 from harness.disks import MIB
 from harness.processes import wait_until
-from harness.s3 import S3Gateway
-from urllib3.exceptions import HTTPError
+from harness.s3 import S3Gateway, set_rules, set_versioning
+from harness.s3_model import RULES, VersionWriter, attempt
 
 SHORT_RUN = 400
 WRITERS = 4
 # Changes of the first writer between two kills.
 KILL_PERIOD = 60
 BUCKET = "model"
-OUTAGES = ("SlowDown", "ServiceUnavailable")
+# Steps of each writer between two changes of the versioning.
+ROUND = 40
 
 pytestmark = pytest.mark.timeout(3600)
 
@@ -38,15 +39,7 @@ class Writer:
         self.acknowledged = 0
 
     def attempt(self, request):
-        """The answer; None if there was none. Other errors than those of an outage are raised."""
-        try:
-            return request(self.random.choice(self.clients))
-        except ClientError as error:
-            if error.response["Error"]["Code"] not in OUTAGES:
-                raise
-        except (BotoCoreError, HTTPError):
-            pass
-        return None
+        return attempt(request, self.random.choice(self.clients))
 
     def change(self, key, state, request):
         if self.attempt(request) is None:
@@ -107,25 +100,29 @@ class Writer:
         assert not listed
 
 
+def start_gateways(cluster):
+    first = S3Gateway(cluster)
+    return [first, S3Gateway(cluster, "s3b", first.key)]
+
+
+def kill_one(chance, cluster, gateways=None):
+    """Kills one of the gateways, or else an OSD, and starts it again."""
+    if gateways:
+        gateway = chance.choice(gateways)
+        gateway.process.kill()
+        gateway.start()
+    else:
+        cluster.restart(f"osd.{chance.randrange(3)}", kill=True)
+        wait_until("the cluster is healthy", lambda: set(cluster.health_checks()) <= {"S3_SHORT_DAY"})
+
+
 def test_gateways_agree_with_the_model(own_cluster, pytestconfig):
     seed, changes = pytestconfig.getoption("seed"), pytestconfig.getoption("steps") or SHORT_RUN
     cluster = own_cluster()
-    gateways = [S3Gateway(cluster)]
-    gateways.append(S3Gateway(cluster, "s3b", gateways[0].key))
+    gateways = start_gateways(cluster)
     gateways[0].client().create_bucket(Bucket=BUCKET)
     writers = [Writer(number, seed, gateways) for number in range(WRITERS)]
     chance, failed = random.Random(seed), threading.Event()
-
-    def kill_something():
-        if chance.random() < 0.5:
-            gateway = chance.choice(gateways)
-            gateway.process.kill()
-            gateway.start()
-        else:
-            number = chance.randrange(3)
-            cluster.daemons[f"osd.{number}"].kill()
-            cluster.start_osd(number)
-            cluster.wait_until_healthy()
 
     def run(writer):
         next_kill = KILL_PERIOD // 2
@@ -134,7 +131,7 @@ def test_gateways_agree_with_the_model(own_cluster, pytestconfig):
                 writer.step()
                 if writer is writers[0] and writer.acknowledged >= next_kill:
                     next_kill += KILL_PERIOD
-                    kill_something()
+                    kill_one(chance, cluster, gateways if chance.random() < 0.5 else None)
         except BaseException:
             failed.set()
             raise
@@ -147,3 +144,44 @@ def test_gateways_agree_with_the_model(own_cluster, pytestconfig):
     for writer in writers:
         writer.audit()
     print(f"seed {seed}: {sum(writer.acknowledged for writer in writers)} changes were acknowledged")
+
+
+def test_versions_locks_and_rules_agree_with_the_model(own_cluster, pytestconfig):
+    seed, rounds = pytestconfig.getoption("seed"), max(4, (pytestconfig.getoption("steps") or 0) // WRITERS // ROUND)
+    print(f"seed {seed}")
+    cluster = own_cluster()
+    cluster.nacre("config", "set", "global", "s3_lifecycle_day_seconds", 1)
+    gateways, chance = start_gateways(cluster), random.Random(seed)
+    s3 = gateways[0].client()
+    for bucket in ("switched", "locked"):
+        s3.create_bucket(Bucket=bucket, ObjectLockEnabledForBucket=bucket == "locked")
+        set_rules(s3, bucket, *RULES)
+    switched = [VersionWriter(f"s{number}", seed, gateways, "switched") for number in range(WRITERS // 2)]
+    writers = switched + [VersionWriter(f"l{number}", seed, gateways, "locked", True) for number in range(WRITERS // 2)]
+
+    with ThreadPoolExecutor(WRITERS) as threads:
+        for number in range(rounds):
+            if number > 0:
+                list(threads.map(VersionWriter.wait_for_rules, switched))
+                status = "Enabled" if number % 2 else "Suspended"
+                set_versioning(chance.choice(gateways).client(), "switched", status)
+                for writer in switched:
+                    writer.versioning = status
+            running = [threads.submit(writer.run, ROUND) for writer in writers]
+            target = number * ROUND + chance.randrange(ROUND // 2)
+            wait_until("the round is under way", lambda: writers[0].steps > target or running[0].done())  # noqa: B023
+            # The next change of settings waits for a killed gateway, so the short run kills these late.
+            kill_one(chance, cluster, gateways if number % 4 >= 2 else None)
+            for future in running:
+                future.result()
+        # The sweep must take nothing that a version needs.
+        cluster.nacre("s3", "sweep", "--include-all")
+        list(threads.map(VersionWriter.audit, writers))
+    for gateway in gateways:
+        gateway.stop()
+
+    reached = sum((writer.reached for writer in writers), Counter())
+    print(dict(reached))
+    assert all(reached[event] for event in ("refused", "expired", "removed by rule", "uncovered", "null replaced"))
+    shards = [name for name in cluster.nacre.lines("rados", "-p", "s3.index", "ls") if name.startswith("leaf.")]
+    assert len(shards) >= 4, "the buckets have not split twice each"

@@ -25,7 +25,7 @@ def make_tree(path):
 
 
 def test_each_client_downloads_what_each_has_uploaded(gateway, workspace):
-    need_packages("rclone", "s3cmd", "s3fs", *([] if shutil.which("aws") else ["awscli"]))
+    need_packages("s3cmd", "s3fs", *([] if shutil.which("aws") else ["awscli"]))
     access_key, secret_key = gateway.key["access_key"], gateway.key["secret_key"]
     files = {"AWS_CONFIG_FILE": workspace / "none", "RCLONE_CONFIG": workspace / "rclone.conf"}
     run = Command(workspace, env=key_environment(gateway.key) | files)

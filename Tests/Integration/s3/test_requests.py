@@ -2,20 +2,13 @@
 
 import pytest
 from boto3.s3.transfer import TransferConfig
-from botocore.exceptions import ClientError
 from harness.commands import Command
 from harness.disks import MIB, assert_same, random_bytes
-from harness.s3 import s3_client
+from harness.s3 import error_code, s3_client
 from harness.web import request
 
 KEY = "a/ü +%"
 CONDITION = {"If-None-Match": "*"}
-
-
-def error_code(call, **arguments):
-    with pytest.raises(ClientError) as failure:
-        call(**arguments)
-    return failure.value.response["Error"]["Code"]
 
 
 @pytest.fixture
@@ -121,8 +114,10 @@ def test_wrong_secret_is_denied(gateway, curl):
     assert curl(*signed(gateway.key["access_key"], "wrong"), f"{gateway.url}/")[0] == 403
 
 
-def test_html_form_is_not_implemented(gateway, bucket, curl):
-    assert curl("--form", "key=x", "--form", "file=text", f"{gateway.url}/{bucket}")[0] == 501
+def test_form_without_a_signature_is_denied(gateway, s3, bucket, curl):
+    status, text = curl("--form", "key=x", "--form", "file=text", f"{gateway.url}/{bucket}")
+    assert status == 403 and "<Code>AccessDenied</Code>" in text
+    assert s3.list_objects_v2(Bucket=bucket)["KeyCount"] == 0
 
 
 def test_oversized_header_is_refused(gateway):
