@@ -136,7 +136,7 @@ def fill_history(s3: Any, guest: str) -> None:
     s3.put_bucket_versioning(**bucket, VersioningConfiguration={"Status": "Suspended"})
     s3.put_object(**bucket, Key="suspended", Body=b"null")
 
-    grant = {"Effect": "Allow", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::history/shared/*"}
+    grant: Record = {"Effect": "Allow", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::history/shared/*"}
     policy = {"Version": "2012-10-17", "Statement": [{**grant, "Principal": {"AWS": f"arn:aws:iam:::user/{guest}"}}]}
     s3.put_bucket_policy(**bucket, Policy=json.dumps(policy))
     rule = {"ID": "logs", "Status": "Enabled", "Filter": {"Prefix": "logs/"}, "Expiration": {"Days": 30}}

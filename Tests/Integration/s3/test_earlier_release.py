@@ -7,7 +7,7 @@ import sys
 from urllib.request import Request
 
 import pytest
-from botocore.exceptions import BotoCoreError, ClientError
+from botocore.exceptions import ClientError
 from harness.cluster import OSDS, Cluster
 from harness.commands import Command
 from harness.disks import MIB, assert_same, random_bytes
@@ -148,10 +148,23 @@ def test_gateway_of_an_earlier_release_leaves_a_bucket_with_versions_alone(works
         lambda: old_s3.delete_bucket(Bucket="history"),
         lambda: old.client(key=restricted).create_bucket(Bucket="forbidden"),
     ):
-        with pytest.raises((ClientError, BotoCoreError)) as failure:
+        with pytest.raises(ClientError, match="needs version 2"):
             change()
-        print(failure.value)
+
+    # Its sweep cleans up after a killed gateway, and would take the old versions for orphans.
+    new.process.kill()
+
+    def has_swept():
+        nacre.attempt("rados", "-p", "s3.index", "rm", "sweep")
+        return "unused data" in old.process.output[printed:]
+
+    runs = [name for name in nacre.lines("rados", "-p", "s3.index", "ls") if name.startswith("run.")]
+    watchers = nacre.extended("rados", "-p", "s3.index", "listwatchers")
+    wait_until("the killed gateway counts as dead", lambda: sum(bool(watchers(name)) for name in runs) <= 1)
+    printed = len(old.process.output)
+    wait_until("the old gateway gives up its sweep", has_swept, timeout=400)
     old.process.kill()
+    new.start()
 
     assert "0.9" in former.refused("s3", "serve", "--listen", workspace.address())
     assert "0.9" in former.refused("s3", "sweep")
