@@ -3,6 +3,7 @@
 import errno
 import json
 import os
+import re
 import sys
 from urllib.request import Request
 
@@ -156,7 +157,7 @@ def test_gateway_of_an_earlier_release_leaves_a_bucket_with_versions_alone(works
 
     def has_swept():
         nacre.attempt("rados", "-p", "s3.index", "rm", "sweep")
-        return "unused data" in old.process.output[printed:]
+        return re.search("unused data is incomplete|were not all found", old.process.output[printed:])
 
     runs = [name for name in nacre.lines("rados", "-p", "s3.index", "ls") if name.startswith("run.")]
     watchers = nacre.extended("rados", "-p", "s3.index", "listwatchers")
