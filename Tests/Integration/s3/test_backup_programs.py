@@ -1,10 +1,12 @@
 """rclone and restic through both APIs, with versions and with restricted keys."""
 
 import shutil
+import time
 
 import pytest
 from harness.commands import Command
 from harness.disks import MIB, random_bytes
+from harness.processes import wait_until
 from harness.restic import new_repository, restic_for, verify_backup
 from harness.s3 import all_keys, all_versions, key_environment, set_versioning
 
@@ -47,6 +49,9 @@ def test_rclone_reads_and_removes_old_versions(rclone, s3, bucket, workspace):
     for api, content in zip((*APIS, "s3"), ("1", "22", "333"), strict=True):
         (workspace / "file.txt").write_text(content)
         rclone("copy", "file.txt", f"{api}:{bucket}")
+        # rclone names a version by its time, which lists give in whole seconds.
+        second = int(time.time())
+        wait_until("the next second begins", lambda second=second: time.time() >= second + 1)
     names = rclone.lines("lsf", "--s3-versions", f"s3:{bucket}")
     assert sorted(rclone("cat", "--s3-versions", f"s3:{bucket}/{name}") for name in names) == ["1", "22", "333"]
     rclone("backend", "cleanup-hidden", f"s3:{bucket}")

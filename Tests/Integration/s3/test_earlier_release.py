@@ -26,7 +26,9 @@ def raise_level(nacre):
     wait_until("the level is 9", lambda: nacre.succeeds("config", "set", "global", "s3_anonymous_access", "false"))
 
 
-def test_new_features_wait_for_level_9(workspace):
+# Each level takes the monitors five seconds.
+@pytest.mark.parametrize("rises", [False, pytest.param(True, marks=pytest.mark.soak)])
+def test_new_features_wait_for_level_9(workspace, rises):
     cluster = Cluster(workspace, 1, False)
     cluster.start_from(TOP / "Tests/Integration/ceph/earlier_release.tar.zst")
     (workspace / "keys").write_text(f"1 {'A' * 43}=\n")
@@ -68,11 +70,12 @@ def test_new_features_wait_for_level_9(workspace):
     nacre.error("config", "set", "global", "s3_anonymous_access", "true", status=errno.EOPNOTSUPP)
     assert [entry["Name"] for entry in s3.list_buckets()["Buckets"]] == ["mail"] and all_keys(s3, "mail") == ["old"]
 
-    raise_level(nacre)
-    wait_until("the gateway knows the level", lambda: swift(*by_swift[0]) == 201)
-    assert all(swift(*each) in (201, 202) for each in by_swift)
-    for feature in features:
-        feature()
+    if rises:
+        raise_level(nacre)
+        wait_until("the gateway knows the level", lambda: swift(*by_swift[0]) == 201)
+        assert all(swift(*each) in (201, 202) for each in by_swift)
+        for feature in features:
+            feature()
     gateway.stop()
     cluster.stop()
 
