@@ -149,6 +149,9 @@ struct UpCommand: AsyncParsableCommand {
         up.hasMonitor = !noMon
         up.disks = osdDisk
         up.osdsPerDisk = osdsPerDisk
+        guard s3Listen != nil || s3TrustedProxy.isEmpty && s3MasterKeys == nil && s3AccessLog == nil else {
+            throw CommandError(errno: EINVAL, "the options of the S3 gateway need --s3-listen")
+        }
         up.s3 = try s3Listen.map { text throws(CommandError) in
             var s3 = try S3Configuration(text, waiting)
             (s3.certificates, s3.domains) = (s3TlsCertificates, s3Domain)
