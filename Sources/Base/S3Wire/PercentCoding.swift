@@ -11,8 +11,13 @@ package enum PercentCoding {
 
     /// Returns nil for an incomplete escape or invalid UTF-8. In a query, `+` may stand for a space.
     package static func decode(_ text: some StringProtocol, plusIsSpace: Bool = false) -> String? {
+        unescape(String(text), plusIsSpace: plusIsSpace)
+    }
+
+    /// Not generic, because callers in other modules would reach each byte through a witness table.
+    private static func unescape(_ text: String, plusIsSpace: Bool) -> String? {
         guard text.utf8.contains(where: { $0 == UInt8(ascii: "%") || $0 == UInt8(ascii: "+") || $0 > 127 }) else {
-            return String(text)
+            return text
         }
         var bytes: [UInt8] = []
         bytes.reserveCapacity(text.utf8.count)
