@@ -21,6 +21,7 @@ extension S3Administration {
 
     /// The pool must be marked for S3, so that keys for images cannot read it. It is protected against deletion.
     func setDataPool(_ name: Name, of bucket: Name) async throws {
+        // A missing bucket must not leave the pool protected.
         _ = try await withStore { store throws(S3Error) in try await store.describe(bucket).0 }
         let id = try await cluster.pool(named: name).id
         if name != S3Store.dataPool {

@@ -98,7 +98,8 @@ package struct S3Administration: Sendable {
         }
     }
 
-    /// Applies lifecycle rules, and removes data that no object refers to. With `isAll`, also removes data that downloads may still read.
+    /// Applies lifecycle rules, and removes data that no object refers to. With `isAll`, also removes data that
+    /// downloads may still read.
     package func sweep(isAll: Bool) async throws(CommandError) {
         let day = DaemonOption.lifecycleDay.name
         let reply = try? await cluster.command(["config", "get"], arguments: ["who": "client", "key": day])

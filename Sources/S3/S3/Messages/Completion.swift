@@ -52,7 +52,7 @@ struct Completion: Sendable {
             let value = child.text.filter { !$0.isWhitespace }
             guard !value.isEmpty else { continue }
             guard let kind = ChecksumKind.allCases.first(where: { $0.element == child.name }) else {
-                throw S3Error(.notImplemented, "\(child.name) implies functionality that is not implemented.")
+                throw .notImplemented(child.name)
             }
             part.checksums[kind] = value
         }

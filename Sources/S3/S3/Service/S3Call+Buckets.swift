@@ -66,7 +66,7 @@ extension S3Call {
             let element = try XMLElement(document: document)
             guard element.name == "CreateBucketConfiguration" else { throw .malformed }
             for other in element.children where other.name != "LocationConstraint" && !other.children.isEmpty {
-                throw S3Error(.notImplemented, "\(other.name) implies functionality that is not implemented.")
+                throw .notImplemented(other.name)
             }
             location = element["LocationConstraint"]?.text ?? ""
             guard location.utf8.count <= 64, location.utf8.allSatisfy({ (0x21...0x7e).contains($0) }) else {
