@@ -153,6 +153,7 @@ struct UpCommand: AsyncParsableCommand {
             throw CommandError(errno: EINVAL, "the options of the S3 gateway need --s3-listen")
         }
         up.s3 = try s3Listen.map { text throws(CommandError) in
+            guard FurtherServices.areBuilt else { throw FurtherServices.missing("S3") }
             var s3 = try S3Configuration(text, waiting)
             (s3.certificates, s3.domains) = (s3TlsCertificates, s3Domain)
             (s3.masterKeys, s3.accessLog) = (s3MasterKeys, s3AccessLog)

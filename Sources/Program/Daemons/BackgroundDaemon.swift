@@ -1,4 +1,3 @@
-import BackupScheduling
 import ClusterMap
 import CommandSupport
 import ImageMirroring
@@ -54,7 +53,7 @@ extension ServiceReport.Service {
     /// Does the service's work until the task is cancelled, and then ends the connection.
     func run(on cluster: Cluster, name: String, _ logger: Logger) async {
         switch self {
-        case .backup: await BackupService(cluster, name: name) { logger.notice("\($0)") }.run()
+        case .backup: await FurtherServices.runBackups(on: cluster, name: name, logger)
         case .mirror: await MirrorService(cluster, name: name) { logger.notice("\($0)") }.run()
         }
         await cluster.shutdown()

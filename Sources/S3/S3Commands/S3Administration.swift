@@ -12,9 +12,6 @@ package struct S3Administration: Sendable {
     let cluster: Cluster
     let output: Output
 
-    /// The default port of gateways.
-    package static let port: UInt16 = 7480
-
     package init(cluster: Cluster, output: Output) { (self.cluster, self.output) = (cluster, output) }
 
     /// The pools that store buckets and objects. Missing ones are created, if this client may do so.

@@ -184,7 +184,7 @@ struct S3KeyOptions: ParsableArguments {
     @Option(help: ArgumentHelp("The access key. Default: a new one.", valueName: "key")) var accessKey: String?
     @Option(help: ArgumentHelp("The secret key. Default: a new one.", valueName: "key")) var secretKey: String?
     @Option(help: ArgumentHelp("The address of a gateway, for the examples that are printed.", valueName: "url"))
-    var endpoint = "http://127.0.0.1:\(S3Administration.port)"
+    var endpoint = "http://127.0.0.1:\(S3Port.standard)"
 }
 
 extension ClientOptions {

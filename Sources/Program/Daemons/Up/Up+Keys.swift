@@ -7,7 +7,6 @@ import Monitor
 import MonitorCommands
 import RADOS
 import Reports
-import S3
 import Wire
 
 extension Up {
@@ -33,7 +32,7 @@ extension Up {
     /// The capabilities of the server's key: to use images, to use the S3 pools if this host serves S3, and to fetch
     /// this host's keys after they have been rotated.
     var serverCapabilities: [String: String] {
-        let pools = s3 == nil ? [] : [S3Store.indexPool, S3Store.dataPool]
+        let pools = s3 == nil ? [] : FurtherServices.s3Pools
         let grants = ["profile rbd"] + pools.map { "allow rwx pool=\($0)" }
         return ["mon": HostKeys.capability(of: Self.machine), "osd": grants.joined(separator: ", ")]
     }

@@ -2,7 +2,6 @@ import CommandSupport
 import Commands
 import Glibc
 import Logging
-import S3Commands
 import Wire
 
 extension Up {
@@ -55,7 +54,7 @@ extension Up {
                 monitors: clusterContext.monitors, key: administrator, timeoutSeconds: 10)
             let result: Result<Void, CommandError>
             do throws(CommandError) {
-                _ = try await S3Administration.pools(of: connection.cluster)
+                try await FurtherServices.createS3Pools(in: connection.cluster)
                 let silent = Output(format: .json, isPretty: false) { _ in }
                 try await Administration(monitor: connection, output: silent)
                     .allow(Self.serverEntity, serverCapabilities)

@@ -1,0 +1,16 @@
+import ArgumentParser
+import Daemons
+
+struct S3Command: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "s3", abstract: "Not in this build: `tools/quickstart --all` adds S3 and Swift.")
+    @Argument(parsing: .captureForPassthrough, help: .hidden) var words: [String] = []
+    func run() throws { throw FurtherServices.missing("S3") }
+}
+
+struct BackupCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "backup", abstract: "Not in this build: `tools/quickstart --all` adds backups.")
+    @Argument(parsing: .captureForPassthrough, help: .hidden) var words: [String] = []
+    func run() throws { throw FurtherServices.missing("backups") }
+}
