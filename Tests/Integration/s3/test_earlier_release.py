@@ -68,6 +68,10 @@ def test_new_features_wait_for_level_9(workspace, rises):
     assert {swift(*each) for each in by_swift} == {501}
     nacre.error("s3", "key", "create", gateway.key["user"], "--allow", "read", status=errno.EOPNOTSUPP)
     nacre.error("config", "set", "global", "s3_anonymous_access", "true", status=errno.EOPNOTSUPP)
+    nacre("osd", "pool", "create", "further", 8)
+    nacre("osd", "pool", "application", "enable", "further", "s3")
+    nacre.error("s3", "bucket", "set", "mail", "--data-pool", "further", status=errno.EOPNOTSUPP)
+    assert nacre("osd", "pool", "get", "further", "nodelete").split() == ["nodelete:", "false"]
     assert [entry["Name"] for entry in s3.list_buckets()["Buckets"]] == ["mail"] and all_keys(s3, "mail") == ["old"]
 
     if rises:

@@ -111,7 +111,7 @@ public final class S3Store: Sendable {
     }
 
     /// Throws unless all daemons can read what a feature stores.
-    func requireLevel(for feature: String) async throws(S3Error) {
+    package func requireLevel(for feature: String) async throws(S3Error) {
         guard await index.level < .ninth else { return }
         throw S3Error(
             .notImplemented,
