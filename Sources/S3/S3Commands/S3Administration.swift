@@ -98,11 +98,23 @@ package struct S3Administration: Sendable {
     /// Applies lifecycle rules, and removes data that no object refers to. With `isAll`, also removes data that
     /// downloads may still read.
     package func sweep(isAll: Bool) async throws(CommandError) {
-        let day = DaemonOption.lifecycleDay.name
-        let reply = try? await cluster.command(["config", "get"], arguments: ["who": "client", "key": day])
-        let seconds = reply.flatMap { $0.errno == 0 ? String($0.output).filter(\.isNumber) : nil }
-        try await withStore(settings: DaemonSettings(seconds.map { [day: $0] } ?? [:])) { store throws(S3Error) in
+        try await withStore(settings: try await lifecycleSettings()) { store throws(S3Error) in
             try await store.sweep(isAll: isAll)
+        }
+    }
+
+    /// The length of a day in lifecycle rules, as the monitors have it.
+    private func lifecycleSettings() async throws(CommandError) -> DaemonSettings {
+        let day = DaemonOption.lifecycleDay.name
+        do throws(any Error) {
+            let reply = try await cluster.command(["config", "get"], arguments: ["who": "client", "key": day])
+            // Monitors that do not know the option have no other value for it.
+            if reply.errno == ENOENT { return DaemonSettings() }
+            guard reply.errno == 0 else { throw CommandError(errno: reply.errno, reply.message) }
+            return DaemonSettings([day: String(reply.output).filter(\.isNumber)])
+        } catch {
+            let reason = CommandError(error)
+            throw CommandError(errno: reason.errno, "nothing was swept, because \(day) cannot be read: \(reason)")
         }
     }
 

@@ -1,5 +1,6 @@
 """Versions, locks, tags and lifecycle rules, with boto3."""
 
+import errno
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -73,6 +74,18 @@ def test_nothing_removes_a_locked_version(cluster, s3, locked, lock):
     assert_same(s3.get_object(**version)["Body"].read(), data)
 
 
+@pytest.mark.parametrize("has_versions", [False, True])
+def test_empty_version_id_deletes_nothing(s3, bucket, has_versions):
+    if has_versions:
+        set_versioning(s3, bucket)
+    for key in ("kept", "gone"):
+        s3.put_object(Bucket=bucket, Key=key)
+    answer = s3.delete_objects(Bucket=bucket, Delete={"Objects": [{"Key": "kept", "VersionId": ""}, {"Key": "gone"}]})
+    assert [(error["Key"], error["Code"]) for error in answer["Errors"]] == [("kept", "InvalidArgument")]
+    assert error_code(s3.delete_object, Bucket=bucket, Key="kept", VersionId="") == "InvalidArgument"
+    assert all_keys(s3, bucket) == ["kept"]
+
+
 def test_legal_hold_can_be_off_from_the_start(s3, locked):
     s3.delete_object(**put_version(s3, locked, ObjectLockLegalHoldStatus="OFF"))
 
@@ -115,6 +128,16 @@ def test_sweep_expires_what_the_filters_select(cluster, s3, bucket):
     cluster.nacre("s3", "sweep")
     assert all_keys(s3, bucket) == ["half", "logs-b", "new/a"]
     assert 'rule-id="month"' in s3.head_object(Bucket=bucket, Key="new/a")["Expiration"]
+
+
+def test_sweep_says_that_it_cannot_read_the_length_of_the_day(own_cluster, workspace):
+    cluster = own_cluster()
+    cluster.nacre("s3", "sweep")
+    cluster.enable_auth()
+    caps = ("mon", 'allow command "df"', "osd", "allow *")
+    cluster.nacre("auth", "get-or-create", "client.narrow", *caps, "-o", workspace / "narrow.keyring")
+    sweep = ("s3", "sweep", "--id", "narrow", "--keyring", workspace / "narrow.keyring")
+    assert "s3_lifecycle_day_seconds cannot be read" in cluster.nacre.error(*sweep, status=errno.EACCES)
 
 
 def test_gateway_applies_rules_by_itself_and_a_short_day_spares_locks(own_cluster):

@@ -3,6 +3,9 @@ import Wire
 
 /// Removes objects and versions.
 extension S3Call {
+    /// A client that has lost the id of a version must not remove the current object instead.
+    private static let emptyVersion = S3Error(.invalidArgument, "Version id cannot be the empty string")
+
     /// Removes a version, or the current object. Returns the delete marker that was added or removed, if any.
     func remove(
         _ access: Access, in bucket: Bucket, _ conditions: RemovalConditions? = nil
@@ -32,9 +35,7 @@ extension S3Call {
     }
 
     func delete(_ access: Access, in bucket: Bucket) async throws(S3Error) -> S3Response {
-        guard address["versionId"] != "" else {
-            throw S3Error(.invalidArgument, "Version id cannot be the empty string")
-        }
+        guard address["versionId"] != "" else { throw Self.emptyVersion }
         let marker = try await remove(access, in: bucket, try RemovalConditions(request.fields))
         var fields: ResponseFields = marker == nil ? [] : [("x-amz-delete-marker", "true")]
         if bucket.record.versioning != .off, let version = access.version ?? marker?.version {
@@ -56,7 +57,7 @@ extension S3Call {
             }
             guard let text = element["Key"]?.text, !text.isEmpty else { throw .malformed }
             (key, conditions) = (Name(text), try RemovalConditions(element))
-            version = element["VersionId"].flatMap { $0.text.isEmpty ? nil : $0.text }
+            version = element["VersionId"]?.text
         }
     }
 
@@ -109,6 +110,7 @@ extension S3Call {
         }
         return await objects.map(width: S3Limits.deletesInFlight) { object throws(S3Error) in
             try object.key.checkKey()
+            guard object.version != "" else { throw Self.emptyVersion }
             let access = Access(.deleteObject, object.key, try Self.version(object.version))
             try await authorize(access, in: bucket)
             return try await remove(access, in: bucket, object.conditions)
