@@ -101,25 +101,46 @@ struct S3BucketInfo: Report, Hashable, Sendable {
     }
 }
 
-/// Example commands that configure clients with a key.
+/// Example commands that configure clients with a key. A restricted key gets only those that it may run.
 enum S3ClientLines {
     static func text(_ key: S3KeyReport, _ endpoint: String) -> String {
-        """
-        access key  \(key.accessKey)
-        secret key  \(key.secretKey)\(key.scope.map { "\nmay only    \($0)" } ?? "")
+        func may(_ rights: KeyScope.Right...) -> Bool { rights.allSatisfy { key.allow?.contains($0.rawValue) ?? true } }
+        let (bucket, prefix) = (key.bucket?.text ?? "backups", key.prefix?.text ?? "")
+        let (place, aws) = ("\(bucket)/\(prefix)", "aws --endpoint-url \(endpoint) s3")
+        let file = word("s3://\(place)FILE")
+        var commands = ["export AWS_ACCESS_KEY_ID='\(key.accessKey)' AWS_SECRET_ACCESS_KEY='\(key.secretKey)'"]
+        if key.allow == nil {
+            commands.append("\(aws) mb s3://\(bucket)")
+        } else {
+            if may(.list) { commands.append("\(aws) ls \(word("s3://\(place)"))") }
+            if may(.write) { commands.append("\(aws) cp FILE \(file)") }
+            if may(.read) { commands.append("\(aws) cp \(file) FILE") }
+            if may(.delete) { commands.append("\(aws) rm \(file)") }
+        }
+        if may(.read, .list, .write) { commands.append("restic -r \(word("s3:\(endpoint)/\(place)restic")) init") }
+        var rclone = [
+            "rclone config create nacre s3 provider=Other endpoint=\(endpoint) access_key_id='\(key.accessKey)' "
+                + "secret_access_key='\(key.secretKey)'"
+        ]
+        // rclone lists whole directories. It takes a path without a final slash for an object first.
+        let directory = prefix.isEmpty ? bucket : prefix.hasSuffix("/") ? place : place + "DIRECTORY/"
+        if may(.list) { rclone.append("rclone ls \(word("nacre:\(directory)"))") }
+        return """
+            access key  \(key.accessKey)
+            secret key  \(key.secretKey)\(key.scope.map { "\nmay only    \($0)" } ?? "")
 
-        For aws-cli and restic:
+            For aws-cli and restic:
 
-            export AWS_ACCESS_KEY_ID='\(key.accessKey)' AWS_SECRET_ACCESS_KEY='\(key.secretKey)'
-            aws --endpoint-url \(endpoint) s3 mb s3://backups
-            restic -r s3:\(endpoint)/backups/restic init
+            \(commands.map { "    \($0)\n" }.joined())
+            For rclone:
 
-        For rclone:
+            \(rclone.map { "    \($0)\n" }.joined())
+            """
+    }
 
-            rclone config create nacre s3 provider=Other endpoint=\(endpoint) access_key_id='\(key.accessKey)' \
-        secret_access_key='\(key.secretKey)'
-            rclone ls nacre:backups
-
-        """
+    /// The text as one word of a shell.
+    private static func word(_ text: String) -> String {
+        if text.allSatisfy({ $0.isLetter || $0.isNumber || "-_./:".contains($0) }) { return text }
+        return "'" + text.unicodeScalars.map { $0 == "'" ? #"'\''"# : String($0) }.joined() + "'"
     }
 }

@@ -3,10 +3,12 @@
 import errno
 import json
 import re
+import shlex
 import sys
 
 import pytest
 from botocore.exceptions import ClientError
+from harness.commands import Command
 from harness.processes import wait_until
 from harness.s3 import PAST, S3Gateway, all_keys, error_code, read, s3_client, set_rules, set_versioning
 from harness.web import browser, request
@@ -104,6 +106,37 @@ def test_restricted_key_reaches_no_settings_and_copies_nothing_from_outside(gate
         assert not is_allowed(call, Bucket=bucket)
     assert not is_allowed(client.create_bucket, Bucket=f"{bucket}-new")
     assert all_keys(s3, bucket) == ["secret"]
+
+
+@pytest.mark.parametrize(
+    ("prefix", "rights", "examples"),
+    [
+        ("it's mine/", "read,list,write,delete", ["ls", "cp", "cp", "rm", "restic"]),
+        ("mine", "read,list", ["ls", "cp"]),
+        ("", "write", ["cp"]),
+    ],
+)
+def test_restricted_key_may_run_its_examples(gateway, s3, bucket, workspace, prefix, rights, examples):
+    s3.put_object(Bucket=bucket, Key=f"{prefix}FILE")
+    options = ("--bucket", bucket, "--prefix", prefix, "--allow", rights, "--endpoint", gateway.url)
+    text = gateway.cluster.nacre("s3", "key", "create", gateway.key["user"], *options)
+    lines = [line.strip() for line in text.splitlines() if line.startswith("    ")]
+    aws = [shlex.split(line)[4:] for line in lines if line.startswith("aws ")]
+    assert [words[0] for words in aws] + ["restic" for line in lines if line.startswith("restic ")] == examples
+    assert {word for words in aws for word in words[1:]} <= {
+        "FILE",
+        *(f"s3://{bucket}/{prefix}{end}" for end in ("", "FILE")),
+    }
+    env = {"RESTIC_PASSWORD": "secret", "RCLONE_CONFIG": workspace / "rclone.conf", "AWS_EC2_METADATA_DISABLED": "true"}
+    Command(workspace, "sh", env=env)("-ec", "\n".join(line for line in lines if not line.startswith("aws ")))
+
+
+def test_bucket_is_created_only_with_the_ownership_that_it_has(s3, bucket):
+    new = {"Bucket": f"{bucket}-owned"}
+    for ownership in ("BucketOwnerPreferred", "ObjectWriter"):
+        assert error_code(s3.create_bucket, **new, ObjectOwnership=ownership) == "NotImplemented"
+    assert error_code(s3.head_bucket, **new) == "404"
+    s3.create_bucket(**new, ObjectOwnership="BucketOwnerEnforced")
 
 
 def test_unknown_right_is_refused(cluster, gateway):

@@ -60,6 +60,12 @@ extension S3Call {
         guard lock ?? "true" == "true" else {
             throw S3Error(.invalidArgument, "x-amz-bucket-object-lock-enabled must be true or false")
         }
+        // BucketOwnerEnforced is the default, so a header with that value has been removed.
+        guard request.fields["x-amz-object-ownership"] == nil else {
+            throw S3Error(
+                .notImplemented,
+                "The owner of a bucket owns all its objects: x-amz-object-ownership must be BucketOwnerEnforced")
+        }
         let document = try await body.document(within: store.memory)
         var location = ""
         if !document.isEmpty {

@@ -27,7 +27,8 @@ extension S3Operation {
             "ListBuckets", .listBuckets, "GET",
             parameters: ["bucket-region", "continuation-token", "max-buckets", "prefix"]),
         S3Operation(
-            "CreateBucket", .createBucket, "PUT", headers: body + ["x-amz-acl", "x-amz-bucket-object-lock-enabled"]),
+            "CreateBucket", .createBucket, "PUT",
+            headers: body + ["x-amz-acl", "x-amz-bucket-object-lock-enabled", "x-amz-object-ownership"]),
         S3Operation("DeleteObjects", .deleteObjects, "POST", "delete", headers: body),
     ]
 

@@ -88,7 +88,7 @@ final class S3Operation: Sendable {
         "x-amz-object-lock-legal-hold": ["off"],
         "x-amz-transition-default-minimum-object-size": ["all_storage_classes_128k"],
         "x-amz-confirm-remove-self-bucket-access": ["false"],
-        "x-amz-object-ownership": ["bucketownerenforced", "bucketownerpreferred", "objectwriter"],
+        "x-amz-object-ownership": ["bucketownerenforced"],
         "x-amz-server-side-encryption-bucket-key-enabled": ["false"],
         "x-amz-storage-class": ["standard"],
         "x-amz-tagging-directive": ["copy"],
