@@ -25,7 +25,7 @@ from botocore.exceptions import ClientError  # type: ignore[import]
 Record = dict[str, Any]
 
 BUCKETS = ("history", "locked", "large_objects")
-FUTURE = datetime(2199, 1, 1, tzinfo=UTC)
+FUTURE = datetime(2120, 1, 1, tzinfo=UTC)
 SETTINGS = {
     "history": (
         "bucket_versioning",
