@@ -3,6 +3,7 @@ import CommandSupport
 import Glibc
 import RADOS
 import S3Format
+import S3Rules
 import Wire
 
 /// The commands of `nacre s3` that run no gateway.
