@@ -43,7 +43,7 @@ public struct Capabilities: Hashable, Sendable {
         switch word {
         case Service.monitor.keyringName: _ = try CapabilityParser.monitor(text)
         case Service.osd.keyringName: _ = try CapabilityParser.osd(text)
-        // Ceph's keyrings contain caps for these services.
+        // Keyrings of Ceph may have any caps for these services. Those that Nacre does not understand allow nothing.
         case "mgr", "mds": break
         default: throw AuthenticationError("unknown cap type '\(word.prefix(80))'")
         }
@@ -60,6 +60,14 @@ public struct Capabilities: Hashable, Sendable {
     public func allowsCommand(_ words: String, _ arguments: [String: String], needing rights: MonitorRights) -> Bool {
         allowsMonitor(rights) || monitor.contains { $0.matchesCommand(words, arguments) }
     }
+
+    /// Whether the monitors show this file system to the client.
+    package func shows(fileSystem name: Name) -> Bool {
+        monitor.contains { $0.rights.contains(.read) && ($0.fileSystem ?? name) == name }
+    }
+
+    /// True if a grant names file systems. Releases below `FormatLevel` 10 cannot parse it.
+    package var namesFileSystems: Bool { monitor.contains { $0.fileSystem != nil } || osd.contains { $0.tag != nil } }
 
     // MARK: OSDs
 

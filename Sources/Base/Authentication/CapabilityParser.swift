@@ -59,10 +59,12 @@ struct CapabilityParser {
         }
         let mark = position
         let rights = word()
-        if rights == "*" || rights == "all" { return [MonitorGrant(rights: .all)] }
+        let fileSystem = accept("fsname") ? Name(try value(mayHaveSign: true)) : nil
+        if rights == "*" || rights == "all" { return [MonitorGrant(rights: .all, fileSystem: fileSystem)] }
         guard let rights = Self.letters(rights) else { throw syntaxError(at: mark) }
         let known: [(Character, MonitorRights)] = [("r", .read), ("w", .write), ("x", .execute)]
-        return [MonitorGrant(rights: known.reduce(into: []) { if rights.contains($1.0) { $0.formUnion($1.1) } })]
+        let granted: MonitorRights = known.reduce(into: []) { if rights.contains($1.0) { $0.formUnion($1.1) } }
+        return [MonitorGrant(rights: granted, fileSystem: fileSystem)]
     }
 
     private mutating func osdGrant() throws(AuthenticationError) -> [OSDGrant] {
@@ -83,7 +85,19 @@ struct CapabilityParser {
             (pool, namespace) = try scope()
             if accept("object_prefix") { prefix = Name(try value()) }
         }
-        return [OSDGrant(rights: rights, pool: pool, namespace: namespace, prefix: prefix ?? "")]
+        var grant = OSDGrant(rights: rights, pool: pool, namespace: namespace, prefix: prefix ?? "")
+        if pool == nil, accept("tag") { grant.tag = try tag() }
+        return [grant]
+    }
+
+    private mutating func tag() throws(AuthenticationError) -> FileSystemTag {
+        let mark = position
+        let roles: [String: FileSystemPool.Role] = ["data": .data, "metadata": .metadata]
+        guard word() == FileSystemPool.application, let key = argument(), key == "*" || roles[key] != nil else {
+            throw syntaxError(at: mark)
+        }
+        let name = try value(mayHaveSign: true)
+        return FileSystemTag(role: roles[key], fileSystem: name == "*" || name == "all" ? nil : Name(name))
     }
 
     private mutating func osdRights() throws(AuthenticationError) -> OSDRights {

@@ -13,11 +13,16 @@ struct OSDGrant: Hashable, Sendable {
     var isRBDProfile = false
     /// False if the right to write does not include taking and removing snapshots, which affects the whole pool.
     var allowsSnapshots = true
+    /// Limits the grant to pools of file systems.
+    var tag: FileSystemTag?
 
-    /// Whether the grant can apply to objects of a pool. An RBD profile that names no pool excludes the S3 pools,
-    /// because they hold the secrets of all S3 users. A grant for `s3.data` also covers the further pools of S3 content.
+    /// Whether the grant can apply to objects of a pool. An RBD profile that names no pool excludes the pools of S3
+    /// and of file systems, which hold the secrets and the files of other users. A grant for `s3.data` also covers the
+    /// further pools of S3 content.
     func covers(pool name: Name, application: String) -> Bool {
-        guard let pool else { return !isRBDProfile || application != "s3" }
+        let ofFiles = FileSystemPool(name, application: application)
+        if let tag { return ofFiles.map(tag.covers) ?? false }
+        guard let pool else { return !isRBDProfile || application != "s3" && ofFiles == nil }
         return pool == name || application == "s3" && pool == "s3.data" && name != "s3.index"
     }
 
@@ -60,21 +65,33 @@ struct OSDGrant: Hashable, Sendable {
             (reports.prefix, reports.allowsSnapshots) = ("nacre_mirror.", false)
             return [all([.read, .classRead]), reports]
         // These profiles matter only to monitors.
-        case "osd", "mon", "backup", "rbd-mirror": return []
+        case "osd", "mon", "mds", "backup", "rbd-mirror": return []
         default: return unsupportedProfiles.contains(name) ? [] : nil
         }
     }
 
     /// Ceph's profiles for features that Nacre does not have. Keyrings may contain them, but they allow nothing.
     static let unsupportedProfiles: Set<String> = [
-        "crash", "mgr", "mds", "fs-client", "cephfs-mirror", "bootstrap-mds",
+        "crash", "mgr", "fs-client", "cephfs-mirror", "bootstrap-mds",
         "bootstrap-mgr", "bootstrap-rgw", "bootstrap-rbd", "bootstrap-rbd-mirror",
     ]
+}
+
+/// `tag cephfs data=NAME` or `tag cephfs metadata=NAME`. Nil stands for `*`.
+struct FileSystemTag: Hashable, Sendable {
+    var role: FileSystemPool.Role?
+    var fileSystem: Name?
+
+    func covers(_ pool: FileSystemPool) -> Bool {
+        (role ?? pool.role) == pool.role && (fileSystem ?? pool.fileSystem) == pool.fileSystem
+    }
 }
 
 /// One grant of a monitor capability.
 struct MonitorGrant: Hashable, Sendable {
     var rights: MonitorRights = []
+    /// The only file system that the grant lets a client find; nil for all.
+    var fileSystem: Name?
     /// A command that is allowed without these rights, with the arguments that it must have.
     var command: String?
     var arguments: [String: String] = [:]
@@ -128,6 +145,10 @@ struct MonitorGrant: Hashable, Sendable {
             return profile("rbd").map {
                 $0 + [MonitorGrant(family: "backup service"), MonitorGrant(command: "service report")]
             }
+        case "mds":
+            return [
+                read, MonitorGrant(command: "mds beacon"), MonitorGrant(command: "osd blocklist add", needsNonce: true),
+            ]
         case "rbd-mirror":
             let commands = ["mirror link", "mirror fence", "mirror resume", "service report"]
             return profile("rbd").map { $0 + commands.map { MonitorGrant(command: $0) } }

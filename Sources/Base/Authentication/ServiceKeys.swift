@@ -47,6 +47,13 @@ public struct ServiceKeys: Hashable, Sendable {
         since = now
     }
 
+    /// The same generations with other secrets.
+    package func mapSecrets(_ transform: (Secret) -> Secret) -> ServiceKeys {
+        var other = self
+        other.keys = keys.map { Key(generation: $0.generation, secret: transform($0.secret)) }
+        return other
+    }
+
     public init(decoding bytes: Bytes) throws(WireError) {
         var reader = ByteReader(bytes)
         (since, keys) = try reader.versioned("service keys", supported: 1) { r, _ throws(WireError) in

@@ -43,3 +43,16 @@ extension Ticket {
         self = ticket
     }
 }
+
+extension ServiceKeys {
+    /// The keys that seal tickets for metadata servers. They are derived from those of the OSDs, so they rotate with
+    /// them, and a ticket for one kind of daemon is useless at the other.
+    package var ofMetadataServers: ServiceKeys {
+        mapSecrets { secret in
+            guard let derived = Secret(Digest.hmac(Bytes("tickets for metadata servers"), key: secret.bytes)) else {
+                preconditionFailure("a digest is too short for a secret")
+            }
+            return derived
+        }
+    }
+}

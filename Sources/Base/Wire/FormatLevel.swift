@@ -30,8 +30,10 @@ public struct FormatLevel: RawRepresentable, Hashable, Comparable, Sendable, Cus
     public static let eighth = FormatLevel(rawValue: 8)
     /// Adds versions, locks, tags, encryption and settings of buckets, restricted keys, and Swift.
     public static let ninth = FormatLevel(rawValue: 9)
+    /// Adds file systems, and the grants for them in keys.
+    public static let tenth = FormatLevel(rawValue: 10)
     /// The newest level that this program reads.
-    public static let newest = ninth
+    public static let newest = tenth
 
     /// The first release that reads the level, for messages.
     public var release: String { "nacre 0.\(rawValue)" }

@@ -3,6 +3,7 @@ import Wire
 /// The entity type of a process.
 public enum CephService: UInt8, Sendable {
     case monitor = 1
+    case metadata = 2
     case osd = 4
     case client = 8
     case manager = 16
@@ -29,6 +30,7 @@ public struct CephEntity: Hashable, Sendable, CustomStringConvertible {
         let name =
             switch CephService(rawValue: kind) {
             case .monitor: "mon"
+            case .metadata: "mds"
             case .osd: "osd"
             case .client: "client"
             case .manager: "mgr"

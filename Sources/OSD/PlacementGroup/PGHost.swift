@@ -124,6 +124,9 @@ public protocol PGClients: AnyObject {
     func isBlocklisted(_ client: UInt64) -> Bool
     /// True when the pool has reached its quota: it accepts nothing more that needs space.
     func isAtQuota(_ pool: PoolID) -> Bool
+    /// True if requests with `tryWhenFull` may write any amount to the pool. A file system must write its metadata to
+    /// remove files.
+    func hasReserve(_ pool: PoolID) -> Bool
 }
 
 /// The share of the OSD's time that recovery, scrubs and removals get.
@@ -161,6 +164,7 @@ public protocol PGBudget: AnyObject {
 
 extension PGClients {
     public func isAtQuota(_ pool: PoolID) -> Bool { false }
+    public func hasReserve(_ pool: PoolID) -> Bool { false }
     public func waits(_ request: OperationRequest, from client: SessionID, for cause: RequestTimes.Cause) {}
     public func begins(_ request: OperationRequest, from client: SessionID) {}
 }

@@ -49,7 +49,7 @@ import Wire
         ("profile rbd object_prefix x", "'object_prefix x'"), ("allow pool=a r object_prefix x", "'object_prefix x'"),
         ("allow class-write class-read", "'class-read'"),
         // Ceph accepts these. Ignoring an unknown restriction would widen the grant.
-        ("allow rw tag cephfs data=x", "'tag cephfs"), ("allow rwx pool=a network 1.2.3.4/8", "'network"),
+        ("allow rw tag rgw data=x", "'rgw data"), ("allow rwx pool=a network 1.2.3.4/8", "'network"),
         ("allow class rbd get_id", "'class rbd"), ("profile rdb pool=vms", "'rdb'"),
     ])
     func invalidOSDCapsAreRejected(text: String, word: String) { expect(refused: text, for: "osd", naming: word) }

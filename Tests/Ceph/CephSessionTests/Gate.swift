@@ -1,5 +1,6 @@
 import Authentication
 import CephSession
+import CephWire
 import Wire
 
 /// A gatekeeper that admits the clients on its list, and optionally unauthenticated ones.
@@ -19,7 +20,7 @@ final class Gate: CephMonitorGatekeeper {
     func isStillValid(_ peer: AuthenticatedPeer) -> Bool { true }
     var hasTickets: Bool { true }
 
-    func ticket(for peer: AuthenticatedPeer, number: UInt64, secret: Secret) -> Bytes? {
+    func ticket(for peer: AuthenticatedPeer, at service: CephService, number: UInt64, secret: Secret) -> Bytes? {
         let label = Bytes("ticket \(known.count)")
         var admission = Admission(secret: secret, peer: peer)
         admission.clientNumber = number

@@ -16,6 +16,10 @@ public struct CephClient: Sendable {
     public var entity = ""
     /// The source address of the connection. On a host with several addresses, it may differ from `address`.
     public var source = CephAddress.Host.none
+    /// Identifies a lossless connection across its sockets; 0 for a lossy one.
+    public var cookie: UInt64 = 0
+    /// If the client resumes a lossless connection, the number of the last message that it has received.
+    public var resumesAfter: UInt64?
 
     public init(number: UInt64, address: CephAddress, dialed: CephAddress, authenticatedPeer: AuthenticatedPeer? = nil)
     {
@@ -39,6 +43,12 @@ public protocol CephGatekeeper: AnyObject {
     func unguessable(_ count: Int) -> Bytes
     /// False if a connected client's credentials have expired. It must then reconnect with newer ones.
     func isStillValid(_ peer: AuthenticatedPeer) -> Bool
+    /// The number of the last message received on a lossless connection; nil if that cannot be resumed.
+    func lastReceived(from client: UInt64, cookie: UInt64) -> UInt64?
+}
+
+extension CephGatekeeper {
+    public func lastReceived(from client: UInt64, cookie: UInt64) -> UInt64? { nil }
 }
 
 /// The gatekeeper of a monitor, at which clients log in.
@@ -49,8 +59,8 @@ public protocol CephMonitorGatekeeper: CephGatekeeper {
     func admission(ofEntity name: Bytes) -> Admission?
     /// A global ID that no client has had before.
     func newNumber() -> UInt64
-    /// A ticket for OSDs and the manager with this secret, for the client with this global ID.
-    func ticket(for peer: AuthenticatedPeer, number: UInt64, secret: Secret) -> Bytes?
+    /// A ticket for a service with this secret, for the client with this global ID.
+    func ticket(for peer: AuthenticatedPeer, at service: CephService, number: UInt64, secret: Secret) -> Bytes?
     /// The auth ticket that a client presents at its next login, at any monitor, to keep its global ID.
     func loginTicket(for peer: AuthenticatedPeer, number: UInt64) -> Bytes
     /// Whether a client that presents this auth ticket may keep the global ID that it claims.

@@ -3,7 +3,7 @@ import CephWire
 import SecureTransport
 import Wire
 
-/// The monitor's side of cephx: it verifies that a client has its key, and issues tickets for OSDs.
+/// The monitor's side of cephx: it verifies that a client has its key, and issues tickets for the other daemons.
 ///
 /// The monitor and the client each draw a challenge, and both show that they can encrypt the pair. The client then gets
 /// a session key, and tickets with their own keys. It requests new tickets before they expire.
@@ -14,8 +14,6 @@ struct CephxServer {
     /// Bits by which clients name services.
     private enum Target: UInt32, CaseIterable {
         case monitor = 1
-        /// The MDS, which Nacre does not have. Linux requests this ticket with the others, and gives up unless it gets
-        /// all.
         case metadata = 2
         case osd = 4
         case manager = 16
@@ -131,10 +129,10 @@ struct CephxServer {
         var tickets: [Bytes] = []
         for target in Target.allCases where target != .login && wanted & target.rawValue != 0 {
             let secret = gatekeeper.sessionKey(session.cipher)
-            // The tickets for other services are never read.
+            // The ticket for monitors is never read.
             var label = Bytes.encoding { $0.writeU64(number) }
-            if target == .osd || target == .manager {
-                guard let made = gatekeeper.ticket(for: peer, number: number, secret: secret) else {
+            if target != .monitor, let service = CephService(rawValue: UInt8(target.rawValue)) {
+                guard let made = gatekeeper.ticket(for: peer, at: service, number: number, secret: secret) else {
                     throw WireError("there are no tickets yet")
                 }
                 label = made

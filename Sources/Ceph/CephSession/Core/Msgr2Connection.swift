@@ -11,13 +11,17 @@ import Wire
 /// Each monitor is also the manager, on the same port. A client's `hello` has the nonce of the address that it dials,
 /// so a monitor waits for that before it sends its own `hello`.
 ///
-/// No state outlives the connection. Clients reconnect, and resend unanswered requests.
+/// Connections to monitors and OSDs are lossy: clients reconnect, and resend unanswered requests. Those to a metadata
+/// server are lossless: its owner numbers the messages, keeps them until they are acknowledged, and sends them again
+/// when the client resumes with the cookie of its first connection.
 public struct Msgr2Connection: ~Copyable {
     /// The result of parsing input.
     public enum Event: Sendable {
         /// The handshake is complete, and messages follow.
         case opened(CephClient)
         case message(CephMessage)
+        /// The client of a lossless connection has received all messages up to this number.
+        case acknowledged(UInt64)
         /// The client is refused for a reason that an administrator must fix. The text is for the log.
         case refused(String)
     }
@@ -26,6 +30,7 @@ public struct Msgr2Connection: ~Copyable {
 
     private var daemon: CephDaemon
     private let peer: CephAddress
+    private unowned let gatekeeper: any CephGatekeeper
     private var stage = Stage.banner
     private var banner: [UInt8] = []
     private var parser = CephFrameParser()
@@ -51,7 +56,7 @@ public struct Msgr2Connection: ~Copyable {
 
     /// A client has connected to `daemon` from the address `peer`.
     public init(to daemon: CephDaemon, from peer: CephAddress, gatekeeper: any CephGatekeeper) {
-        (self.daemon, self.peer) = (daemon, peer)
+        (self.daemon, self.peer, self.gatekeeper) = (daemon, peer, gatekeeper)
         handshake = CephxHandshake(to: daemon, isLocal: peer.host.isLoopback, gatekeeper: gatekeeper)
         write(CephBanner.own)
         if daemon.service != .monitor { greet() }
@@ -59,6 +64,8 @@ public struct Msgr2Connection: ~Copyable {
 
     /// True when messages may be sent.
     public var isOpen: Bool { stage == .open }
+
+    private var isLossless: Bool { daemon.service == .metadata }
 
     // MARK: Input
 
@@ -100,7 +107,9 @@ public struct Msgr2Connection: ~Copyable {
             guard message.kind == CephMessage.Kind.authentication.rawValue else { return .message(message) }
             if let answer = try handshake.renewal(message) { send(answer) }
         case (.open, .keepAlive): write(.keepAliveAnswer) { $0.writeRaw(frame.first) }
-        case (.open, .acknowledgement): break
+        case (.open, .acknowledgement):
+            var reader = ByteReader(frame.first)
+            if isLossless { return .acknowledged(try reader.readU64()) }
         case (.hello, .hello):
             if daemon.service == .monitor { answerHello(frame.first) }
             stage = .authentication
@@ -125,6 +134,7 @@ public struct Msgr2Connection: ~Copyable {
             }
             stage = .identity
         case (.identity, .clientIdentity): return .opened(try identify(ByteReader(frame.first)))
+        case (.identity, .reconnect) where isLossless: return try resume(ByteReader(frame.first)).map(Event.opened)
         default: throw WireError("a frame '\(frame.tag)' at the stage '\(stage)'")
         }
         return nil
@@ -191,6 +201,8 @@ public struct Msgr2Connection: ~Copyable {
             throw WireError("it claims the address of one of Nacre's clients")
         }
         let number = daemon.number
+        let cookie =
+            isLossless ? gatekeeper.unguessable(8).withUnsafeBytes { $0.loadUnaligned(as: UInt64.self) } | 1 : 0
         write(.serverIdentity) { w in
             // Echo the address exactly as the client dialed it.
             CephAddress.encode(dialed, into: &w)
@@ -198,17 +210,38 @@ public struct Msgr2Connection: ~Copyable {
             w.writeU64(1)
             w.writeU64(CephFeatures.all)
             w.writeU64(0)
-            // The connection is lossy: no state outlives it.
-            w.writeU64(1)
-            w.writeU64(0)
+            // The flag of a lossy connection.
+            w.writeU64(cookie == 0 ? 1 : 0)
+            w.writeU64(cookie)
         }
+        return open(to: address, dialed: dialed, cookie: cookie)
+    }
+
+    /// Continues a lossless connection. Returns nil if it is unknown: the client then identifies itself anew.
+    private mutating func resume(_ request: consuming ByteReader) throws(WireError) -> CephClient? {
+        let address = try CephAddress.list(from: &request).first ?? .blank
+        _ = try request.readU64()
+        let cookie = try request.readU64()
+        _ = try request.readRaw(8 + 8)
+        let received = try request.readU64()
+        guard let last = gatekeeper.lastReceived(from: admitted?.number ?? 0, cookie: cookie) else {
+            write(.reset) { $0.writeBool(true) }
+            return nil
+        }
+        write(.reconnectDone) { $0.writeU64(last) }
+        var client = open(to: address, dialed: .blank, cookie: cookie)
+        client.resumesAfter = received
+        return client
+    }
+
+    private mutating func open(to address: CephAddress, dialed: CephAddress, cookie: UInt64) -> CephClient {
         stage = .open
         parser.limit = CephLimits.maxFrameBytes
         sealed?.limit = CephLimits.maxFrameBytes
         var client = CephClient(
             number: admitted?.number ?? 0, address: address, dialed: dialed, authenticatedPeer: admitted?.peer)
         client.entity = admitted?.peer?.entity ?? admitted?.claimed ?? ""
-        client.source = peer.host
+        (client.source, client.cookie) = (peer.host, cookie)
         return client
     }
 
@@ -217,7 +250,7 @@ public struct Msgr2Connection: ~Copyable {
     /// Sends a message; only on an open connection.
     public mutating func send(_ message: CephMessage) {
         precondition(isOpen, "a message to a client that has not said who it is")
-        sequence += 1
+        sequence = isLossless ? message.sequence : sequence + 1
         if sealed == nil {
             message.encode(sequence, into: &output)
         } else {

@@ -79,6 +79,7 @@ final class CephChannel: ChannelInboundHandler {
             authenticatedPeer = client.authenticatedPeer
             server.owner.opened(id, by: client)
         case .message(let message): server.owner.received(message, from: id)
+        case .acknowledged(let sequence): server.owner.acknowledged(sequence, by: id)
         case .refused(let reason): server.logger.notice("refused a Ceph client at \(address): \(reason)")
         }
     }

@@ -15,6 +15,12 @@ public protocol CephListenerOwner: AnyObject {
     func closed(_ session: SessionID)
     /// There is output: call `flush` at the end of this turn of the event loop.
     func wantsFlush()
+    /// The client of a lossless connection has received all messages up to this number.
+    func acknowledged(_ sequence: UInt64, by session: SessionID)
+}
+
+extension CephListenerOwner {
+    public func acknowledged(_ sequence: UInt64, by session: SessionID) {}
 }
 
 /// The connections of Ceph's clients to a daemon. Confined to one event loop.
@@ -75,6 +81,9 @@ public final class CephListener {
             }
             .bind(host: host, port: Int(port)).map { bound.value.listener = $0 }
     }
+
+    /// The port at which it listens; nil if it does not.
+    public var port: UInt16? { listener?.localAddress?.port.map { UInt16($0) } }
 
     /// Stops listening. Connections stay.
     public func stopListening() {

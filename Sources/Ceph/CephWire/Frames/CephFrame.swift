@@ -12,6 +12,9 @@ public enum CephTag: UInt8, Sendable {
     case clientIdentity = 8
     case serverIdentity = 9
     case missingFeatures = 10
+    case reconnect = 11
+    case reset = 12
+    case reconnectDone = 15
     case message = 17
     case keepAlive = 18
     case keepAliveAnswer = 19

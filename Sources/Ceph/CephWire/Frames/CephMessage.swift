@@ -14,10 +14,16 @@ public struct CephMessage: Sendable {
         case authenticationAnswer = 18
         case getVersion = 19
         case version = 20
+        case metadataMap = 21
+        case session = 22
+        case reconnect = 23
+        case fileRequest = 24
+        case fileReply = 26
         case osdMap = 41
         case request = 42
         case answer = 43
         case watchEvent = 44
+        case fileSystemMap = 45
         case poolAnswer = 48
         case poolChange = 49
         case command = 50
@@ -28,6 +34,11 @@ public struct CephMessage: Sendable {
         case settings = 62
         case managerCommand = 97
         case managerCommandAnswer = 98
+        case fileSystemList = 103
+        case capability = 0x310
+        case realms = 0x312
+        case release = 0x313
+        case quota = 0x314
         case managerMap = 0x704
     }
 
@@ -40,6 +51,9 @@ public struct CephMessage: Sendable {
     public var tid: UInt64
     public var front: Bytes
     public var data: Payload
+    /// On a lossless connection: the message's number, and the last number that its sender has received.
+    public var sequence: UInt64 = 0
+    public var acknowledged: UInt64 = 0
 
     public init(
         _ kind: Kind, tid: UInt64 = 0, version: UInt16 = 1, compatible: UInt16 = 1, front: Bytes,
@@ -55,12 +69,14 @@ public struct CephMessage: Sendable {
     /// Decodes a frame with the tag `message`.
     public init(_ frame: CephFrame) throws(WireError) {
         var reader = ByteReader(frame.first)
-        _ = try reader.readU64()
+        sequence = try reader.readU64()
         tid = try reader.readU64()
         kind = try reader.readU16()
         _ = try reader.readU16()
         version = try reader.readU16()
-        _ = try reader.readRaw(4 + 2 + 8 + 1)
+        _ = try reader.readRaw(4 + 2)
+        acknowledged = try reader.readU64()
+        _ = try reader.readU8()
         compatible = try reader.readU16()
         _ = try reader.readU16()
         (front, data) = (frame.front, Payload(frame.data))
@@ -76,7 +92,7 @@ public struct CephMessage: Sendable {
             w.writeU16(version)
             w.writeU32(0)
             w.writeU16(0)
-            w.writeU64(0)
+            w.writeU64(acknowledged)
             w.writeU8(0)
             w.writeU16(compatible)
             w.writeU16(0)

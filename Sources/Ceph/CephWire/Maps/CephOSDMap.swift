@@ -152,10 +152,15 @@ extension CephOSDMap {
     private static let selfManagedSnapsFlag: UInt64 = 1 << 13
     /// The pool flag `ec_overwrites`. Without it, clients would align their writes to stripes.
     private static let overwritesFlag: UInt64 = 1 << 2
+    /// The pool flags `full` and `full_quota`. With them, a write to a file fails at once, and not only in `fsync`.
+    /// Clients of images would wait instead, so only the data pools of file systems get them.
+    private static let fullFlags: UInt64 = 1 << 1 | 1 << 10
 
     fileprivate func encode(_ pool: Pool, into writer: inout ByteWriter) {
         // Three fields hold this epoch: librados reads the last one, and Linux the others.
         let resend = resent.contains(pool.id) ? map.epoch.rawValue : 0
+        let isFull =
+            pool.quota?.isReached == true && FileSystemPool(pool.name, application: pool.application)?.role == .data
         writer.versioned(28, compatible: 5) { w in
             w.writeU8(pool.kind.rawValue)
             w.writeU8(pool.size)
@@ -171,7 +176,7 @@ extension CephOSDMap {
             w.writeZeros(4 + 4 + 8)
             w.writeU64(
                 (pool.hashesPoolNumber ? 1 : 0) | Self.selfManagedSnapsFlag
-                    | (pool.erasure == nil ? 0 : Self.overwritesFlag))
+                    | (pool.erasure == nil ? 0 : Self.overwritesFlag) | (isFull ? Self.fullFlags : 0))
             w.writeU32(0)
             w.writeU8(pool.minSize)
             w.writeU64(pool.quota?.bytes ?? 0)

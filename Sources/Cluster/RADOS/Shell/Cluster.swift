@@ -115,6 +115,14 @@ public final class Cluster: Sendable {
         }
     }
 
+    /// The id of the connection's client instance, under which it can be blocklisted; 0 after `shutdown`.
+    package var instance: UInt64 {
+        get async {
+            let state = state
+            return (try? await loop.submit { state.value.objecter.client }.get()) ?? 0
+        }
+    }
+
     /// The pools, sorted by ID.
     public func pools() async throws(RADOSError) -> [Pool] { try await map().poolsInOrder }
 

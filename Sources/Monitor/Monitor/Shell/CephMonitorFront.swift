@@ -217,9 +217,12 @@ extension CephMonitorFront: CephMonitorGatekeeper {
 
     var hasTickets: Bool { gatekeeper.serviceKeys != nil }
 
-    func ticket(for peer: AuthenticatedPeer, number: UInt64, secret: Secret) -> Bytes? {
-        guard let keys = gatekeeper.serviceKeys, let entity = EntityName(peer.entity) else { return nil }
+    func ticket(for peer: AuthenticatedPeer, at service: CephService, number: UInt64, secret: Secret) -> Bytes? {
+        guard var keys = gatekeeper.serviceKeys, let entity = EntityName(peer.entity) else { return nil }
         var ticket = Ticket(entity: entity, capability: peer.capabilities.texts[.osd] ?? "", secret: secret)
+        if service == .metadata {
+            (keys, ticket.capability) = (keys.ofMetadataServers, monitor.records.metadataCapability(of: entity))
+        }
         if monitor.map.level >= .third { ticket.clientNumber = number }
         return ticket.sealed(for: .osd, keys, nonce: .unguessable(AESGCM.nonceSize))
     }

@@ -8,9 +8,15 @@ extension OSDCore {
 
     public func isAtQuota(_ pool: PoolID) -> Bool { !poolsAtQuota.isEmpty && poolsAtQuota.contains(pool) }
 
+    public func hasReserve(_ pool: PoolID) -> Bool { poolsWithReserve.contains(pool) }
+
     /// Applies the flags and quotas of the map.
     func applyMapFlags(_ next: OSDMap) {
         flags = next.flags
         poolsAtQuota = Set(next.pools.values.lazy.filter { $0.quota?.isReached == true }.map(\.id))
+        let ofMetadata = next.pools.values.lazy.filter {
+            FileSystemPool($0.name, application: $0.application)?.role == .metadata
+        }
+        poolsWithReserve = Set(ofMetadata.map(\.id))
     }
 }

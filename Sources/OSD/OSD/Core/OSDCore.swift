@@ -38,6 +38,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
     /// The work that the map suspends.
     public internal(set) var flags: MapFlags = []
     var poolsAtQuota: Set<PoolID> = []
+    var poolsWithReserve: Set<PoolID> = []
     /// Whether the map blocklists any client.
     public internal(set) var hasBlocklist = false
     /// The blocklisted client instances. Entries are long-lived, and while any exists, every request is checked against

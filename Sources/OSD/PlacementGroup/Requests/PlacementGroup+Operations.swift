@@ -148,7 +148,8 @@ extension PlacementGroup {
         let object = execution.draft.object
         let mayNeedSpace = step.addsData || (step.clearsPartialBlock && (execution.mayShareData || isErasureCoded))
         if mayNeedSpace, !hasSpace, !overwrites(step, in: execution),
-            !(step.needsLittleSpace && (execution.draft.exists || step.isCreation) && execution.request.triesWhenFull)
+            !(step.needsLittleSpace && (execution.draft.exists || step.isCreation) && execution.request.triesWhenFull),
+            !(host.hasReserve(id.pool) && execution.request.steps.contains(.tryWhenFull))
         {
             if execution.request.dialect?.waitsForSpace == true { return .failed(errno: Errno.awaitsSpace) }
             return .failed(errno: isFull ? Errno.noSpace : Errno.quota)

@@ -40,7 +40,7 @@ struct CephPlan {
         let operations = request.operations
         for index in operations.indices {
             guard let code = CephOperation.Code(rawValue: operations[index].code),
-                isSupported(code, at: index, in: operations)
+                isSupported(code, at: index, of: request)
             else { throw Refusal(errno: Errno.notSupported, operation: index) }
             add(code, operations[index], before: index + 1 < operations.count ? operations[index + 1] : nil)
         }
@@ -49,11 +49,13 @@ struct CephPlan {
 
     /// False for a known operation that is unsupported in this form, or in combination with the request's other
     /// operations.
-    private func isSupported(_ code: CephOperation.Code, at index: Int, in all: [CephOperation]) -> Bool {
-        switch code {
+    private func isSupported(_ code: CephOperation.Code, at index: Int, of request: CephObjectRequest) -> Bool {
+        let all = request.operations
+        return switch code {
         case .listObjects: false
         case .rollBack, .notify, .acknowledge: all.count == 1
-        case .read, .sparseRead, .write, .truncate, .zero: !all[index].hasTruncation
+        // A metadata server has cut the objects of a file before a client may use them again.
+        case .read, .sparseRead, .write, .truncate, .zero: !all[index].hasTruncation || request.isForFileData
         // Ceph compares against the object as it was before the request, but native steps see the changes of earlier
         // steps.
         case .compareAttribute, .compareOmap, .assertVersion: !all[..<index].contains(where: \.changes)
@@ -355,4 +357,12 @@ enum CephCookie {
 
     /// Converts a client's cookie to its stored form, or back.
     static func own(_ cookie: UInt64, of run: UInt64) -> UInt64 { cookie ^ run &* 0x9e37_79b9_7f4a_7c15 }
+}
+
+extension CephObjectRequest {
+    /// True for an object whose name has the form `INODE.NNNNNNNN`.
+    fileprivate var isForFileData: Bool {
+        let parts = String(name).split(separator: ".")
+        return parts.count == 2 && parts[1].count == 8 && parts.allSatisfy { $0.allSatisfy(\.isHexDigit) }
+    }
 }

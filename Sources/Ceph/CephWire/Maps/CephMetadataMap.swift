@@ -1,0 +1,140 @@
+import Wire
+
+/// Ceph's `MDSMap`: a file system's pools, and the server of its only rank.
+package struct CephMetadataMap {
+    package struct Server {
+        package var instance: UInt64
+        package var name: String
+        package var address: CephAddress
+        /// The epoch in which it got the rank.
+        package var since: UInt32
+
+        package init(instance: UInt64, name: String, address: CephAddress, since: UInt32) {
+            (self.instance, self.name, self.address, self.since) = (instance, name, address, since)
+        }
+    }
+
+    /// The largest size of a file.
+    package static let fileSizeLimit: UInt64 = 1 << 44
+
+    package var epoch: UInt32
+    package var name: Name = ""
+    package var (metadataPool, dataPool) = (PoolID(-1), PoolID(-1))
+    /// In seconds.
+    package var sessionTimeout: UInt32 = 60
+    /// Nil makes clients refuse to mount.
+    package var server: Server?
+
+    private enum State: Int32 {
+        case reconnect = 10
+        case active = 13
+    }
+
+    /// The map for a file system that does not exist.
+    package init(epoch: UInt32) { self.epoch = epoch }
+
+    /// The epoch that clients see. Each of ours stands for two of theirs.
+    package var version: UInt64 { 2 * UInt64(epoch) + 1 }
+
+    /// The messages for a client that has the version `known`. A client keeps its session only if it sees a new server
+    /// in the state `reconnect` first.
+    package func messages(after known: UInt64, of cluster: UniqueID) -> [CephMessage] {
+        let isNew = known > 0 && 2 * UInt64(server?.since ?? 0) > known
+        return (isNew ? [message(.reconnect, cluster)] : []) + [message(.active, cluster)]
+    }
+
+    private func message(_ state: State, _ cluster: UniqueID) -> CephMessage {
+        let shown = UInt32(truncatingIfNeeded: state == .active ? version : version - 1)
+        let front = Bytes.encoding { w in
+            w.writeCeph(cluster)
+            w.writeU32(shown)
+            w.writeBytes(.encoding { $0.versioned(5, compatible: 4) { encode(shown, state, into: &$0) } })
+        }
+        return CephMessage(.metadataMap, front: front)
+    }
+
+    private func encode(_ shown: UInt32, _ state: State, into w: inout ByteWriter) {
+        let servers = server.map { [$0] } ?? []
+        w.writeU32(shown)
+        // The flag that allows snapshots; the last failure; the rank of the root.
+        w.writeU32(2)
+        w.writeZeros(4 + 4)
+        w.writeU32(sessionTimeout)
+        w.writeU32(300)
+        w.writeU64(Self.fileSizeLimit)
+        w.writeU32(1)
+        w.writeArray(servers) { w, server in
+            w.writeU64(server.instance)
+            w.versioned(9, compatible: 4) { Self.encode(server, state, into: &$0) }
+        }
+        w.writeArray(servers) { w, _ in w.writeI64(dataPool.rawValue) }
+        w.writeI64(-1)
+        w.writeU16(9)
+        w.writeZeros(Self.compatibilityBytes)
+        w.writeI64(metadataPool.rawValue)
+        // The times of creation and change, and the rank of the table server.
+        w.writeZeros(8 + 8 + 4)
+        w.writeArray(servers) { w, _ in w.writeI32(0) }
+        w.writeU32(0)
+        w.writeArray(servers) { w, server in
+            w.writeI32(0)
+            w.writeU64(server.instance)
+        }
+        // Failed and stopped ranks, and the epoch of the last failure.
+        w.writeZeros(4 + 4 + 4)
+        for flag in [true, true, false, server != nil] { w.writeBool(flag) }
+        w.writeName(name)
+        w.writeU32(0)
+    }
+
+    private static func encode(_ server: Server, _ state: State, into w: inout ByteWriter) {
+        w.writeU64(server.instance)
+        w.writeString(server.name)
+        w.writeI32(0)
+        w.writeU32(server.since)
+        w.writeI32(state.rawValue)
+        w.writeU64(1)
+        CephAddress.encode(server.address, into: &w)
+        w.writeZeros(8)
+        w.writeI32(-1)
+        w.writeZeros(4 + 4)
+        w.writeU64(CephFeatures.all)
+        w.writeI64(-1)
+        w.writeZeros(1 + 8)
+    }
+
+    /// Three empty sets of features.
+    private static let compatibilityBytes = 36
+
+    /// `fsmap.user`, in which clients look up a file system by its name. The first one is the default.
+    package static func list(_ fileSystems: [(id: Int32, name: Name)], epoch: UInt32) -> CephMessage {
+        let front = Bytes.encoding { w in
+            w.writeU32(epoch)
+            w.versioned(1) { w in
+                w.writeU32(epoch)
+                w.writeI32(fileSystems.first?.id ?? -1)
+                w.writeArray(fileSystems) { w, each in
+                    w.versioned(1) { w in
+                        w.writeI32(each.id)
+                        w.writeName(each.name)
+                    }
+                }
+            }
+        }
+        return CephMessage(.fileSystemList, front: front)
+    }
+
+    /// An empty `fsmap`. Clients need this map only to send commands to a metadata server, which takes none.
+    package static func withoutDaemons(epoch: UInt32) -> CephMessage {
+        let front = Bytes.encoding { w in
+            w.writeU32(epoch)
+            w.versioned(7, compatible: 6) { w in
+                w.writeU32(epoch)
+                w.writeU64(1)
+                w.writeI32(-1)
+                w.writeZeros(compatibilityBytes + 1 + 4 * 4 + 1)
+            }
+        }
+        return CephMessage(.fileSystemMap, front: front)
+    }
+}

@@ -1,0 +1,41 @@
+import Authentication
+import Wire
+
+extension MonitorRecords {
+    private static let fileSystemPrefix = "fs/"
+
+    package static func fileSystemKey(_ name: Name) -> Bytes { Bytes(fileSystemPrefix + name.text) }
+
+    package static func isFileSystem(_ key: Bytes) -> Bool { String(key).hasPrefix(fileSystemPrefix) }
+
+    package func fileSystem(_ name: Name) -> FileSystemRecord? {
+        self[Self.fileSystemKey(name)].flatMap { try? FileSystemRecord(json: $0) }
+    }
+
+    /// All file systems, the oldest first.
+    package var fileSystems: [FileSystemRecord] {
+        under(Bytes(Self.fileSystemPrefix)).compactMap { try? FileSystemRecord(json: $0.value) }.sorted {
+            $0.id < $1.id
+        }
+    }
+
+    /// The `mds` capability of an entity. An administrator who has none may do everything.
+    package func metadataCapability(of entity: EntityName) -> String {
+        guard let words = self.entity(entity)?.capabilities else { return "" }
+        return words["mds"] ?? (Capabilities(words: words).allowsMonitor(.all) ? "allow *" : "")
+    }
+}
+
+extension MapDraft {
+    /// Stores a file system as of this epoch.
+    package mutating func set(_ fileSystem: FileSystemRecord) {
+        var record = fileSystem
+        record.epoch = epoch.rawValue
+        setRecord(MonitorRecords.fileSystemKey(record.name), to: record.json())
+    }
+
+    /// Makes all OSDs refuse a metadata server that may still run.
+    package mutating func fence(_ server: FileSystemRecord.Server, now: UInt64) {
+        blocklist(server.instance, until: now + 86_400)
+    }
+}
