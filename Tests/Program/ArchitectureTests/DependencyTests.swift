@@ -13,9 +13,10 @@ import Testing
         "Block": ["Base", "Cluster"],
         "S3": ["Base", "Cluster"],
         "Ceph": ["Base", "Cluster"],
+        "Files": ["Base", "Cluster", "Ceph"],
         "Monitor": ["Base", "Cluster", "Ceph"],
         "OSD": ["Base", "Cluster", "Ceph"],
-        "Program": ["Base", "Cluster", "Block", "S3", "Ceph", "Monitor", "OSD"],
+        "Program": ["Base", "Cluster", "Block", "S3", "Ceph", "Files", "Monitor", "OSD"],
     ]
 
     /// Ceph's clients change images through the OSDs, so the modules that serve them know the format of images.

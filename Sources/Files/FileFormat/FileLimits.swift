@@ -1,0 +1,28 @@
+/// The limits of a file system.
+package enum FileLimits {
+    /// The bytes of a name, and of the target of a symbolic link.
+    package static let (name, linkTarget) = (255, 4096)
+    /// The bytes of a path in a request.
+    package static let path = 1 << 16
+    /// How many directories may be nested.
+    package static let depth = 4096
+    /// The names of one file.
+    package static let links: UInt32 = 1 << 20
+    /// The bytes of all extended attributes of a file: one value of Linux's largest size, and a few more.
+    package static let attributes = 68 << 10
+    /// A file is a series of objects of this size.
+    package static let objectSize: UInt64 = 4 << 20
+    /// The snapshots of a subvolume.
+    package static let snapshots = 1000
+    /// The bytes of a subvolume's record, with its snapshots and their values.
+    package static let subvolumeRecord = 512 << 10
+}
+
+/// Why an operation on a file system fails.
+package struct FileError: Error, Equatable, CustomStringConvertible {
+    package var errno: Int32
+    /// For administrators. Clients get only the errno.
+    package var description: String
+
+    package init(_ errno: Int32, _ description: String = "") { (self.errno, self.description) = (errno, description) }
+}

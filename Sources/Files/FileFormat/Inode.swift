@@ -1,0 +1,181 @@
+import Glibc
+import Wire
+
+/// An inode number has 48 bits, because `ceph-fuse` needs the others. The upper 24 name a range, which belongs to one
+/// subvolume. Numbers are never reused.
+package struct InodeNumber: Hashable, Comparable, Sendable, CustomStringConvertible {
+    package let rawValue: UInt64
+
+    package init(_ rawValue: UInt64) { self.rawValue = rawValue }
+    package init(range: UInt32, index: UInt32) { rawValue = UInt64(range) << 24 | UInt64(index) }
+
+    package static let none = InodeNumber(0)
+    package static let root = InodeNumber(1)
+    /// The indexes that files get. Linux refuses most lower numbers.
+    package static let indexes: Range<UInt32> = 4096..<1 << 24
+    package static let rangeCount: UInt32 = 1 << 24
+
+    /// `rangeCount` for a number that no inode can have.
+    package var range: UInt32 { UInt32(min(rawValue >> 24, UInt64(Self.rangeCount))) }
+    package var index: UInt32 { UInt32(rawValue & 0xff_ffff) }
+
+    /// The name of the file's object with this index.
+    package func objectName(_ object: UInt64) -> String {
+        let digits = String(object, radix: 16)
+        return "\(self).\(String(repeating: "0", count: max(0, 8 - digits.utf8.count)))\(digits)"
+    }
+
+    package static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }
+    package var description: String { String(rawValue, radix: 16) }
+}
+
+/// A file, a directory or another node. Times are nanoseconds since 1970.
+package struct Inode: Equatable, Sendable {
+    package var mode: UInt32
+    package var uid: UInt32
+    package var gid: UInt32
+    /// The number of names. A directory has one.
+    package var links: UInt32 = 1
+    package var device: UInt32 = 0
+    package var size: UInt64 = 0
+    package var modified: UInt64
+    package var accessed: UInt64
+    package var changed: UInt64
+    package var born: UInt64
+    /// Rises by 2 with each change. Clients ignore fields whose version they have.
+    package var version: UInt64 = 2
+    /// The change counter that NFS servers show.
+    package var changeCount: UInt64 = 0
+    /// Rises when the times are set. Clients accept earlier times only then.
+    package var timeWarp: UInt32 = 0
+    /// Rises when the file shrinks. Clients accept a smaller size only then.
+    package var truncateSequence: UInt32 = 1
+    package var truncateSize = UInt64.max
+    /// The entries of a directory.
+    package var files: UInt64 = 0
+    package var subdirectories: UInt64 = 0
+    /// No data lies beyond this offset. It is also the limit up to which clients may write.
+    package var reach: UInt64 = 0
+    /// True from a truncation until the objects beyond the size are removed.
+    package var needsCut = false
+    /// The tokens of the sessions that may have written beyond the size.
+    package var writers: [UInt64] = []
+    /// The directory and the name. For a file they are those of its newest link, or none once that is removed.
+    package var parent = InodeNumber.none
+    package var name = Bytes.empty
+    package var linkTarget = Bytes.empty
+    package var attributes = ExtendedAttributes()
+    package var attributesVersion: UInt64 = 1
+
+    package init(mode: UInt32, uid: UInt32, gid: UInt32, time: UInt64) {
+        (self.mode, self.uid, self.gid) = (mode, uid, gid)
+        (modified, accessed, changed, born) = (time, time, time, time)
+    }
+
+    /// The bits of the mode that give the type.
+    package var type: UInt32 { mode & S_IFMT }
+    package var isDirectory: Bool { type == S_IFDIR }
+    package var isRegular: Bool { type == S_IFREG }
+
+    /// The bytes that count for a quota.
+    package var usedBytes: UInt64 { isRegular ? size : 0 }
+
+    package init(from reader: inout ByteReader) throws(WireError) {
+        self = try reader.versioned("inode", supported: 1) { r, _ throws(WireError) in
+            var inode = Inode(mode: try r.readU32(), uid: try r.readU32(), gid: try r.readU32(), time: 0)
+            (inode.links, inode.device, inode.size) = (try r.readU32(), try r.readU32(), try r.readU64())
+            (inode.modified, inode.accessed) = (try r.readU64(), try r.readU64())
+            (inode.changed, inode.born) = (try r.readU64(), try r.readU64())
+            (inode.version, inode.changeCount, inode.timeWarp) = (try r.readU64(), try r.readU64(), try r.readU32())
+            (inode.truncateSequence, inode.truncateSize) = (try r.readU32(), try r.readU64())
+            (inode.files, inode.subdirectories) = (try r.readU64(), try r.readU64())
+            (inode.reach, inode.needsCut) = (try r.readU64(), try r.readBool())
+            inode.writers = try r.readArray(atMost: 1 << 16) { r throws(WireError) in try r.readU64() }
+            (inode.parent, inode.name) = (InodeNumber(try r.readU64()), try r.readBytes(atMost: FileLimits.name))
+            inode.linkTarget = try r.readBytes(atMost: FileLimits.linkTarget)
+            inode.attributes.encoded = try r.readBytes(atMost: FileLimits.attributes)
+            inode.attributesVersion = try r.readU64()
+            return inode
+        }
+    }
+
+    package func encode(into writer: inout ByteWriter) {
+        writer.versioned(1) { w in
+            w.writeU32(mode)
+            w.writeU32(uid)
+            w.writeU32(gid)
+            w.writeU32(links)
+            w.writeU32(device)
+            w.writeU64(size)
+            w.writeU64(modified)
+            w.writeU64(accessed)
+            w.writeU64(changed)
+            w.writeU64(born)
+            w.writeU64(version)
+            w.writeU64(changeCount)
+            w.writeU32(timeWarp)
+            w.writeU32(truncateSequence)
+            w.writeU64(truncateSize)
+            w.writeU64(files)
+            w.writeU64(subdirectories)
+            w.writeU64(reach)
+            w.writeBool(needsCut)
+            w.writeArray(writers) { $0.writeU64($1) }
+            w.writeU64(parent.rawValue)
+            w.writeBytes(name)
+            w.writeBytes(linkTarget)
+            w.writeBytes(attributes.encoded)
+            w.writeU64(attributesVersion)
+        }
+    }
+
+    package var encodedSize: Int { 163 + 8 * writers.count + name.count + linkTarget.count + attributes.encoded.count }
+}
+
+/// The extended attributes of an inode, in the form in which clients take them.
+package struct ExtendedAttributes: Equatable, Sendable {
+    /// A count, and pairs of a name and a value. Empty if there are none.
+    package fileprivate(set) var encoded = Bytes.empty
+
+    package init() {}
+
+    /// Throws ENOSPC if they exceed the limit.
+    package init(_ values: [Bytes: Bytes]) throws {
+        guard !values.isEmpty else { return }
+        encoded = .encoding { w in
+            w.writeArray(values.sorted { $0.key < $1.key }) { w, pair in
+                w.writeBytes(pair.key)
+                w.writeBytes(pair.value)
+            }
+        }
+        guard encoded.count <= FileLimits.attributes else { throw FileError(ENOSPC) }
+    }
+
+    package func values() throws(WireError) -> [Bytes: Bytes] { try Self.values(in: encoded) }
+
+    package static func values(in encoded: Bytes) throws(WireError) -> [Bytes: Bytes] {
+        guard !encoded.isEmpty else { return [:] }
+        var reader = ByteReader(encoded)
+        let pairs = try reader.readArray(atMost: FileLimits.attributes) { r throws(WireError) in
+            (try r.readBytes(atMost: FileLimits.name), try r.readBytes(atMost: FileLimits.attributes))
+        }
+        return Dictionary(pairs) { $1 }
+    }
+}
+
+/// What a name in a directory refers to.
+package struct DirectoryEntry: Equatable, Sendable {
+    package var inode: InodeNumber
+    package var isDirectory: Bool
+
+    package init(_ inode: InodeNumber, isDirectory: Bool) { (self.inode, self.isDirectory) = (inode, isDirectory) }
+
+    package init(from reader: inout ByteReader) throws(WireError) {
+        self.init(InodeNumber(try reader.readU64()), isDirectory: try reader.readBool())
+    }
+
+    package func encode(into writer: inout ByteWriter) {
+        writer.writeU64(inode.rawValue)
+        writer.writeBool(isDirectory)
+    }
+}

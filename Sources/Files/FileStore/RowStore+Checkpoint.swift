@@ -1,0 +1,173 @@
+import Protocol
+import Storage
+import Wire
+
+/// What the table object records beside the list of leaves.
+struct TableState {
+    static let objectName = "table.0"
+    static let key = Bytes("state")
+
+    /// The oldest log object that the leaves may lack.
+    var firstLog: UInt64 = 1
+    var nextLeaf: UInt64 = 2
+    /// The objects that the last checkpoint has made useless. They may still exist.
+    var garbage: [String] = []
+
+    init() {}
+
+    init(decoding value: Bytes) throws(WireError) {
+        var reader = ByteReader(value)
+        (firstLog, nextLeaf, garbage) = try reader.versioned("file system", supported: 1) { r, _ throws(WireError) in
+            (
+                try r.readU64(), try r.readU64(),
+                try r.readArray(atMost: .max) { r throws(WireError) in try r.readString(atMost: 64) }
+            )
+        }
+    }
+
+    var row: KeyValue {
+        let value = Bytes.encoding { writer in
+            writer.versioned(1) { w in
+                w.writeU64(firstLog)
+                w.writeU64(nextLeaf)
+                w.writeArray(garbage) { $0.writeString($1) }
+            }
+        }
+        return KeyValue(Self.key, value)
+    }
+}
+
+extension Leaf {
+    static let tableKeyPrefix = UInt8(ascii: "l")
+
+    /// Its row in the table object.
+    var tableRow: KeyValue {
+        KeyValue(Bytes([Self.tableKeyPrefix] + lower.array), .encoding(capacity: 8) { $0.writeU64(id) })
+    }
+}
+
+/// A checkpoint writes the changed rows to their leaves, and then one request to the table object makes the log
+/// obsolete. Leaves that are divided or merged become new objects, which only that request puts to use. So a crash at
+/// any point leaves a table whose leaves, overlaid with its log, are the truth.
+extension RowStore {
+    private struct Plan {
+        var writes: [(leaf: Leaf, steps: [ObjectOperation])] = []
+        var (added, retired) = ([Leaf](), [Leaf]())
+    }
+
+    /// How many objects are written at a time.
+    private static let concurrency = 16
+
+    /// The rows in memory must be those of the batches that were sent.
+    func beginCheckpoint() {
+        isCheckpointing = true
+        let plan = rebuildLeaves()
+        if log.offset > 0 { log.number += 1 }
+        table.garbage =
+            (table.firstLog..<log.number).map(LogState.objectName) + plan.retired.map { Leaf.objectName($0.id) }
+        table.firstLog = log.number
+        (log.offset, log.bytes, changedLeafBytes) = (0, 0, 0)
+        whenDurable { [self] in
+            runConcurrently(plan.writes, limit: Self.concurrency) { [self] write, done in
+                environment.perform([.tryWhenFull] + write.steps, onMetadata: Leaf.objectName(write.leaf.id)) {
+                    errno, _ in done(errno)
+                }
+            } then: { [self] errno in
+                if errno == 0 { finish(plan) } else { fail("write a leaf", errno) }
+            }
+        }
+    }
+
+    private func finish(_ plan: Plan) {
+        var steps: [ObjectOperation] = [.tryWhenFull]
+        if !plan.retired.isEmpty { steps.append(.removeOmap(keys: plan.retired.map(\.tableRow.key).sorted())) }
+        steps.append(.setOmap(entries: (plan.added.map(\.tableRow) + [table.row]).sorted { $0.key < $1.key }))
+        environment.perform(steps, onMetadata: TableState.objectName) { [self] errno, _ in
+            guard errno == 0 else { return fail("write \(TableState.objectName)", errno) }
+            for write in plan.writes { write.leaf.isWriting = false }
+            removeGarbage()
+        }
+    }
+
+    /// The next checkpoint forgets the list, so it waits for this.
+    func removeGarbage() {
+        isCheckpointing = true
+        runConcurrently(table.garbage, limit: Self.concurrency) { [self] object, done in
+            environment.perform([.remove], onMetadata: object) { errno, _ in done(errno == Errno.noEntry ? 0 : errno) }
+        } then: { [self] errno in
+            if errno == 0 { isCheckpointing = false } else { fail("remove an old object", errno) }
+        }
+    }
+
+    /// Divides the changed leaves that are too large, merges small ones, and drops empty ones.
+    private func rebuildLeaves() -> Plan {
+        var (plan, rebuilt, index) = (Plan(), [Leaf](), 0)
+        while index < leaves.count {
+            let leaf = leaves[index]
+            index += 1
+            guard !leaf.changed.isEmpty else {
+                rebuilt.append(leaf)
+                continue
+            }
+            guard !leaf.rows.isEmpty || rebuilt.isEmpty else {
+                plan.retired.append(leaf)
+                continue
+            }
+            var (group, rows, size) = ([leaf], leaf.rows.count, leaf.size)
+            while index < leaves.count, leaves[index].isLoaded, rows + leaves[index].rows.count <= limits.leafRows / 2,
+                size + leaves[index].size <= limits.leafBytes / 2
+            {
+                (rows, size) = (rows + leaves[index].rows.count, size + leaves[index].size)
+                group.append(leaves[index])
+                index += 1
+            }
+            if group.count > 1 || rows > 1 && (rows > limits.leafRows || size > limits.leafBytes) {
+                let parts = divide(group.flatMap(\.rows), from: leaf.lower)
+                (plan.retired, plan.added) = (plan.retired + group, plan.added + parts)
+                plan.writes += parts.map { ($0, Self.steps(toCreate: $0)) }
+                rebuilt += parts
+            } else {
+                let steps = Self.steps(toUpdate: leaf)
+                if !steps.isEmpty { plan.writes.append((leaf, steps)) }
+                leaf.changed = [:]
+                rebuilt.append(leaf)
+            }
+        }
+        for write in plan.writes { write.leaf.isWriting = true }
+        leaves = rebuilt
+        return plan
+    }
+
+    /// New leaves that are at most three quarters full.
+    private func divide(_ rows: [KeyValue], from lower: Bytes) -> [Leaf] {
+        var (parts, size) = ([[KeyValue]()], 0)
+        for row in rows {
+            if parts[parts.count - 1].count >= limits.leafRows / 4 * 3 || size >= limits.leafBytes / 4 * 3 {
+                parts.append([])
+                size = 0
+            }
+            parts[parts.count - 1].append(row)
+            size += Leaf.size(of: row)
+        }
+        return parts.enumerated().map { index, part in
+            let leaf = Leaf(id: table.nextLeaf, lower: index == 0 ? lower : part[0].key.compacted())
+            table.nextLeaf += 1
+            leaf.fill(part)
+            markUsed(leaf)
+            return leaf
+        }
+    }
+
+    /// An interrupted checkpoint may have left an object with this id.
+    private static func steps(toCreate leaf: Leaf) -> [ObjectOperation] {
+        [.create(exclusive: false), .clearOmap] + (leaf.rows.isEmpty ? [] : [.setOmap(entries: leaf.rows)])
+    }
+
+    private static func steps(toUpdate leaf: Leaf) -> [ObjectOperation] {
+        var (rows, removed) = ([KeyValue](), [Bytes]())
+        for (key, existed) in leaf.changed.sorted(by: { $0.key < $1.key }) {
+            if let value = leaf[key] { rows.append(KeyValue(key, value)) } else if existed { removed.append(key) }
+        }
+        return (removed.isEmpty ? [] : [.removeOmap(keys: removed)]) + (rows.isEmpty ? [] : [.setOmap(entries: rows)])
+    }
+}

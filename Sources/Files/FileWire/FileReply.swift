@@ -1,0 +1,227 @@
+import CephWire
+import FileFormat
+import Wire
+
+/// The state of a capability, as a message tells it to the client.
+package struct Grant {
+    package var id: UInt64 = 0
+    package var sequence: UInt32 = 0
+    /// The sequence of the last reply with this capability.
+    package var issueSequence: UInt32 = 0
+    package var rights: Rights = []
+    package var wanted: Rights = []
+    /// How far the client may write.
+    package var limit: UInt64 = 0
+    /// False makes Linux send a request when it opens the file for writing.
+    package var isAuthoritative = true
+
+    package init() {}
+}
+
+/// An inode with all that a client is told about it.
+package struct InodeView {
+    package var number: InodeNumber
+    package var inode: Inode
+    package var subvolume: Subvolume
+    package var dataPool: PoolID
+    /// Nil for the present.
+    package var snapshot: Subvolume.Snapshot?
+    /// Only for the root of a subvolume.
+    package var usage: Usage?
+    package var grant = Grant()
+
+    package init(_ number: InodeNumber, _ inode: Inode, in subvolume: Subvolume, dataPool: PoolID) {
+        (self.number, self.inode, self.subvolume, self.dataPool) = (number, inode, subvolume, dataPool)
+    }
+
+    private var isRoot: Bool { number == subvolume.root }
+
+    /// Other directories inherit the layout.
+    private var hasLayout: Bool { inode.isRegular || isRoot }
+
+    var namespace: Name { hasLayout ? subvolume.namespace : "" }
+
+    func encodeLayout(into w: inout ByteWriter) {
+        guard hasLayout else { return w.writeZeros(28) }
+        w.writeU32(UInt32(FileLimits.objectSize))
+        w.writeU32(1)
+        w.writeU32(UInt32(FileLimits.objectSize))
+        w.writeZeros(12)
+        w.writeU32(UInt32(truncatingIfNeeded: dataPool.rawValue))
+    }
+
+    package func encode(into writer: inout ByteWriter) {
+        writer.versioned(4) { w in
+            w.writeU64(number.rawValue)
+            w.writeU64(snapshot?.id ?? SnapID.head.rawValue)
+            w.writeU32(inode.device)
+            w.writeU64(inode.version)
+            w.writeU64(inode.attributesVersion)
+            w.writeU32(grant.rights.rawValue)
+            w.writeU32(grant.wanted.rawValue)
+            w.writeU64(grant.id)
+            w.writeU32(grant.sequence)
+            w.writeU32(0)
+            w.writeU64(subvolume.root.rawValue)
+            w.writeBool(grant.isAuthoritative)
+            encodeLayout(into: &w)
+            w.writeCephTime(inode.changed)
+            w.writeCephTime(inode.modified)
+            w.writeCephTime(inode.accessed)
+            w.writeU32(inode.timeWarp)
+            w.writeU64(inode.size)
+            w.writeU64(grant.limit)
+            w.writeU64(inode.truncateSize)
+            w.writeU32(inode.truncateSequence)
+            w.writeU32(inode.mode)
+            w.writeU32(inode.uid)
+            w.writeU32(inode.gid)
+            w.writeU32(inode.links)
+            w.writeU64(inode.files)
+            w.writeU64(inode.subdirectories)
+            w.writeU64(usage?.bytes ?? inode.usedBytes)
+            w.writeU64(usage?.files ?? 0)
+            w.writeU64(0)
+            w.writeCephTime(inode.changed)
+            encodeRest(into: &w)
+        }
+    }
+
+    private func encodeRest(into w: inout ByteWriter) {
+        // No fragments.
+        w.writeU32(0)
+        w.writeBytes(inode.linkTarget)
+        // Names are hashed with rjenkins.
+        w.writeU64(2)
+        if inode.attributes.encoded.isEmpty {
+            w.writeU32(4)
+            w.writeU32(0)
+        } else {
+            w.writeBytes(inode.attributes.encoded)
+        }
+        // No inline data.
+        w.writeU64(.max)
+        w.writeU32(0)
+        w.versioned(1) { w in
+            w.writeU64(isRoot ? subvolume.quotaBytes : 0)
+            w.writeU64(isRoot ? subvolume.quotaFiles : 0)
+        }
+        w.writeName(namespace)
+        w.writeCephTime(inode.born)
+        w.writeU64(inode.changeCount)
+        // The pin to a rank.
+        w.writeI32(-1)
+        w.writeCephTime(snapshot?.created ?? 0)
+        w.writeU64(0)
+    }
+}
+
+/// The reply to a `FileRequest`.
+package struct FileReply {
+    package var errno: Int32
+    /// The directory and the name that the request was about.
+    package var entry: (directory: InodeView, name: Bytes)?
+    package var target: InodeView?
+    package var extra = Bytes.empty
+
+    package init(errno: Int32 = 0) { self.errno = errno }
+
+    package func message(to request: FileRequest) -> CephMessage {
+        let front = Bytes.encoding(capacity: 1024 + extra.count) { w in
+            w.writeU32(request.code)
+            w.writeI32(-errno)
+            w.writeU32(0)
+            // The change is durable.
+            w.writeBool(true)
+            w.writeBool(entry != nil)
+            w.writeBool(target != nil)
+            w.lengthPrefixed { w in
+                if let entry {
+                    entry.directory.encode(into: &w)
+                    w.writeFragment()
+                    w.writeBytes(entry.name)
+                    w.writeNoLease()
+                }
+                target?.encode(into: &w)
+            }
+            w.writeBytes(extra)
+            // Linux keeps only the first realm, unless it has files in the others.
+            w.lengthPrefixed { w in
+                target?.subvolume.encodeRealm(into: &w)
+                if let other = entry?.directory.subvolume, other.id != target?.subvolume.id {
+                    other.encodeRealm(into: &w)
+                }
+            }
+        }
+        return CephMessage(.fileReply, tid: request.tid, front: front)
+    }
+
+    /// The `extra` of a listing. `isWhole` is true if the entries are all of the directory.
+    package static func listing(
+        _ entries: [(name: Bytes, view: InodeView)], isAtEnd: Bool, isWhole: Bool, isInHashOrder: Bool
+    ) -> Bytes {
+        .encoding(capacity: 64 + entries.count * entrySize) { w in
+            w.writeFragment()
+            w.writeU32(UInt32(entries.count))
+            w.writeU16((isAtEnd ? 1 : 0) | (isWhole ? 0x100 : 0) | (isInHashOrder ? 0x600 : 0))
+            for (name, view) in entries {
+                w.writeBytes(name)
+                w.writeNoLease()
+                view.encode(into: &w)
+            }
+        }
+    }
+
+    /// The bytes of an entry in a listing, without its name, link target and attributes.
+    package static let entrySize = 400
+}
+
+extension ByteWriter {
+    mutating func lengthPrefixed(_ body: (inout ByteWriter) -> Void) {
+        let start = count
+        writeU32(0)
+        body(&self)
+        patchU32(UInt32(count - start - 4), at: start)
+    }
+
+    /// The only fragment of a directory, at rank 0.
+    fileprivate mutating func writeFragment() { versioned(1) { $0.writeZeros(12) } }
+
+    /// Clients then cache a name only while they have `Fs` on its directory.
+    fileprivate mutating func writeNoLease() { versioned(1) { $0.writeZeros(10) } }
+}
+
+extension Subvolume {
+    /// A subvolume is a snap realm without a parent.
+    func encodeRealm(into w: inout ByteWriter) {
+        w.writeU64(root.rawValue)
+        w.writeU64(1)
+        w.writeU64(0)
+        w.writeU64(0)
+        w.writeU64(sequence)
+        w.writeU32(UInt32(snapshots.count))
+        w.writeU32(0)
+        for snapshot in snapshots { w.writeU64(snapshot.id) }
+    }
+
+    /// Tells a client the current snapshots.
+    package var realmMessage: CephMessage {
+        let front = Bytes.encoding { w in
+            w.writeZeros(4 + 8 + 4 + 4)
+            w.lengthPrefixed(encodeRealm)
+        }
+        return CephMessage(.realms, front: front)
+    }
+
+    /// Tells a client the quota and the usage. Clients enforce quotas themselves.
+    package func quotaMessage(_ usage: Usage) -> CephMessage {
+        let front = Bytes.encoding { w in
+            for number in [root.rawValue, 0, usage.bytes, usage.files, 0] { w.writeU64(number) }
+            w.versioned(1) { w in
+                w.writeU64(quotaBytes)
+                w.writeU64(quotaFiles)
+            }
+        }
+        return CephMessage(.quota, front: front)
+    }
+}

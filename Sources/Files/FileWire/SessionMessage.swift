@@ -1,0 +1,99 @@
+import CephWire
+import FileFormat
+import Wire
+
+/// Opens, renews or closes a session.
+package struct SessionMessage {
+    package enum Operation: UInt32 {
+        case requestOpen = 0
+        case open = 1
+        case requestClose = 2
+        case close = 3
+        case requestRenewal = 4
+        case renewed = 5
+        case recall = 7
+        case reject = 11
+    }
+
+    package var operation: Operation?
+    package var sequence: UInt64
+    /// For a recall: how many inodes the client should keep.
+    package var capabilityLimit: UInt32 = 0
+    package var metadata: [String: String] = [:]
+
+    /// Old releases, versioned replies, and reconnects in several messages. Other bits change formats or add messages.
+    private static let features: UInt64 = 0x13ff
+
+    package init(_ operation: Operation, sequence: UInt64 = 0) {
+        (self.operation, self.sequence) = (operation, sequence)
+    }
+
+    package init(_ message: CephMessage) throws(WireError) {
+        var r = ByteReader(message.front)
+        (operation, sequence) = (Operation(rawValue: try r.readU32()), try r.readU64())
+        _ = try r.readRaw(8 + 4 + 4)
+        guard message.version >= 2, operation == .requestOpen else { return }
+        let pairs = try r.readArray(atMost: 64) { r throws(WireError) in
+            (String(try r.readBytes(atMost: 256)), String(try r.readBytes(atMost: 4096)))
+        }
+        metadata = Dictionary(pairs) { $1 }
+    }
+
+    package var message: CephMessage {
+        let isLong = operation == .open || operation == .reject
+        let front = Bytes.encoding { w in
+            w.writeU32(operation?.rawValue ?? 0)
+            w.writeU64(sequence)
+            w.writeU64(0)
+            w.writeU32(capabilityLimit)
+            w.writeU32(0)
+            guard isLong else { return }
+            w.writeArray(metadata) { w, pair in
+                w.writeString(pair.key)
+                w.writeString(pair.value)
+            }
+            w.lengthPrefixed { $0.writeU64(Self.features) }
+        }
+        return CephMessage(.session, version: isLong ? 3 : 1, front: front)
+    }
+}
+
+/// What a client tells a new server: its capabilities and its locks.
+package struct Reconnect {
+    package struct Holding {
+        package var inode: InodeNumber
+        package var grant = Grant()
+        package var locks: [FileLock] = []
+    }
+
+    package var holdings: [Holding]
+    /// True if another such message follows.
+    package var hasMore = false
+
+    package init(_ message: CephMessage) throws(WireError) {
+        guard message.version >= 3 else { throw WireError("a reconnect of version \(message.version)") }
+        let data = message.data.joined
+        var reader = ByteReader(data)
+        holdings = try reader.readArray(atMost: .max) { r throws(WireError) in
+            var holding = Holding(inode: InodeNumber(try r.readU64()))
+            try r.versioned("capability", supported: 2) { r, _ throws(WireError) in
+                _ = try r.readBytes(atMost: .max)
+                holding.grant.id = try r.readU64()
+                (holding.grant.wanted, holding.grant.rights) = (
+                    Rights(rawValue: try r.readU32()), Rights(rawValue: try r.readU32())
+                )
+                _ = try r.readRaw(8 + 8)
+                var locks = ByteReader(try r.readBytes(atMost: .max))
+                for isWholeFile in [false, true] where locks.remaining > 0 {
+                    for var lock in try locks.readArray(atMost: .max, FileLock.init(from:)) where lock.kind != .unlocked
+                    {
+                        lock.isWholeFile = isWholeFile
+                        holding.locks.append(lock)
+                    }
+                }
+            }
+            return holding
+        }
+        hasMore = message.version >= 5 && reader.remaining > 0 && data[data.count - 1] != 0
+    }
+}

@@ -1,0 +1,271 @@
+import FileFormat
+import FileStore
+import Glibc
+import Reports
+import Storage
+import Wire
+
+/// `fs check`: compares the entries, link counts, directory counts, parents and usage of each subvolume in a temporary
+/// snapshot. It repairs a row only if that has not changed since.
+final class Check {
+    /// What the entries of one subvolume say about its inodes.
+    private struct Tally {
+        /// The number of names of each inode, in pages, because inode numbers are mostly dense.
+        private var pages: [UInt64: [UInt32]] = [:]
+        var contents: [InodeNumber: (files: UInt64, subdirectories: UInt64)] = [:]
+        /// The true places of directories that record another one.
+        var places: [InodeNumber: (parent: InodeNumber, name: Bytes)] = [:]
+        var usage = Usage()
+        var orphans: [InodeNumber] = []
+
+        subscript(names number: InodeNumber) -> UInt32 {
+            get { pages[number.rawValue / 64]?[Int(number.rawValue % 64)] ?? 0 }
+            set {
+                pages[number.rawValue / 64, default: Array(repeating: 0, count: 64)][Int(number.rawValue % 64)] =
+                    newValue
+            }
+        }
+    }
+
+    /// Returns false if the rows have changed since the snapshot.
+    private typealias Repair = (Operation) throws -> Bool
+
+    private unowned let core: MetadataCore
+    let repairs: Bool
+    /// The subvolume that is being checked.
+    private(set) var subvolume: UInt32?
+    private var generation: UInt64 = 0
+    private var tally = Tally()
+    /// The repairs for the current page.
+    private var due: [Repair] = []
+    private(set) var (inodes, found, repaired) = (0, 0, 0)
+    private var lines: [String] = []
+    private(set) var isFinished = false
+    /// The commands that wait for the result.
+    var commands: Set<UInt64> = []
+
+    private static let lineLimit = 1000
+
+    init(_ core: MetadataCore, repairs: Bool) { (self.core, self.repairs) = (core, repairs) }
+
+    private var tree: FileTree { core.tree }
+
+    var report: CephReport {
+        let summary = "\(inodes) inodes checked, \(found) problem(s) found, \(repaired) repaired"
+        let fields: JSONFields = ["inodes": inodes, "found": found, "repaired": repaired, "problems": lines]
+        return CephReport(fields, text: (lines.map(Text.clean) + [summary]).joined(separator: "\n"))
+    }
+
+    func run(_ ids: ArraySlice<UInt32>, then done: @escaping () -> Void) {
+        if let finished = subvolume { core.maintain(finished) }
+        (subvolume, tally) = (ids.first, Tally())
+        guard let id = ids.first else {
+            isFinished = true
+            return done()
+        }
+        var (checked, recorded): (Subvolume?, Usage) = (nil, Usage())
+        core.perform { [self] _ in
+            guard tree.subvolumes[id]?.state == .complete else { return }
+            try tree.update(subvolume: id) {
+                ($0.checkedGeneration, $0.generation) = ($0.generation + 1, $0.generation + 1)
+            }
+            (checked, recorded) = (tree.subvolumes[id], try tree.usage(of: id))
+        } then: { [self] _ in
+            guard let checked else { return run(ids.dropFirst(), then: done) }
+            generation = checked.generation
+            check(checked, recorded) { [self] error in
+                if let error, tree.subvolumes[id]?.state == .complete {
+                    note("the check of subvolume \(id) has stopped: \(error)")
+                }
+                run(ids.dropFirst(), then: done)
+            }
+        }
+    }
+
+    private func check(_ subvolume: Subvolume, _ recorded: Usage, then done: @escaping MetadataCore.Completion) {
+        let prefixes = [RowKey.Kind.entry, .inode].flatMap { kind in
+            subvolume.ranges.map { RowKey.rows(kind, ofRange: $0) }
+        }
+        core.scan(prefixes[...], at: generation) { [self] rows, next in
+            // Each row is counted once, however often the operation runs.
+            var rest = rows[...]
+            core.perform { [self] _ in
+                guard tree.subvolumes[subvolume.id]?.state == .complete else { throw FileError(ESTALE) }
+                while let row = rest.first {
+                    if RowKey.kind(of: row.key) == .entry {
+                        try judgeEntry(row, in: subvolume)
+                    } else {
+                        judgeInode(row, in: subvolume)
+                    }
+                    rest.removeFirst()
+                }
+            } then: { [self] error in
+                repairAll { next(error) }
+            }
+        } then: { [self] error in
+            guard error == nil else { return done(error) }
+            judgeTotals(of: subvolume, recorded)
+            repairAll { done(nil) }
+        }
+    }
+
+    private func note(_ line: String, _ repair: Repair? = nil) {
+        found += 1
+        if lines.count < Self.lineLimit { lines.append(line) }
+        if repairs, let repair { due.append(repair) }
+    }
+
+    private func repairAll(then done: @escaping () -> Void) {
+        guard let repair = due.popLast() else { return done() }
+        var isRepaired = false
+        core.perform {
+            isRepaired = try repair($0)
+        } then: { [self] error in
+            if error == nil, isRepaired { repaired += 1 }
+            repairAll(then: done)
+        }
+    }
+
+    private func isUnchanged(_ key: Bytes) throws -> Bool {
+        try core.store.value(of: key).map { FileTree.generation(of: $0) < generation } ?? false
+    }
+
+    /// Nil for an inode whose row is missing or cannot be decoded.
+    private func inode(_ number: InodeNumber) throws -> Inode? {
+        // An object that cannot be read ends the check, since its rows may be intact.
+        _ = try core.store.value(of: RowKey.inode(number))
+        do { return try tree.inode(number, at: generation) } catch is FileError { return nil }
+    }
+
+    private func judgeEntry(_ row: KeyValue, in subvolume: Subvolume) throws {
+        let (directory, name) = (RowKey.owner(of: row.key), RowKey.name(ofEntry: row.key))
+        let entry = try? tree.entry(of: directory, in: row.value)
+        let isForeignRoot = entry.map { $0.inode.index == 1 && !subvolume.ranges.contains($0.inode.range) } ?? false
+        let target = try entry.flatMap { isForeignRoot ? nil : try inode($0.inode) }
+        guard let entry, target != nil || isForeignRoot, try inode(directory)?.isDirectory == true else {
+            return note("the name '\(String(name))' in directory \(directory) has no inode, or no directory") {
+                [self] operation in
+                guard try isUnchanged(row.key) else { return false }
+                try core.require(.entries(of: directory), for: operation)
+                try tree.set(name, in: directory, to: nil)
+                return true
+            }
+        }
+        let isDirectory = target?.isDirectory ?? true, counted = tally.contents[directory] ?? (0, 0)
+        tally.contents[directory] = (
+            counted.files + (isDirectory ? 0 : 1), counted.subdirectories + (isDirectory ? 1 : 0)
+        )
+        guard let target else { return }
+        tally[names: entry.inode] += 1
+        if isDirectory, target.parent != directory || target.name != name {
+            tally.places[entry.inode] = (directory, name.compacted())
+        }
+    }
+
+    private func judgeInode(_ row: KeyValue, in subvolume: Subvolume) {
+        let number = RowKey.owner(of: row.key)
+        inodes += 1
+        guard let inode = try? tree.inode(number, in: row.value) else {
+            return note("inode \(number) cannot be read") { [self] _ in
+                guard number != subvolume.root, try isUnchanged(row.key) else { return false }
+                try tree.set(number, to: nil)
+                return true
+            }
+        }
+        (tally.usage.files, tally.usage.bytes) = (
+            tally.usage.files + inode.share.files, tally.usage.bytes &+ inode.share.bytes
+        )
+        let names = number == subvolume.root ? 1 : tally[names: number]
+        let (contents, place) = (tally.contents[number] ?? (0, 0), tally.places[number])
+        // A file without links is open, or waits for its purge.
+        if names == 0, inode.links > 0 { tally.orphans.append(number) }
+        var faults: [String] = []
+        if names > 0, names != inode.links { faults.append("has \(names) name(s) but counts \(inode.links)") }
+        if contents != (inode.files, inode.subdirectories) { faults.append("counts its entries wrongly") }
+        if place != nil { faults.append("records a wrong parent") }
+        guard !faults.isEmpty else { return }
+        note("inode \(number) " + faults.joined(separator: ", and ")) { [self] operation in
+            guard try isUnchanged(row.key), !core.fileWork.inodes.contains(number) else { return false }
+            try core.require(.entries(of: number), .links(of: number), for: operation)
+            try core.change(number, at: inode.changed, by: operation) { inode in
+                (inode.links, inode.files, inode.subdirectories) = (
+                    names > 0 ? names : inode.links, contents.files, contents.subdirectories
+                )
+                if let place { (inode.parent, inode.name) = place }
+            }
+            return true
+        }
+    }
+
+    private func judgeTotals(of subvolume: Subvolume, _ recorded: Usage) {
+        for number in tally.orphans {
+            note("inode \(number) has no name") { [self] operation in
+                guard try isUnchanged(RowKey.inode(number)) else { return false }
+                let time = core.environment.wallNanoseconds
+                let directory = try core.directory(
+                    "lost+found", in: subvolume.root, like: Inode(mode: S_IFDIR | 0o700, uid: 0, gid: 0, time: time),
+                    by: operation)
+                let name = Bytes(number.description)
+                guard try tree.entry(name, in: directory) == nil else { return false }
+                try core.require(.entries(of: directory), .links(of: number), for: operation)
+                try core.change(number, at: time, by: operation) { $0.links = 1 }
+                try core.addEntry(name, in: directory, for: number, at: time, by: operation)
+                return true
+            }
+        }
+        let counted = tally.usage
+        guard (counted.files, counted.bytes) != (recorded.files, recorded.bytes) else { return }
+        note(
+            "subvolume \(subvolume.id) counts \(recorded.files) files and \(recorded.bytes) bytes, but has \(counted.files) and \(counted.bytes)"
+        ) { [self] _ in
+            try tree.changeUsage(of: try tree.subvolume(of: subvolume.root)) { usage in
+                (usage.files, usage.bytes) = (
+                    usage.files &+ counted.files &- recorded.files, usage.bytes &+ counted.bytes &- recorded.bytes
+                )
+            }
+            return true
+        }
+    }
+}
+
+extension MetadataCore {
+    /// A command waits so long for the check. It then reports the progress, and is sent again.
+    private static let checkWait: UInt64 = 15_000
+
+    func check(_ id: UInt64, repairs: Bool) {
+        if let running = commands.check, running.repairs != repairs, !running.isFinished {
+            return finish(id, nil, FileError(EBUSY, "another check is running: try again later"))
+        }
+        let check = commands.check.flatMap { $0.repairs == repairs ? $0 : nil } ?? beginCheck(repairs: repairs)
+        check.commands.insert(id)
+        if check.isFinished { return deliver(check) }
+        after(milliseconds: Self.checkWait) { [self] in
+            if check.commands.remove(id) != nil {
+                finish(id, nil, FileError(EINPROGRESS, "\(check.inodes) inodes are checked"))
+            }
+        }
+    }
+
+    private func beginCheck(repairs: Bool) -> Check {
+        let check = Check(self, repairs: repairs)
+        commands.check = check
+        check.run(tree.subvolumes.keys.sorted()[...]) { [self] in
+            damage =
+                check.found == check.repaired ? [] : ["`fs check` has found \(check.found - check.repaired) problem(s)"]
+            if !check.commands.isEmpty { return deliver(check) }
+            // The command is between two of its requests, or has been interrupted.
+            after(milliseconds: 5000) { [self] in if commands.check === check { commands.check = nil } }
+        }
+        return check
+    }
+
+    private func deliver(_ check: Check) {
+        let advice =
+            check.repairs ? "run it again, since files that were in use are not repaired" : "run it with --repair"
+        let error =
+            check.found == check.repaired
+            ? nil : FileError(EUCLEAN, "the check has left \(check.found - check.repaired) problem(s): \(advice)")
+        for id in check.commands.sorted() { finish(id, check.report, error) }
+        (check.commands, commands.check) = ([], nil)
+    }
+}

@@ -1,0 +1,226 @@
+import FileFormat
+import FileStore
+import Glibc
+import Protocol
+import Storage
+import Wire
+
+/// The background work on subvolumes. Their records say what is due, and each job can begin again after a takeover.
+extension MetadataCore {
+    typealias Completion = (FileError?) -> Void
+
+    /// The rows of one step.
+    private static let pageRows = 256
+
+    /// Begins the next job that a subvolume needs, unless one is running.
+    func maintain(_ id: UInt32) {
+        nextTurn.append { [self] in
+            guard let subvolume = tree.subvolumes[id], !busySubvolumes.contains(id), let job = job(for: subvolume)
+            else { return }
+            busySubvolumes.insert(id)
+            store.whenDurable { [self] in
+                job(subvolume) { [self] error in
+                    if let error {
+                        environment.log("the work on subvolume '\(subvolume.name)' waits: \(error.errno) \(error)")
+                    }
+                    after(milliseconds: error == nil ? 0 : 10_000) { [self] in
+                        busySubvolumes.remove(id)
+                        maintain(id)
+                    }
+                }
+            }
+        }
+    }
+
+    private func job(for subvolume: Subvolume) -> ((Subvolume, @escaping Completion) -> Void)? {
+        if !subvolume.removedSnaps.isEmpty { return removeSnap }
+        if subvolume.state == .removing { return delete }
+        if subvolume.state == .cloning { return copy }
+        if subvolume.checkedGeneration != nil, commands.check?.subvolume != subvolume.id { return endCheck }
+        return subvolume.needsTrim ? trimHistory : nil
+    }
+
+    /// Passes the rows with these prefixes to `body`, a page at a time. Other events get their turn in between.
+    func scan(
+        _ prefixes: ArraySlice<Bytes>, from start: Bytes? = nil, at generation: UInt64? = nil,
+        _ body: @escaping ([KeyValue], @escaping Completion) -> Void, then done: @escaping Completion
+    ) {
+        guard let prefix = prefixes.first else { return done(nil) }
+        var page: (rows: [KeyValue], next: Bytes?) = ([], nil)
+        let reading = Operation { [self] _ in
+            page = try tree.page(from: start ?? prefix, prefix: prefix, limit: Self.pageRows, at: generation)
+        } then: { [self] error in
+            guard error == nil else { return done(error) }
+            body(page.rows) { [self] error in
+                guard error == nil else { return done(error) }
+                scan(
+                    page.next == nil ? prefixes.dropFirst() : prefixes, from: page.next, at: generation, body,
+                    then: done)
+            }
+        }
+        nextTurn.append { [self] in run(reading) }
+    }
+
+    private func removeSnap(of subvolume: Subvolume, then done: @escaping Completion) {
+        let snap = subvolume.removedSnaps[0]
+        environment.removeSnap(snap) { [self] isRemoved in
+            guard isRemoved else { return done(FileError(EIO, "the monitors have not removed a snap id")) }
+            perform(
+                { [self] _ in try tree.update(subvolume: subvolume.id) { $0.removedSnaps.removeAll { $0 == snap } } },
+                then: done)
+        }
+    }
+
+    /// Removes the temporary snapshot of a check.
+    private func endCheck(of subvolume: Subvolume, then done: @escaping Completion) {
+        perform(
+            { [self] _ in
+                guard commands.check?.subvolume != subvolume.id else { return }
+                try tree.update(subvolume: subvolume.id) { ($0.checkedGeneration, $0.needsTrim) = (nil, true) }
+            }, then: done)
+    }
+
+    /// Removes the rows of the history that no snapshot needs. If one is removed meanwhile, the job stays due.
+    private func trimHistory(of subvolume: Subvolume, then done: @escaping Completion) {
+        let prefixes = subvolume.ranges.flatMap { range in
+            [RowKey.Kind.entry, .inode].map { RowKey.inHistory(RowKey.rows($0, ofRange: range)) }
+        }
+        scan(prefixes[...]) { [self] rows, next in
+            perform(
+                { [self] _ in
+                    let current = try tree.subvolume(of: subvolume.root)
+                    for row in rows where RowKey.kind(ofHistory: row.key) != nil {
+                        let last = RowKey.parts(ofHistory: row.key).generation
+                        if !current.needs(rowOf: FileTree.generation(of: row.value), upTo: last) {
+                            try store.set(row.key, to: nil)
+                        }
+                    }
+                }, then: next)
+        } then: { [self] error in
+            guard error == nil else { return done(error) }
+            perform(
+                { [self] _ in
+                    try tree.update(subvolume: subvolume.id) {
+                        if $0.sequence == subvolume.sequence { $0.needsTrim = false }
+                    }
+                }, then: done)
+        }
+    }
+
+    /// Removes all files and rows of a subvolume, and then its record.
+    private func delete(_ subvolume: Subvolume, then done: @escaping Completion) {
+        // A client may still be writing what it has buffered.
+        guard !capabilities.revoking.contains(where: { tree.subvolumeID(of: $0.inode) == subvolume.id }) else {
+            return after(milliseconds: 1000) { done(nil) }
+        }
+        scan(subvolume.ranges.map(RowKey.rows(ofRange:))[...]) { [self] rows, next in
+            runConcurrently(files(in: rows), limit: 4) { [self] file, removed in
+                removeObjects(of: file.number, file.inode, from: 0, in: subvolume, then: removed)
+            } then: { [self] errno in
+                guard errno == 0 else { return next(FileError(errno)) }
+                perform({ [self] _ in for row in rows { try store.set(row.key, to: nil) } }, then: next)
+            }
+        } then: { [self] error in
+            guard error == nil else { return done(error) }
+            perform({ [self] _ in try tree.remove(subvolume: subvolume.id) }, then: done)
+        }
+    }
+
+    /// The regular files among rows. Those that cannot be read are left out.
+    private func files(in rows: [KeyValue]) -> [(number: InodeNumber, inode: Inode)] {
+        rows.filter { RowKey.kind(of: $0.key) == .inode }.compactMap { row in
+            let number = RowKey.owner(of: row.key)
+            return (try? tree.inode(number, in: row.value)).flatMap { $0.isRegular ? (number, $0) : nil }
+        }
+    }
+
+    // MARK: Clones
+
+    private func copy(_ clone: Subvolume, then done: @escaping Completion) {
+        func finish(_ error: FileError?, _ usage: Usage = Usage()) {
+            perform(
+                { [self] _ in
+                    guard tree.subvolumes[clone.id]?.state == .cloning else { return }
+                    try tree.update(subvolume: clone.id) {
+                        ($0.state, $0.failure) = (error == nil ? .complete : .failed, error?.errno)
+                    }
+                    try tree.changeUsage(of: clone) { ($0.files, $0.bytes) = (usage.files, usage.bytes) }
+                }, then: done)
+        }
+        guard let origin = clone.source, let source = tree.subvolumes[origin.subvolume],
+            let snapshot = source.snapshots.first(where: { $0.id == origin.snap })
+        else { return finish(FileError(ENOENT)) }
+        let ranges = Dictionary(uniqueKeysWithValues: zip(source.ranges, clone.ranges))
+        let counterpart = { (number: InodeNumber) in
+            ranges[number.range].map { InodeNumber(range: $0, index: number.index) } ?? .none
+        }
+        let prefixes = source.ranges.prefix(clone.ranges.count).flatMap { range in
+            [RowKey.Kind.inode, .entry].map { RowKey.rows($0, ofRange: range) }
+        }
+        var usage = Usage()
+        // The rows come first, so that the removal of a failed clone finds all its objects.
+        scan(prefixes[...], at: snapshot.generation) { [self] rows, next in
+            perform { [self] _ in
+                guard tree.subvolumes[clone.id]?.state == .cloning else { throw FileError(EINTR) }
+                let added = try rows.map { try copy($0, into: clone, counterpart) }
+                for share in added {
+                    (usage.files, usage.bytes) = (usage.files + share.files, usage.bytes &+ share.bytes)
+                }
+            } then: { [self] error in
+                guard error == nil else { return next(error) }
+                let objects = files(in: rows).filter { $0.inode.links > 0 }.lazy.flatMap { file in
+                    (0..<Self.wholeObjects(min(file.inode.size, file.inode.reach)) / FileLimits.objectSize).lazy.map {
+                        (
+                            file: file.number, index: $0,
+                            length: min(file.inode.size - $0 * FileLimits.objectSize, FileLimits.objectSize)
+                        )
+                    }
+                }
+                store.whenDurable { [self] in
+                    runConcurrently(objects, limit: 8) { [self] part, copied in
+                        let (from, to) = (
+                            object(part.index, of: part.file, in: source, at: SnapID(snapshot.id)),
+                            object(part.index, of: counterpart(part.file), in: clone)
+                        )
+                        environment.perform([.read(offset: 0, length: UInt32(part.length))], onData: from) {
+                            [self] errno, outputs in
+                            guard errno == 0, let data = outputs.first, !data.isAllZero else {
+                                return copied(errno == ENOENT ? 0 : errno)
+                            }
+                            guard tree.subvolumes[clone.id]?.state == .cloning else { return copied(EINTR) }
+                            environment.perform([.writeFull(data: data)], onData: to) { errno, _ in copied(errno) }
+                        }
+                    } then: { errno in
+                        next(errno == 0 ? nil : FileError(errno))
+                    }
+                }
+            }
+        } then: { error in
+            finish(error, usage)
+        }
+    }
+
+    /// Returns what the row adds to the usage.
+    private func copy(_ row: KeyValue, into clone: Subvolume, _ counterpart: (InodeNumber) -> InodeNumber) throws -> (
+        files: UInt64, bytes: UInt64
+    ) {
+        let owner = RowKey.owner(of: row.key), number = counterpart(owner)
+        guard RowKey.kind(of: row.key) == .inode else {
+            var entry = try tree.entry(of: owner, in: row.value)
+            entry.inode = counterpart(entry.inode)
+            try tree.set(RowKey.name(ofEntry: row.key), in: number, to: entry)
+            return (0, 0)
+        }
+        var inode = try tree.inode(owner, in: row.value)
+        guard inode.links > 0 else { return (0, 0) }
+        (inode.parent, inode.writers, inode.needsCut) = (counterpart(inode.parent), [], false)
+        inode.reach = min(inode.reach, Self.wholeObjects(inode.size))
+        if number == clone.root {
+            let placeholder = try tree.existingInode(number)
+            (inode.parent, inode.name, inode.version) = (placeholder.parent, placeholder.name, placeholder.version + 2)
+            inode.attributesVersion += placeholder.attributesVersion
+        }
+        try tree.set(number, to: inode)
+        return inode.share
+    }
+}

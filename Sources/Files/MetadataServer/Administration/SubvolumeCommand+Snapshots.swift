@@ -1,0 +1,108 @@
+import FileFormat
+import FileStore
+import Glibc
+import Reports
+import Wire
+
+/// Snapshots, clones, and the values that are stored with subvolumes and snapshots.
+extension SubvolumeCommand {
+    private func snapshotIndex(in subvolume: Subvolume) throws -> Int {
+        let name = try name("snap_name")
+        guard let index = subvolume.snapshots.firstIndex(where: { $0.name == name }) else {
+            throw MetadataCore.noSnapshot(name)
+        }
+        return index
+    }
+
+    func createSnapshot() throws {
+        let subvolume = try complete()
+        _ = try core.takeSnapshot(try name("snap_name"), of: subvolume, by: operation)
+        core.announceSnapshots(of: subvolume.id)
+    }
+
+    func removeSnapshot() throws {
+        let subvolume = try subvolume()
+        try core.removeSnapshot(try name("snap_name"), of: subvolume, by: operation)
+        core.announceSnapshots(of: subvolume.id)
+    }
+
+    func snapshotInfo() throws -> CephReport {
+        let subvolume = try subvolume(), snapshot = subvolume.snapshots[try snapshotIndex(in: subvolume)]
+        let clones = core.pendingClones(of: snapshot, in: subvolume).map { ["name": $0.name] as JSONFields }
+        let fields: JSONFields = [
+            "created_at": Self.time(snapshot.created), "data_pool": dataPool,
+            "has_pending_clones": clones.isEmpty ? "no" : "yes",
+        ]
+        return CephReport(clones.isEmpty ? fields : fields.with(["pending_clones": clones]))
+    }
+
+    /// The clone gets as many ranges as its source, so that each inode keeps its index.
+    func clone() throws {
+        let source = try subvolume(), snapshot = source.snapshots[try snapshotIndex(in: source)]
+        let (name, group) = (try name("target_sub_name"), try name("target_group_name", default: Self.defaultGroup))
+        guard find(name, in: group) == nil else { throw FileError(EEXIST, "subvolume '\(name)' exists already") }
+        let root = Inode(mode: S_IFDIR | 0o700, uid: 0, gid: 0, time: core.environment.wallNanoseconds)
+        var clone = try add(name, to: group, root: root, isIsolated: !source.namespace.isEmpty)
+        (clone.state, clone.source) = (.cloning, Subvolume.Source(subvolume: source.id, snap: snapshot.id))
+        (clone.quotaBytes, clone.quotaFiles) = (source.quotaBytes, source.quotaFiles)
+        clone.ranges += try source.ranges.dropFirst().map { _ in try tree.newRange() }
+        try tree.put(clone)
+        let nextIndex = try tree.usage(of: source.id).nextIndex
+        try tree.changeUsage(of: clone) { $0.nextIndex = nextIndex }
+        core.maintain(clone.id)
+    }
+
+    func cloneStatus() throws -> CephReport {
+        let clone = try subvolume("clone_name")
+        guard let origin = clone.source else { throw FileError(ENOTSUP, "subvolume '\(clone.name)' is no clone") }
+        let failure = clone.failure == EINTR ? "canceled" : "failed"
+        var status: JSONFields = [
+            "state": clone.state == .cloning ? "in-progress" : clone.state == .failed ? failure : "complete"
+        ]
+        if clone.state == .cloning || clone.state == .failed, let source = tree.subvolumes[origin.subvolume] {
+            let fields: JSONFields = [
+                "volume": core.fileSystem?.name, "subvolume": source.name,
+                "group": source.group == Self.defaultGroup ? nil : source.group,
+                "snapshot": source.snapshots.first { $0.id == origin.snap }?.name,
+            ]
+            status = status.with(["source": fields])
+        }
+        // Ceph has this within the status, and go-ceph looks for it beside that.
+        let reason = clone.failure.map { ["errno": "\($0)", "errstr": String(cString: strerror($0))] as JSONFields }
+        return CephReport(["status": status.with(["failure": reason]), "failure": reason] as JSONFields)
+    }
+
+    func cancelClone() throws {
+        let clone = try subvolume("clone_name")
+        guard clone.state == .cloning else { throw FileError(EINVAL, "clone '\(clone.name)' is not being copied") }
+        try tree.update(subvolume: clone.id) { ($0.state, $0.failure) = (.failed, EINTR) }
+    }
+
+    /// `metadata set`, `get`, `ls` and `rm`, of a subvolume or of a snapshot. As in Ceph, keys are in lower case.
+    func values(_ words: Substring) throws -> CephReport? {
+        var subvolume = try subvolume()
+        let path: WritableKeyPath<Subvolume, [String: String]> =
+            words.contains("snapshot") ? \.snapshots[try snapshotIndex(in: subvolume)].values : \.values
+        if words.hasSuffix(" ls") {
+            return CephReport(
+                JSONFields(subvolume[keyPath: path].sorted { $0.key < $1.key }.map { ($0.key, $0.value) }))
+        }
+        let key = (arguments["key_name"] ?? "").lowercased()
+        if words.hasSuffix(" set") {
+            subvolume[keyPath: path][key] = arguments["value"] ?? ""
+            guard subvolume.json().count <= FileLimits.subvolumeRecord else {
+                throw FileError(
+                    E2BIG,
+                    "the values of a subvolume and its snapshots may have \(FileLimits.subvolumeRecord) bytes: remove some"
+                )
+            }
+        } else {
+            guard let value = subvolume[keyPath: path].removeValue(forKey: key) else {
+                throw FileError(ENOENT, "key '\(Text.short(key))' does not exist")
+            }
+            if words.hasSuffix(" get") { return Self.value(value) }
+        }
+        try tree.put(subvolume)
+        return nil
+    }
+}

@@ -1,0 +1,310 @@
+import FileFormat
+import FileStore
+import FileWire
+import Glibc
+import Reports
+import Wire
+
+/// One attempt to execute a command about subvolumes. The answers have the fields that ceph-csi reads.
+struct SubvolumeCommand {
+    let core: MetadataCore
+    let arguments: [String: String]
+    let operation: Operation
+
+    static let (volumes, defaultGroup): (Name, Name) = ("volumes", "_nogroup")
+
+    var tree: FileTree { core.tree }
+
+    func execute(_ words: String) throws -> CephReport? {
+        switch words.trimmingPrefix("fs ") {
+        case "authorize": return CephReport(try namespaces())
+        case "subvolumegroup create": _ = try createGroup(try name("group_name"), like: try directory())
+        case "subvolumegroup ls": return try listGroups()
+        case "subvolumegroup getpath": return Self.value(try core.describe(try group(try name("group_name")).number))
+        case "subvolumegroup rm": try removeGroup()
+        case "subvolume create": try create()
+        case "subvolume ls": return try list()
+        case "subvolume getpath": return Self.value(try core.describe(try complete().root))
+        case "subvolume info": return try info()
+        case "subvolume resize": return try resize()
+        case "subvolume rm": try remove()
+        case "subvolume snapshot create": try createSnapshot()
+        case "subvolume snapshot ls": return Self.names(try subvolume().snapshots.map(\.name))
+        case "subvolume snapshot info": return try snapshotInfo()
+        case "subvolume snapshot rm": try removeSnapshot()
+        case "subvolume snapshot clone": try clone()
+        case "clone status": return try cloneStatus()
+        case "clone cancel": try cancelClone()
+        case let rest where rest.contains("metadata "): return try values(rest)
+        default: throw FileError(EINVAL, "the metadata server knows no command '\(words)'")
+        }
+        return nil
+    }
+
+    // MARK: Arguments
+
+    static func value(_ text: String) -> CephReport { CephReport(text, text: text) }
+
+    static func names(_ names: [Name]) -> CephReport { CephReport(names.map { ["name": $0] as JSONFields }) }
+
+    /// An argument that becomes a name in a directory.
+    func name(_ key: String, default standard: Name? = nil) throws -> Name {
+        let text = arguments[key] ?? ""
+        if text.isEmpty, let standard { return standard }
+        guard (1...FileLimits.name).contains(text.utf8.count),
+            !text.utf8.contains(where: { $0 == 0 || $0 == UInt8(ascii: "/") }),
+            ![".", "..", ".snap"].contains(text)
+        else {
+            throw FileError(
+                EINVAL, "'\(Text.short(text))' is no valid name: give 1 to \(FileLimits.name) bytes without /")
+        }
+        return Name(text)
+    }
+
+    var groupName: Name { get throws { try name("group_name", default: Self.defaultGroup) } }
+
+    private func size(_ key: String) throws -> UInt64? {
+        guard let text = arguments[key] else { return nil }
+        guard let size = ["inf", "infinite"].contains(text) ? 0 : UInt64(typedSize: text) else {
+            throw FileError(EINVAL, "'\(Text.short(text))' is no size: give bytes, a size such as 500G, or inf")
+        }
+        return size
+    }
+
+    /// A new directory with the owner and the mode of the arguments.
+    private func directory() throws -> Inode {
+        func number(_ key: String, radix: Int = 10, upTo limit: UInt32 = .max) throws -> UInt32? {
+            guard let text = arguments[key], !text.isEmpty else { return nil }
+            guard let value = UInt32(text, radix: radix), value <= limit else {
+                throw FileError(
+                    EINVAL, "\(key) is '\(Text.short(text))': give a number up to \(String(limit, radix: radix))")
+            }
+            return value
+        }
+        let mode = try number("mode", radix: 8, upTo: 0o7777) ?? 0o755
+        return Inode(
+            mode: S_IFDIR | mode, uid: try number("uid") ?? 0, gid: try number("gid") ?? 0,
+            time: core.environment.wallNanoseconds)
+    }
+
+    func find(_ name: Name, in group: Name) -> Subvolume? {
+        tree.subvolumes.values.first { $0.name == name && $0.group == group && $0.state != .removing }
+    }
+
+    func subvolume(_ key: String = "sub_name") throws -> Subvolume {
+        let name = try name(key)
+        guard let found = find(name, in: try groupName) else {
+            throw FileError(ENOENT, "subvolume '\(name)' does not exist")
+        }
+        return found
+    }
+
+    func complete() throws -> Subvolume {
+        let found = try subvolume()
+        switch found.state {
+        case .complete: return found
+        case .cloning, .failed: throw FileError(EAGAIN, "subvolume '\(found.name)' is not ready: see `fs clone status`")
+        default: throw FileError(ENOENT, "subvolume '\(found.name)' is removed and has only snapshots retained")
+        }
+    }
+
+    /// The inode at a path, or at the longest part of it that exists.
+    private func walk(_ names: some Collection<Substring>) throws -> (number: InodeNumber, isWhole: Bool) {
+        var current = InodeNumber.root
+        for name in names {
+            guard let entry = try tree.entry(Bytes(String(name)), in: current) else { return (current, false) }
+            current = entry.inode
+        }
+        return (current, true)
+    }
+
+    /// For each path of `fs authorize`, the namespace that has all data below it; empty if there is none.
+    private func namespaces() throws -> [Name] {
+        let words = (arguments["caps"] ?? "").split(separator: "\n")
+        return try stride(from: 0, to: words.count, by: 2).map {
+            try tree.subvolume(of: try walk(words[$0].split(separator: "/")).number).namespace
+        }
+    }
+
+    // MARK: Groups
+
+    private func createGroup(_ name: Name, like inode: Inode? = nil) throws -> InodeNumber {
+        try core.directory(
+            name, in: try core.directory(Self.volumes, in: .root, by: operation), like: inode, by: operation)
+    }
+
+    private func group(_ name: Name) throws -> (number: InodeNumber, parent: InodeNumber) {
+        guard let parent = try tree.entry(Bytes(Self.volumes.text), in: .root)?.inode,
+            let entry = try tree.entry(Bytes(name.text), in: parent), entry.isDirectory,
+            tree.subvolumeID(of: entry.inode) == 0
+        else { throw FileError(ENOENT, "subvolume group '\(name)' does not exist") }
+        return (entry.inode, parent)
+    }
+
+    private func listGroups() throws -> CephReport {
+        guard let parent = try tree.entry(Bytes(Self.volumes.text), in: .root)?.inode else { return Self.names([]) }
+        let prefix = RowKey.entries(of: parent)
+        var (names, next): ([Name], Bytes?) = ([], prefix)
+        while let start = next {
+            let page = try tree.page(from: start, prefix: prefix, limit: 1024, at: nil)
+            names += try page.rows.filter { try tree.entry(of: parent, in: $0.value).isDirectory }.map {
+                Name(String(RowKey.name(ofEntry: $0.key)))
+            }
+            next = page.next
+        }
+        return Self.names(names.filter { $0 != Self.defaultGroup }.sorted())
+    }
+
+    private func removeGroup() throws {
+        let name = try name("group_name"), (number, parent) = try group(name)
+        guard try tree.isEmpty(number),
+            !tree.subvolumes.values.contains(where: { $0.group == name && $0.state != .removing })
+        else {
+            throw FileError(ENOTEMPTY, "subvolume group '\(name)' is not empty: remove its subvolumes first")
+        }
+        try core.require(.entries(of: parent), .links(of: number), for: operation)
+        try core.removeEntry(
+            Bytes(name.text), in: parent, of: number, at: core.environment.wallNanoseconds, by: operation)
+    }
+
+    // MARK: Subvolumes
+
+    /// An existing subvolume is not an error, and gets the new size.
+    private func create() throws {
+        let (name, group, size) = (try name("sub_name"), try groupName, try size("size"))
+        let isIsolated = arguments["namespace_isolated"] != nil
+        guard let existing = find(name, in: group) else {
+            var new = try add(name, to: group, root: try directory(), isIsolated: isIsolated)
+            new.quotaBytes = size ?? 0
+            return try tree.put(new)
+        }
+        guard existing.state == .complete else {
+            throw FileError(
+                EEXIST, "subvolume '\(name)' exists as an unfinished clone, or for its snapshots: remove it first")
+        }
+        guard !isIsolated || !existing.namespace.isEmpty,
+            try arguments["path"].map({ try walk($0.split(separator: "/")) == (existing.root, true) }) ?? true
+        else { throw FileError(EEXIST, "subvolume '\(name)' exists with another path, or without isolation") }
+        if let size { try setQuota(of: existing, to: size) }
+    }
+
+    /// Creates an empty subvolume, and its name in the tree.
+    func add(_ name: Name, to group: Name, root: Inode, isIsolated: Bool) throws -> Subvolume {
+        var (parent, entry) = (InodeNumber.none, Bytes(name.text))
+        if group != Self.defaultGroup { parent = try self.group(group).number }
+        if let path = arguments["path"] {
+            let names = path.split(separator: "/"), found = try walk(names.dropLast())
+            guard let last = names.last, last.utf8.count <= FileLimits.name, last != ".snap", found.isWhole else {
+                throw FileError(ENOENT, "'\(Text.short(path))' is not a new name in an existing directory")
+            }
+            (parent, entry) = (found.number, Bytes(String(last)))
+        } else if parent == .none {
+            parent = try createGroup(group)
+        }
+        guard tree.subvolumeID(of: parent) == 0 else {
+            throw FileError(EINVAL, "a subvolume cannot be inside another one")
+        }
+        guard try tree.entry(entry, in: parent) == nil else {
+            throw FileError(EEXIST, "'\(String(entry))' exists in \(try core.describe(parent)): choose another name")
+        }
+        try core.require(.entries(of: parent), for: operation)
+        var subvolume = Subvolume(id: try tree.newRange(), group: group, name: name, created: root.born)
+        if isIsolated { subvolume.namespace = Name("fsvolumens_\(subvolume.id)") }
+        try tree.put(subvolume)
+        _ = try core.create(root, as: entry, in: parent, number: subvolume.root, by: operation)
+        return subvolume
+    }
+
+    private func list() throws -> CephReport {
+        let name = try groupName
+        if name != Self.defaultGroup { _ = try group(name) }
+        return Self.names(
+            tree.subvolumes.values.filter { $0.group == name && $0.state != .removing }.map(\.name).sorted())
+    }
+
+    private func setQuota(of subvolume: Subvolume, to size: UInt64) throws {
+        try tree.update(subvolume: subvolume.id) { $0.quotaBytes = size }
+        try tree.update(subvolume.root) { _ in }
+        tree.changedQuotas.insert(subvolume.id)
+    }
+
+    private func usage(of subvolume: Subvolume, quota: UInt64) throws -> [(String, any JSONPart)] {
+        let used = try tree.usage(of: subvolume.id).bytes
+        guard quota > 0 else {
+            return [("bytes_used", used), ("bytes_quota", "infinite"), ("bytes_pcent", "undefined")]
+        }
+        return [
+            ("bytes_used", used), ("bytes_quota", quota),
+            ("bytes_pcent", Layout.decimal(min(Double(used) / Double(quota) * 100, 1e12), 2)),
+        ]
+    }
+
+    private func resize() throws -> CephReport {
+        let (subvolume, size) = (try complete(), try size("new_size") ?? 0),
+            used = try tree.usage(of: subvolume.id).bytes
+        guard arguments["no_shrink"] == nil || size == 0 || size >= used else {
+            throw FileError(EINVAL, "subvolume '\(subvolume.name)' uses \(used) bytes: give at least that size")
+        }
+        try setQuota(of: subvolume, to: size)
+        // Ceph gives a number here even without a quota.
+        let fields = try usage(of: subvolume, quota: size).map {
+            JSONFields([$0.0 == "bytes_quota" ? ($0.0, size) : $0])
+        }
+        return CephReport(fields)
+    }
+
+    var dataPool: Name { FileSystemPool(of: core.fileSystem?.name ?? "", .data).name }
+
+    /// As in `2026-12-28 10:15:00`, in UTC.
+    static func time(_ nanoseconds: UInt64) -> String {
+        var (seconds, parts, text) = (time_t(nanoseconds / 1_000_000_000), tm(), [UInt8](repeating: 0, count: 32))
+        gmtime_r(&seconds, &parts)
+        let count = text.withUnsafeMutableBytes {
+            strftime($0.baseAddress!.assumingMemoryBound(to: CChar.self), 32, "%F %T", &parts)
+        }
+        return String(decoding: text.prefix(count), as: UTF8.self)
+    }
+
+    private func info() throws -> CephReport {
+        let common: JSONFields = [
+            "type": try subvolume().source == nil ? "subvolume" : "clone",
+            "features": ["snapshot-clone", "snapshot-autoprotect", "snapshot-retention"],
+        ]
+        guard try subvolume().state != .retained else { return CephReport(common.with(["state": "snapshot-retained"])) }
+        let subvolume = try complete(), root = try tree.existingInode(subvolume.root)
+        let fields: JSONFields = [
+            "state": "complete", "path": try core.describe(subvolume.root), "uid": root.uid, "gid": root.gid,
+            "mode": root.mode,
+            "data_pool": dataPool, "pool_namespace": subvolume.namespace, "created_at": Self.time(subvolume.created),
+            "atime": Self.time(root.accessed), "mtime": Self.time(root.modified), "ctime": Self.time(root.changed),
+        ]
+        return CephReport(common.with(fields).with(JSONFields(try usage(of: subvolume, quota: subvolume.quotaBytes))))
+    }
+
+    private func remove() throws {
+        var subvolume = try subvolume()
+        guard subvolume.snapshots.isEmpty || arguments["retain_snapshots"] != nil else {
+            throw FileError(
+                ENOTEMPTY, "subvolume '\(subvolume.name)' has snapshots: remove them, or add --retain-snapshots")
+        }
+        guard subvolume.state != .retained else { return }
+        let inodes = core.capabilities.inodes { tree.subvolumeID(of: $0.inode) == subvolume.id }
+        // Such a client would wait for ever for the bits that it needs.
+        for user in inodes.flatMap({ core.capabilities[$0] }) where user.wanted.overlaps([.read, .write]) {
+            guard try tree.inode(user.inode)?.isRegular == true else { continue }
+            throw FileError(
+                EBUSY,
+                "\(user.session.name) has a file of '\(subvolume.name)' open, or has closed it within a minute: unmount it, or try again"
+            )
+        }
+        let root = try tree.existingInode(subvolume.root)
+        try core.require(.entries(of: root.parent), for: operation)
+        try core.removeEntry(
+            root.name, in: root.parent, of: subvolume.root, unlinks: false, at: core.environment.wallNanoseconds,
+            by: operation)
+        subvolume.state = subvolume.snapshots.isEmpty ? .removing : .retained
+        try tree.put(subvolume)
+        for inode in inodes { core.review(inode) }
+        core.maintain(subvolume.id)
+    }
+}

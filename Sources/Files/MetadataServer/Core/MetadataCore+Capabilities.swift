@@ -1,0 +1,301 @@
+import CephWire
+import FileFormat
+import FileStore
+import FileWire
+import Glibc
+import SecureTransport
+import Wire
+
+/// Grants and revokes capabilities. A bit is granted only if no other client has one that conflicts with it.
+extension MetadataCore {
+    /// A write limit doubles, by at most this much.
+    private static let limitStep: UInt64 = 1 << 30
+
+    private var isShortOfCapabilities: Bool { capabilities.count >= limits.totalCapabilities }
+
+    var recallThreshold: Int { isShortOfCapabilities ? limits.fairShare : limits.recallAbove }
+
+    func mayGetCapability(_ session: Session) -> Bool {
+        session.inodes.count < (isShortOfCapabilities ? limits.fairShare : limits.capabilities)
+    }
+
+    /// The lower bits of a capability's id. A new server learns from them what a key for some paths may do with a file.
+    private func signature(_ inode: InodeNumber, mayWrite: Bool, of session: Session) -> UInt64 {
+        guard session.uniformAccess == nil else { return 0 }
+        let statement = Bytes.encoding { w in
+            w.writeU64(inode.rawValue)
+            w.writeBool(mayWrite)
+        }
+        return Digest.hmac(statement, key: .encoding { $0.writeU64(session.record.secret) }).number(at: 0, bytes: 5)
+    }
+
+    /// Adds a capability that a client reports after a takeover.
+    func restore(_ grant: Grant, on inode: InodeNumber, of session: Session) throws {
+        let signed = grant.id & (1 << Capability.serialShift - 1)
+        let mayWrite =
+            session.uniformAccess?.contains(.write) ?? (signed == signature(inode, mayWrite: true, of: session))
+        guard session.uniformAccess != nil || signed == signature(inode, mayWrite: mayWrite, of: session) else {
+            throw WireError("it claims a capability that its key did not get")
+        }
+        guard capabilities[inode, session] == nil else { return }
+        let capability = Capability(of: session, on: inode, id: grant.id, mayWrite: mayWrite)
+        capability.restore(grant.rights.intersection(.all))
+        capability.wanted = grant.wanted.intersection(.all)
+        capability.isWriter = grant.rights.union(grant.wanted).overlaps(.writing)
+        capabilities.add(capability)
+        if !grant.rights.overlaps([.cacheData, .read, .write]) { session.directories.insert(inode) }
+    }
+
+    /// Makes a client distrust all names that it has cached. It handles that before any later reply.
+    func revokeCachedNames(of session: Session) throws {
+        for number in session.directories.sorted() {
+            guard let capability = capabilities[number, session], capability.meant.contains(.cacheSize),
+                try tree.inode(number)?.isDirectory == true
+            else { continue }
+            tell(capability, .revoke, capability.meant.subtracting([.cacheSize, .changeSize]), try view(of: number))
+            capabilities.trackRevocation(of: capability, now: now)
+        }
+    }
+
+    func dropCapability(on inode: InodeNumber, of session: Session) {
+        guard let capability = capabilities[inode, session] else { return }
+        capabilities.remove(capability)
+        // Otherwise the inode need not be read. The scan for work finds it if it has no name.
+        if capability.isWriter || !capabilities[inode].isEmpty || waiting[inode] != nil { settle(inode) }
+    }
+
+    // MARK: Deciding
+
+    /// The bits that a client may keep.
+    private func allowed(_ capability: Capability, _ view: InodeView, _ sharing: Sharing) -> Rights {
+        guard view.subvolume.state == .complete else { return .pin }
+        var rights = sharing.policy(for: capability)
+        for operation in waiting[view.number] ?? [] {
+            rights.subtract(operation.withholds(view.number, from: capability.session))
+        }
+        if isUnready(view.inode) { rights.subtract(.content) }
+        if freezes.contains(where: { $0.subvolume == view.subvolume.id }) { rights.subtract(.changing) }
+        return rights
+    }
+
+    /// The bits that a client can get now. Those that it is giving up are not among them.
+    private func grantable(_ capability: Capability, offered: Rights, _ view: InodeView, _ sharing: Sharing) -> Rights {
+        allowed(capability, view, sharing).intersection(capability.wanted.union(offered).union(.shared).union(.reading))
+            .subtracting(sharing.conflicts(for: capability)).subtracting(capability.has.subtracting(capability.meant))
+    }
+
+    /// How far a client with these bits may write. The limit is durable before the client learns it, so that its data
+    /// can be found and removed after it has died.
+    private func writeLimit(for capability: Capability, with rights: Rights, _ view: inout InodeView) throws -> UInt64 {
+        let (token, inode) = (capability.session.record.token, view.inode)
+        let isListed = inode.writers.contains(token)
+        guard rights.contains(.write) else { return isListed ? inode.reach : 0 }
+        // A file that was only extended has no data to find, so its size does not raise the limit.
+        let used = max(
+            inode.size > inode.reach ? 0 : inode.size,
+            capability.requestedLimit > inode.reach ? capability.requestedLimit : 0)
+        let reach =
+            2 * used < inode.reach
+            ? inode.reach : max(inode.reach, Self.wholeObjects(min(2 * used + 1, used + Self.limitStep)))
+        if reach != inode.reach || !isListed {
+            try tree.setWriters(
+                of: view.number, &view.inode, to: isListed ? inode.writers : inode.writers + [token], reach: reach)
+        }
+        capability.isWriter = true
+        return reach
+    }
+
+    static func wholeObjects(_ size: UInt64) -> UInt64 {
+        (size + FileLimits.objectSize - 1) / FileLimits.objectSize * FileLimits.objectSize
+    }
+
+    /// Reads all that clients are told about an inode.
+    func view(of number: InodeNumber, at snapshot: Subvolume.Snapshot? = nil) throws -> InodeView {
+        var view = InodeView(
+            number, try tree.existingInode(number, at: snapshot?.generation), in: try tree.subvolume(of: number),
+            dataPool: dataPool)
+        view.snapshot = snapshot
+        if number == view.subvolume.root, snapshot == nil { view.usage = try tree.usage(of: view.subvolume.id) }
+        return view
+    }
+
+    /// Adds a capability to an inode of a reply. `opens` are the bits that an open file needs. `forced` bits are granted
+    /// against the policy, and may be revoked at once; the caller has waited until nothing conflicts with them.
+    func issue(
+        _ view: inout InodeView, to session: Session, mayWrite: Bool, opens: Rights = [], offered: Rights = [],
+        forced: Rights = [], mayAdd: Bool = true
+    ) throws {
+        guard view.snapshot == nil else {
+            return view.grant.rights = Rights.shared.union(view.inode.isRegular ? .reading : .cacheSize)
+        }
+        guard let capability = capability(on: view.number, of: session, mayWrite: mayWrite, mayAdd: mayAdd) else {
+            return
+        }
+        capability.wanted.formUnion(opens)
+        let holders = capabilities[view.number]
+        var added = grantable(capability, offered: offered, view, Sharing(of: view.inode, among: holders, now: now))
+        // A reply cannot carry the barrier, so a capability message must give the first access to data.
+        if view.inode.isRegular, session.barrier < barrier { added.subtract(Rights.content.subtracting(.cacheSize)) }
+        let rights = capability.meant.union(added).union(forced)
+        if view.inode.isDirectory { session.directories.insert(view.number) }
+        // Linux would otherwise open the file for writing without a request, and wait for bits that it never gets.
+        let isAuthoritative =
+            capability.mayWrite || !session.isLinux || !view.inode.isRegular || session.uniformAccess != nil
+        if !isAuthoritative, capability.sequence > 0 { tell(capability, .grant, capability.meant, view) }
+        capability.limit = try writeLimit(for: capability, with: rights, &view)
+        view.grant = capability.tell(rights)
+        (view.grant.isAuthoritative, capability.replySequence) = (isAuthoritative, view.grant.sequence)
+        if holders.count > 1 || !rights.isSuperset(of: capability.wanted.intersection(.content)) { review(view.number) }
+    }
+
+    private func capability(on inode: InodeNumber, of session: Session, mayWrite: Bool, mayAdd: Bool) -> Capability? {
+        if let known = capabilities[inode, session] {
+            if mayWrite, !known.mayWrite {
+                known.mayWrite = true
+                known.id =
+                    (known.id >> Capability.serialShift) << Capability.serialShift
+                    | signature(inode, mayWrite: true, of: session)
+            }
+            return known
+        }
+        guard mayAdd, mayGetCapability(session) else { return nil }
+        capabilities.lastSerial = capabilities.lastSerial % (UInt64.max >> Capability.serialShift) + 1
+        let id = capabilities.lastSerial << Capability.serialShift | signature(inode, mayWrite: mayWrite, of: session)
+        let capability = Capability(of: session, on: inode, id: id, mayWrite: mayWrite)
+        capabilities.add(capability)
+        return capability
+    }
+
+    private func tell(_ capability: Capability, _ operation: CapabilityOperation, _ rights: Rights, _ view: InodeView) {
+        var view = view
+        view.grant = capability.tell(rights)
+        capability.session.barrier = barrier
+        send(view.message(operation, barrier: barrier), over: capability.session.link)
+    }
+
+    /// Queues `reconsider`.
+    func review(_ inode: InodeNumber) {
+        guard state == .active, capabilities.underReview.insert(inode).inserted else { return }
+        perform { [self] _ in
+            try reconsider(inode)
+        } then: { [self] _ in
+            capabilities.underReview.remove(inode)
+        }
+    }
+
+    /// Revokes what the holders of an inode may not keep, grants what they want, and begins the work on its objects that
+    /// is due. `informed` gets the inode's fields in any case.
+    func reconsider(_ number: InodeNumber, informing informed: Session? = nil) throws {
+        var view = try view(of: number)
+        let holders = capabilities[number]
+        try forgetFormerWriters(&view, holders)
+        var sharing = Sharing(of: view.inode, among: holders, now: now)
+        for capability in holders {
+            let kept = capability.meant.intersection(allowed(capability, view, sharing))
+            guard kept == capability.meant else {
+                tell(capability, .revoke, kept, view)
+                capabilities.trackRevocation(of: capability, now: now)
+                continue
+            }
+            // Only a reply has the extended attributes.
+            let rights = kept.union(grantable(capability, offered: [], view, sharing).subtracting(.cacheAttributes))
+            let limit = try writeLimit(for: capability, with: rights, &view)
+            guard
+                rights.subtracting(kept).overlaps(capability.wanted.union(.cacheLinks))
+                    || capability.session === informed
+                    || limit != capability.limit && rights.contains(.write)
+            else { continue }
+            capability.limit = limit
+            sharing.noteGranted(rights.subtracting(capability.has))
+            tell(capability, .grant, rights, view)
+        }
+        beginWork(on: view)
+    }
+
+    /// A client that has given up the right to write has reported the size.
+    private func forgetFormerWriters(_ view: inout InodeView, _ holders: [Capability]) throws {
+        let writers = view.inode.writers.filter { token in
+            guard let session = tokens[token] else { return closedTokens[token] == nil }
+            return holders.contains { $0.session === session && $0.has.union($0.wanted).overlaps(.writing) }
+        }
+        guard writers.count < view.inode.writers.count else { return }
+        let inode = view.inode, isExact = writers.isEmpty && !inode.needsCut
+        try tree.setWriters(
+            of: view.number, &view.inode, to: writers,
+            reach: isExact ? min(inode.reach, Self.wholeObjects(inode.size)) : inode.reach)
+    }
+
+    // MARK: Messages of clients
+
+    func confirm(_ capability: Capability, _ rights: Rights, asOf sequence: UInt32) {
+        capability.confirm(rights, asOf: sequence)
+        capabilities.trackRevocation(of: capability, now: now)
+    }
+
+    func apply(_ release: CapabilityRelease, of session: Session) {
+        guard let capability = capabilities[release.inode, session], capability.matches(release.id) else { return }
+        guard Capability.isLater(capability.replySequence, than: release.sequence) else {
+            return dropCapability(on: release.inode, of: session)
+        }
+        // A reply has crossed the release, and has given the client the capability again.
+        confirm(capability, [], asOf: release.sequence)
+        settle(release.inode)
+    }
+
+    func apply(_ update: CapabilityUpdate, of session: Session) throws {
+        // Snapshots begin without unflushed changes, so a snapshot flush has none to record.
+        guard update.operation != .snapshotFlush else {
+            return send(update.acknowledgement(barrier: barrier), over: session.link)
+        }
+        let capability = capabilities[update.inode, session]
+        if !update.dirty.isEmpty {
+            do {
+                if capability?.mayWrite ?? session.uniformAccess?.contains(.write) ?? false {
+                    try tree.transaction { try flush(update, of: session) }
+                }
+            } catch let error as FileError where error.errno == ESTALE {
+                // The file went with its subvolume.
+            }
+            send(update.acknowledgement(barrier: barrier), over: session.link)
+        }
+        guard let capability, capability.matches(update.grant.id) else { return }
+        confirm(capability, update.grant.rights, asOf: update.grant.sequence)
+        // If a reply has crossed the update, the client may have opened the file again.
+        let wanted = update.grant.wanted.intersection(.all)
+        capability.wanted =
+            update.grant.issueSequence == capability.replySequence ? wanted : capability.wanted.union(wanted)
+        // A client that does not write only echoes its limit.
+        if wanted.overlaps(.writing) {
+            capability.requestedLimit = min(update.grant.limit, CephMetadataMap.fileSizeLimit)
+        }
+        settle(update.inode)
+    }
+
+    private func flush(_ update: CapabilityUpdate, of session: Session) throws {
+        guard try completion(.flush, of: session, tid: update.tid) == nil else { return }
+        let (theirs, dirty) = (update.fields, update.dirty)
+        try tree.update(update.inode) { inode in
+            (inode.changed, inode.changeCount) = (
+                max(inode.changed, theirs.changed), max(inode.changeCount, theirs.changeCount)
+            )
+            if dirty.overlaps([.write, .changeSize]), inode.isRegular {
+                inode.size = max(inode.size, min(theirs.size, CephMetadataMap.fileSizeLimit))
+                // After a takeover, the flush can arrive later than the report that the client no longer writes.
+                if dirty.contains(.write), !inode.writers.contains(session.record.token) {
+                    inode.reach = max(inode.reach, Self.wholeObjects(inode.size))
+                }
+            }
+            if dirty.contains(.changeSize), Capability.isLater(theirs.timeWarp, than: inode.timeWarp) {
+                (inode.modified, inode.accessed, inode.timeWarp) = (theirs.modified, theirs.accessed, theirs.timeWarp)
+            } else if dirty.overlaps([.write, .changeSize]), theirs.timeWarp == inode.timeWarp {
+                inode.modified = max(inode.modified, theirs.modified)
+                inode.accessed = max(inode.accessed, theirs.accessed)
+            }
+            if dirty.contains(.changeOwner) {
+                (inode.uid, inode.gid, inode.born) = (theirs.uid, theirs.gid, theirs.born)
+                inode.mode = inode.type | theirs.mode & 0o7777
+            }
+        }
+        try recordCompletion(.flush, of: session, tid: update.tid, oldest: update.oldestFlush, result: update.inode)
+    }
+}

@@ -1,0 +1,95 @@
+import FileFormat
+import FileStore
+import Glibc
+import Wire
+
+/// The changes of directories that requests and commands have in common. Callers first wait for `Need.entries`.
+extension MetadataCore {
+    /// Adds a name, and records it in the inode.
+    func addEntry(
+        _ name: Bytes, in directory: InodeNumber, for number: InodeNumber, at time: UInt64, by operation: Operation
+    ) throws {
+        try change(number, at: time, by: operation) { ($0.parent, $0.name) = (directory, name) }
+        try setEntry(
+            name, in: directory, to: DirectoryEntry(number, isDirectory: try tree.existingInode(number).isDirectory),
+            at: time, by: operation)
+    }
+
+    private func setEntry(
+        _ name: Bytes, in directory: InodeNumber, to entry: DirectoryEntry, at time: UInt64, by operation: Operation
+    ) throws {
+        guard !name.array.contains(0), name != Bytes("."), name != Bytes("..") else { throw FileError(EINVAL) }
+        try tree.set(name, in: directory, to: entry)
+        try change(directory, at: time, by: operation) { inode in
+            guard inode.isDirectory else { throw FileError(ENOTDIR) }
+            guard inode.links > 0 else { throw FileError(ENOENT) }
+            inode.noteEntryChange(at: time)
+            if entry.isDirectory { inode.subdirectories &+= 1 } else { inode.files &+= 1 }
+        }
+    }
+
+    /// Removes a name. Unless the inode is only being renamed, it loses a link.
+    func removeEntry(
+        _ name: Bytes, in directory: InodeNumber, of number: InodeNumber, unlinks: Bool = true, at time: UInt64,
+        by operation: Operation
+    ) throws {
+        var isDirectory = false
+        try change(number, at: time, by: operation) { inode in
+            isDirectory = inode.isDirectory
+            if unlinks { inode.links -= min(inode.links, 1) }
+            if inode.parent == directory, inode.name == name { (inode.parent, inode.name) = (.none, .empty) }
+        }
+        try tree.set(name, in: directory, to: nil)
+        try change(directory, at: time, by: operation) { inode in
+            inode.noteEntryChange(at: time)
+            if isDirectory {
+                inode.subdirectories -= min(inode.subdirectories, 1)
+            } else {
+                inode.files -= min(inode.files, 1)
+            }
+        }
+    }
+
+    /// Creates an inode under a name that is free. Without a number, it belongs to the subvolume of the directory.
+    func create(
+        _ inode: Inode, as name: Bytes, in directory: InodeNumber, number given: InodeNumber? = nil,
+        by operation: Operation
+    ) throws -> InodeNumber {
+        guard !isFull else { throw FileError(ENOSPC, "a pool of the file system is full") }
+        if inode.isDirectory, try tree.path(of: directory)?.count ?? 0 >= FileLimits.depth {
+            throw FileError(ENAMETOOLONG)
+        }
+        let number = try given ?? tree.newNumber(in: directory)
+        var named = inode
+        (named.parent, named.name) = (directory, name)
+        try tree.create(number, named)
+        try setEntry(
+            name, in: directory, to: DirectoryEntry(number, isDirectory: inode.isDirectory), at: inode.born,
+            by: operation)
+        return number
+    }
+
+    /// The directory with this name, which is created if it is missing.
+    func directory(_ name: Name, in parent: InodeNumber, like template: Inode? = nil, by operation: Operation) throws
+        -> InodeNumber
+    {
+        if let entry = try tree.entry(Bytes(name.text), in: parent) {
+            guard entry.isDirectory else { throw FileError(ENOTDIR, "'\(name)' exists and is no directory") }
+            return entry.inode
+        }
+        try require(.entries(of: parent), for: operation)
+        let inode = template ?? Inode(mode: S_IFDIR | 0o755, uid: 0, gid: 0, time: environment.wallNanoseconds)
+        return try create(inode, as: Bytes(name.text), in: parent, by: operation)
+    }
+
+    /// The path of an inode for messages.
+    func describe(_ number: InodeNumber) throws -> String {
+        try tree.path(of: number).map { "/" + $0.map { String($0) }.joined(separator: "/") } ?? "inode \(number)"
+    }
+}
+
+extension Inode {
+    /// The warp lets this time win over one that the requester has set before, and has not flushed yet. Each
+    /// time that a client sets adds one to its own warp.
+    fileprivate mutating func noteEntryChange(at time: UInt64) { (modified, timeWarp) = (time, timeWarp &+ 16) }
+}

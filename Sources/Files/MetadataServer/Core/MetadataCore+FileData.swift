@@ -1,0 +1,175 @@
+import FileFormat
+import FileStore
+import FileWire
+import Glibc
+import Protocol
+import Wire
+
+/// The state of the work on the objects of files.
+struct FileWork {
+    /// How many files are purged at a time, and how many requests each has in flight.
+    static let (purges, requests) = (64, 16)
+
+    var inodes: Set<InodeNumber> = []
+    /// Where the scan of the work rows goes on.
+    var cursor = RowKey.work
+    var isScanning = false
+}
+
+/// Works on the data pool: cuts a file after a truncation, finds its size after a writer has died, and purges it.
+extension MetadataCore {
+    /// True while no client may touch the content of a file.
+    func isUnready(_ inode: Inode) -> Bool { inode.needsCut || inode.writers.contains(where: isLost) }
+
+    private func isLost(_ writer: UInt64) -> Bool { tokens[writer] == nil && closedTokens[writer] == nil }
+
+    /// An object of a file, with the current snap context or at a snapshot.
+    func object(_ index: UInt64, of file: InodeNumber, in subvolume: Subvolume, at snap: SnapID = .head) -> DataObject {
+        let snaps = subvolume.snapshots.reversed().map { SnapID($0.id) }
+        let context = snap == .head ? SnapContext(sequence: SnapID(subvolume.sequence), snaps: snaps) : nil
+        return DataObject(
+            name: file.objectName(index), namespace: subvolume.namespace, context: context ?? .none, snap: snap)
+    }
+
+    /// Begins the work that an inode needs, if no client can write to it any more.
+    func beginWork(on view: InodeView) {
+        let (number, inode) = (view.number, view.inode)
+        guard inode.hasWork || isUnready(inode), !fileWork.inodes.contains(number) else { return }
+        let holders = capabilities[number], isPurged = inode.links == 0 && holders.isEmpty
+        guard isPurged ? fileWork.inodes.count < FileWork.purges : isUnready(inode),
+            !holders.contains(where: { $0.has.overlaps([.changeSize, .write, .buffer]) })
+        else { return }
+        fileWork.inodes.insert(number)
+        store.whenDurable { [self] in
+            if isPurged {
+                purge(view)
+            } else if inode.needsCut {
+                cut(view)
+            } else {
+                findSize(of: view, below: inode.reach)
+            }
+        }
+    }
+
+    private func finishWork(on number: InodeNumber, errno: Int32, _ record: @escaping () throws -> Void) {
+        guard errno == 0 else {
+            environment.log("cannot work on the objects of inode \(number): \(String(cString: strerror(errno)))")
+            return after(milliseconds: 5000) { [self] in
+                fileWork.inodes.remove(number)
+                review(number)
+            }
+        }
+        perform { _ in
+            try record()
+        } then: { [self] _ in
+            fileWork.inodes.remove(number)
+            if !capabilities[number].isEmpty || waiting[number] != nil { settle(number) }
+            scanWork()
+        }
+        environment.requestTurn()
+    }
+
+    /// Removes the objects of a file from an index on. Object 0 may exist even in an empty file, because clients test their
+    /// rights on it.
+    func removeObjects(
+        of number: InodeNumber, _ inode: Inode, from first: UInt64, in subvolume: Subvolume,
+        then done: @escaping (Int32) -> Void
+    ) {
+        let end = inode.isRegular ? max(first, inode.reach / FileLimits.objectSize, 1) : first
+        runConcurrently(
+            first..<end, limit: FileWork.requests,
+            { [self] index, removed in
+                environment.perform([.remove], onData: object(index, of: number, in: subvolume)) { errno, _ in
+                    removed(errno == ENOENT ? 0 : errno)
+                }
+            }, then: done)
+    }
+
+    private func purge(_ view: InodeView) {
+        removeObjects(of: view.number, view.inode, from: 0, in: view.subvolume) { [self] errno in
+            finishWork(on: view.number, errno: errno) { [self] in
+                try tree.set(view.number, to: nil)
+                try store.set(RowKey.work(view.number), to: nil)
+            }
+        }
+    }
+
+    /// The truncation has taken all rights to the content, so no write is in flight.
+    private func cut(_ view: InodeView) {
+        let (number, size) = (view.number, view.inode.size), kept = Self.wholeObjects(size)
+        func finish(_ errno: Int32) {
+            finishWork(on: number, errno: errno) { [self] in
+                try tree.update(number) { ($0.needsCut, $0.writers, $0.reach) = (false, [], min($0.reach, kept)) }
+            }
+        }
+        removeObjects(of: number, view.inode, from: kept / FileLimits.objectSize, in: view.subvolume) { [self] errno in
+            guard errno == 0, kept > size else { return finish(errno) }
+            let (last, length) = (
+                object(size / FileLimits.objectSize, of: number, in: view.subvolume), size % FileLimits.objectSize
+            )
+            status(of: last) { [self] errno, status in
+                guard let status, status.size > length else { return finish(errno) }
+                environment.perform([.tryWhenFull, .truncate(size: length)], onData: last) { errno, _ in finish(errno) }
+            }
+        }
+    }
+
+    /// Calls back with nil and no errno for an object that does not exist.
+    private func status(of object: DataObject, then done: @escaping (Int32, ObjectStatus?) -> Void) {
+        environment.perform([.stat], onData: object) { errno, outputs in
+            guard errno == 0 else { return done(errno == ENOENT ? 0 : errno, nil) }
+            guard let status = try? ObjectStatus(decoding: outputs.first ?? .empty) else { return done(EIO, nil) }
+            done(0, status)
+        }
+    }
+
+    /// Looks for the last object with data, from the write limit down to the recorded size.
+    private func findSize(of view: InodeView, below end: UInt64) {
+        let (number, lowest) = (view.number, view.inode.size / FileLimits.objectSize)
+        let top = max(lowest, end / FileLimits.objectSize), bottom = max(lowest, top - min(top, 64))
+        var found: (size: UInt64, modified: UInt64) = (0, 0)
+        runConcurrently(bottom..<top, limit: FileWork.requests) { [self] index, done in
+            status(of: object(index, of: number, in: view.subvolume)) { errno, status in
+                if let status, status.size > 0 {
+                    let size = index * FileLimits.objectSize + min(status.size, FileLimits.objectSize)
+                    if size > found.size { found = (size, status.modified) }
+                }
+                done(errno)
+            }
+        } then: { [self] errno in
+            if errno == 0, found.size == 0, bottom > lowest {
+                return findSize(of: view, below: bottom * FileLimits.objectSize)
+            }
+            finishWork(on: number, errno: errno) { [self] in
+                try tree.update(number) { inode in
+                    (inode.size, inode.modified) = (max(inode.size, found.size), max(inode.modified, found.modified))
+                    inode.changeCount &+= 1
+                    inode.writers.removeAll(where: isLost)
+                }
+            }
+        }
+    }
+
+    /// Looks at the next work rows. They are those of files without a name, and of cuts that a former server has begun.
+    func scanWork() {
+        guard !fileWork.isScanning, fileWork.inodes.count < FileWork.purges / 2 else { return }
+        fileWork.isScanning = true
+        perform { [self] _ in
+            let rows = try store.rows(from: fileWork.cursor, prefix: RowKey.work, limit: FileWork.purges / 2)
+            var views: [InodeView] = []
+            for row in rows {
+                let number = InodeNumber(row.key.number(at: RowKey.work.count, bytes: 6))
+                guard capabilities[number].isEmpty, !fileWork.inodes.contains(number) else { continue }
+                do {
+                    views.append(try view(of: number))
+                } catch let error as FileError {
+                    if error.errno == ESTALE { try store.set(row.key, to: nil) }
+                }
+            }
+            for view in views { beginWork(on: view) }
+            fileWork.cursor = rows.last?.key.successor ?? RowKey.work
+        } then: { [self] _ in
+            fileWork.isScanning = false
+        }
+    }
+}

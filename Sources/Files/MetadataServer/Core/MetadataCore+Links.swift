@@ -1,0 +1,187 @@
+import CephSession
+import CephWire
+import DequeModule
+import FileStore
+import FileWire
+import Glibc
+import Wire
+
+/// A lossless connection to a client. It outlives its sockets, but not the server.
+final class Link {
+    let client: CephClient
+    /// The `mds` capability of the client's newest ticket.
+    var capability: String
+    var connection: SessionID?
+    /// The numbers of the last messages.
+    var (sent, received): (UInt64, UInt64) = (0, 0)
+    var unacknowledged: Deque<CephMessage> = []
+    /// The messages that open or keep a session, which are handled even during a takeover.
+    var control: Deque<CephMessage> = []
+    /// Called once these are handled.
+    var afterControl: (() -> Void)?
+    /// All others. They are handled in order.
+    var inbox: Deque<CephMessage> = []
+    /// The bytes of all these queues, and of the messages that wait for the log.
+    var queuedBytes = 0
+    var isDraining = false
+    var isPaused = false
+    var isClosed = false
+    var heard: UInt64
+
+    init(_ client: CephClient, capability: String, now: UInt64) {
+        (self.client, self.capability, heard) = (client, capability, now)
+    }
+}
+
+extension CephMessage {
+    fileprivate var queuedBytes: Int { front.count + data.count + 128 }
+}
+
+extension MetadataCore {
+    /// Reading from a client pauses while so many of its messages wait.
+    private static let inboxLimit = 4096
+
+    /// See `CephGatekeeper`.
+    package func lastReceived(from client: UInt64, cookie: UInt64) -> UInt64? {
+        links[client].flatMap { $0.client.cookie == cookie ? $0.received : nil }
+    }
+
+    /// A client has connected, or resumes its link. `capability` is the `mds` capability of its key.
+    package func opened(_ connection: SessionID, by client: CephClient, capability: String) {
+        let former = links[client.number]
+        if let resumed = client.resumesAfter, let link = former {
+            detachSocket(of: link)
+            (link.connection, link.capability, link.isPaused) = (connection, capability, false)
+            connections[connection] = link
+            if let session = session(of: link) { adoptGrants(of: link, for: session) }
+            acknowledged(resumed, by: connection)
+            for message in link.unacknowledged { environment.send(message, to: connection) }
+            return
+        }
+        if let former { close(former) }
+        let link = Link(client, capability: capability, now: now)
+        (link.connection, links[client.number], connections[connection]) = (connection, link, link)
+    }
+
+    package func closed(_ connection: SessionID) {
+        guard let link = connections.removeValue(forKey: connection) else { return }
+        link.connection = nil
+        if session(of: link) == nil { close(link) }
+    }
+
+    /// Ends a link. The client cannot resume it.
+    func close(_ link: Link) {
+        detachSocket(of: link)
+        (link.isClosed, link.inbox, link.control, link.unacknowledged) = (true, [], [], [])
+        link.afterControl = nil
+        if links[link.client.number] === link { links[link.client.number] = nil }
+    }
+
+    private func detachSocket(of link: Link) {
+        guard let connection = link.connection else { return }
+        (link.connection, connections[connection]) = (nil, nil)
+        environment.close(connection)
+    }
+
+    package func acknowledged(_ sequence: UInt64, by connection: SessionID) {
+        guard let link = connections[connection] else { return }
+        while let first = link.unacknowledged.first, first.sequence <= sequence {
+            link.queuedBytes -= link.unacknowledged.removeFirst().queuedBytes
+        }
+    }
+
+    /// Sends a message once all changes so far are durable.
+    func send(_ message: CephMessage, over link: Link?) {
+        guard let link, !link.isClosed else { return }
+        link.queuedBytes += message.queuedBytes
+        store.whenDurable { [self] in
+            guard !link.isClosed else { return }
+            var numbered = message
+            link.sent += 1
+            (numbered.sequence, numbered.acknowledged) = (link.sent, link.received)
+            link.unacknowledged.append(numbered)
+            if let connection = link.connection { environment.send(numbered, to: connection) }
+        }
+    }
+
+    package func received(_ message: CephMessage, from connection: SessionID) {
+        guard let link = connections[connection] else { return }
+        acknowledged(message.acknowledged, by: connection)
+        link.heard = now
+        guard message.sequence > link.received else { return }
+        link.received = message.sequence
+        switch CephMessage.Kind(rawValue: message.kind) {
+        case .session where (try? SessionMessage(message))?.operation == .requestClose: link.inbox.append(message)
+        case .session, .reconnect, .managerCommand: link.control.append(message)
+        case .fileRequest, .capability, .release: link.inbox.append(message)
+        // Metrics, and leases on names, which this server never grants.
+        default: return
+        }
+        link.queuedBytes += message.queuedBytes
+        guard link.queuedBytes <= limits.queuedBytes else { return abandon(link, "too many of its messages wait") }
+        // During a takeover, the reconnect message is still to come.
+        if state == .active, link.inbox.count >= Self.inboxLimit { setPaused(true, link) }
+        drainSoon(link)
+    }
+
+    private func setPaused(_ isPaused: Bool, _ link: Link) {
+        guard link.isPaused != isPaused, let connection = link.connection else { return }
+        link.isPaused = isPaused
+        environment.setReading(!isPaused, from: connection)
+    }
+
+    func drainSoon(_ link: Link) {
+        guard !link.isDraining else { return }
+        link.isDraining = true
+        tasks.append { [self] in drain(link) }
+    }
+
+    /// Handles one message, so that clients take turns.
+    private func drain(_ link: Link) {
+        let isControl = !link.control.isEmpty
+        if !isControl { link.afterControl.take()?() }
+        guard let message = link.control.first ?? (state == .active ? link.inbox.first : nil) else {
+            link.isDraining = false
+            return setPaused(false, link)
+        }
+        guard link.queuedBytes <= limits.queuedBytes else { return abandon(link, "it does not read its messages") }
+        do {
+            try handle(message, from: link)
+        } catch let missing as RowsNotLoaded {
+            return store.whenLoaded(missing) { [self] in tasks.append { [self] in drain(link) } }
+        } catch {
+            return abandon(link, "\(error)")
+        }
+        guard !link.isClosed else { return }
+        link.queuedBytes -= (isControl ? link.control.removeFirst() : link.inbox.removeFirst()).queuedBytes
+        tasks.append { [self] in drain(link) }
+    }
+
+    private func handle(_ message: CephMessage, from link: Link) throws {
+        switch CephMessage.Kind(rawValue: message.kind) {
+        case .session: return try handle(try SessionMessage(message), from: link)
+        case .reconnect: return try reconnect(try Reconnect(message), from: link)
+        case .managerCommand:
+            return send(
+                CephManager.answer(EOPNOTSUPP, "this server takes no commands: use `ceph fs`", tid: message.tid),
+                over: link)
+        default: break
+        }
+        guard let session = session(of: link) else { return }
+        switch CephMessage.Kind(rawValue: message.kind) {
+        case .fileRequest: begin(try FileRequest(message), of: session)
+        case .capability: try apply(try CapabilityUpdate(message), of: session)
+        default: for release in try CapabilityRelease.list(in: message) { apply(release, of: session) }
+        }
+        if session.requests.count + session.completions > limits.openRequests {
+            throw WireError("it has more than \(limits.openRequests) open requests")
+        }
+    }
+
+    /// Ends a link whose client breaks the protocol or a limit, and its session.
+    func abandon(_ link: Link, _ reason: String) {
+        if let session = session(of: link) { return evict(session, reason) }
+        environment.log("ended the connection of \(link.client.name): \(reason)")
+        close(link)
+    }
+}

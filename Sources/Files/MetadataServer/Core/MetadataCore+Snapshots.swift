@@ -1,0 +1,128 @@
+import FileFormat
+import FileStore
+import FileWire
+import Glibc
+import Reports
+import Wire
+
+/// While a snapshot is taken, no client may have changes in the subvolume that the server and the OSDs lack.
+final class Freeze {
+    /// The snapshot fails if the clients have not flushed within this time.
+    static let milliseconds: UInt64 = 10_000
+
+    let subvolume: UInt32
+    let operation: Operation
+    let deadline: UInt64
+    /// The inodes whose bits may still be out. Nil once all are back.
+    var awaited: [InodeNumber]?
+
+    init(_ subvolume: UInt32, for operation: Operation, awaiting inodes: [InodeNumber], now: UInt64) {
+        (self.subvolume, self.operation, awaited, deadline) = (subvolume, operation, inodes, now + Self.milliseconds)
+    }
+}
+
+extension MetadataCore {
+    func takeSnapshot(_ name: Name, of subvolume: Subvolume, by operation: Operation) throws -> Subvolume.Snapshot {
+        guard !subvolume.snapshots.contains(where: { $0.name == name }) else {
+            throw FileError(EEXIST, "snapshot '\(name)' exists already")
+        }
+        guard subvolume.snapshots.count < FileLimits.snapshots else {
+            throw FileError(EMLINK, "the subvolume has \(FileLimits.snapshots) snapshots: remove one")
+        }
+        if !freezes.contains(where: { $0.operation === operation }) {
+            let inodes = capabilities.inodes {
+                $0.has.overlaps(.changing) && tree.subvolumeID(of: $0.inode) == subvolume.id
+            }
+            freezes.append(Freeze(subvolume.id, for: operation, awaiting: inodes, now: now))
+            for inode in inodes { review(inode) }
+            throw Operation.Blocked()
+        }
+        var changed = subvolume
+        changed.sequence = try snapID(for: operation, in: subvolume)
+        changed.generation += 1
+        let snapshot = Subvolume.Snapshot(
+            name: name, id: changed.sequence, generation: changed.generation, created: environment.wallNanoseconds)
+        changed.snapshots.append(snapshot)
+        try tree.put(changed)
+        return snapshot
+    }
+
+    func removeSnapshot(_ name: Name, of subvolume: Subvolume, by operation: Operation) throws {
+        guard let snapshot = subvolume.snapshots.first(where: { $0.name == name }) else { throw Self.noSnapshot(name) }
+        guard pendingClones(of: snapshot, in: subvolume).isEmpty else {
+            throw FileError(EAGAIN, "snapshot '\(name)' has pending clones")
+        }
+        var changed = subvolume
+        // Clients accept a realm only with a higher sequence.
+        changed.sequence = try snapID(for: operation, in: subvolume)
+        changed.snapshots.removeAll { $0.id == snapshot.id }
+        changed.removedSnaps += [snapshot.id, changed.sequence]
+        changed.needsTrim = true
+        if changed.state == .retained, changed.snapshots.isEmpty { changed.state = .removing }
+        try tree.put(changed)
+    }
+
+    static func noSnapshot(_ name: Name) -> FileError {
+        FileError(ENOENT, "snapshot '\(Text.short(name))' does not exist")
+    }
+
+    func pendingClones(of snapshot: Subvolume.Snapshot, in subvolume: Subvolume) -> [Subvolume] {
+        let source = Subvolume.Source(subvolume: subvolume.id, snap: snapshot.id)
+        return tree.subvolumes.values.filter { $0.state == .cloning && $0.source == source }.sorted { $0.id < $1.id }
+    }
+
+    /// Tells all clients the snapshots of a subvolume. Call it before they get bits again.
+    func announceSnapshots(of id: UInt32) {
+        guard let message = tree.subvolumes[id]?.realmMessage else { return }
+        for session in sessionsInOrder where !session.inodes.isEmpty { send(message, over: session.link) }
+        maintain(id)
+    }
+
+    /// A snap id above the sequence of the subvolume. Throws `Blocked` until the monitors have given one.
+    private func snapID(for operation: Operation, in subvolume: Subvolume) throws -> UInt64 {
+        if let id = try operation.snap?.get(), id > subvolume.sequence { return id }
+        environment.createSnap { [self] id in
+            operation.snap = id.map { .success($0) } ?? .failure(FileError(EIO, "the monitors have given no snap id"))
+            enqueue(operation)
+        }
+        throw Operation.Blocked()
+    }
+
+    /// Lets the snapshots go on whose clients have flushed, and fails those that have waited too long.
+    func continueFreezes() {
+        for freeze in freezes where freeze.awaited != nil {
+            var holder: Capability?
+            while holder == nil, let last = freeze.awaited?.last {
+                holder = capabilities[last].first { $0.has.overlaps(.changing) }
+                if holder == nil { freeze.awaited?.removeLast() }
+            }
+            if let holder {
+                guard now >= freeze.deadline else { continue }
+                let reason = "\(holder.session.name) has not written its changes within \(Freeze.milliseconds / 1000) s"
+                environment.log("a snapshot fails: \(reason)")
+                freeze.operation.snap = .failure(FileError(EBUSY, reason + ": try again"))
+            }
+            freeze.awaited = nil
+            enqueue(freeze.operation)
+        }
+    }
+
+    func thaw(after operation: Operation) {
+        guard let index = freezes.firstIndex(where: { $0.operation === operation }) else { return }
+        let id = freezes.remove(at: index).subvolume
+        let inodes = capabilities.inodes { $0.wanted.overlaps(.changing) && tree.subvolumeID(of: $0.inode) == id }
+        for inode in inodes { review(inode) }
+    }
+
+    /// Tells clients the usage of the subvolumes with quotas that they use.
+    func announceQuotas() {
+        guard !tree.changedQuotas.isEmpty else { return }
+        for id in tree.changedQuotas.sorted() {
+            guard let subvolume = tree.subvolumes[id], let usage = try? tree.usage(of: id) else { continue }
+            for capability in capabilities[subvolume.root] {
+                send(subvolume.quotaMessage(usage), over: capability.session.link)
+            }
+        }
+        tree.changedQuotas = []
+    }
+}

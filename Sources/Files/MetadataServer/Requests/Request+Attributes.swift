@@ -1,0 +1,120 @@
+import CephWire
+import FileFormat
+import FileStore
+import FileWire
+import Glibc
+import Wire
+
+/// `setattr`, and extended attributes.
+extension Request {
+    private struct Fields: OptionSet {
+        let rawValue: UInt32
+        static let (mode, uid, gid) = (Fields(rawValue: 1), Fields(rawValue: 2), Fields(rawValue: 4))
+        static let (modified, accessed, size) = (Fields(rawValue: 8), Fields(rawValue: 0x10), Fields(rawValue: 0x20))
+        static let born = Fields(rawValue: 0x200)
+        static let (clearSetIDs, clearSetUID, clearSetGID) = (
+            Fields(rawValue: 0x400), Fields(rawValue: 0x2000), Fields(rawValue: 0x4000)
+        )
+        static let encryption = Fields(rawValue: 0x1800)
+        static let ofOwner: Fields = [.mode, .uid, .gid, .born, .clearSetIDs, .clearSetUID, .clearSetGID]
+    }
+
+    func setattr() throws -> Outcome {
+        let (place, number, former) = try find(message.path)
+        try place.checkWritable()
+        let (fields, size) = (
+            Fields(rawValue: message.argument(UInt32.self, at: 44)), message.argument(UInt64.self, at: 28)
+        )
+        guard fields.isDisjoint(with: .encryption) else { throw FileError(EOPNOTSUPP) }
+        var need = Operation.Need(inode: number)
+        if !fields.isDisjoint(with: .ofOwner) { need.fromAll.formUnion([.cacheOwner, .changeOwner]) }
+        if !fields.isDisjoint(with: [.modified, .accessed]) {
+            need.fromAll.formUnion([.cacheSize, .changeSize, .write])
+        }
+        if fields.contains(.size) {
+            guard former.isRegular else { throw FileError(former.isDirectory ? EISDIR : EINVAL) }
+            guard size <= CephMetadataMap.fileSizeLimit else { throw FileError(EFBIG) }
+            need.fromAll.formUnion(.content)
+        }
+        try core.require(need, for: operation)
+        try change(number) { inode in
+            if fields.contains(.mode) {
+                inode.mode = inode.type | message.argument(UInt32.self) & 0o7777
+            } else if inode.isRegular {
+                if !fields.isDisjoint(with: [.uid, .gid, .clearSetIDs]), inode.mode & 0o111 != 0 {
+                    inode.mode &= ~(S_ISUID | S_ISGID)
+                }
+                if fields.contains(.clearSetUID) { inode.mode &= ~S_ISUID }
+                if fields.contains(.clearSetGID) { inode.mode &= ~S_ISGID }
+            }
+            if fields.contains(.uid) { inode.uid = message.argument(UInt32.self, at: 4) }
+            if fields.contains(.gid) { inode.gid = message.argument(UInt32.self, at: 8) }
+            if fields.contains(.size) {
+                inode.resize(to: size)
+                inode.modified = message.time
+            }
+            if fields.contains(.modified) { inode.modified = message.timeArgument(at: 12) }
+            if fields.contains(.accessed) { inode.accessed = message.timeArgument(at: 20) }
+            if !fields.isDisjoint(with: [.modified, .accessed]) { inode.timeWarp &+= 1 }
+            if fields.contains(.born) { inode.born = message.timeArgument(at: 48) }
+        }
+        return Outcome(target: place)
+    }
+
+    func setxattr() throws -> Outcome {
+        let (place, number, former) = try find(message.path)
+        try place.checkWritable()
+        let (name, flags) = (message.secondPath.text, message.argument(UInt32.self))
+        let (mustBeNew, mustExist) = (flags & 1 != 0, flags & 2 != 0 || message.operation == .removexattr)
+        let value = message.operation == .removexattr || flags >> 30 != 0 ? nil : message.data
+        guard (1...FileLimits.name).contains(name.count) else { throw FileError(ERANGE) }
+        if name.starts(with: Bytes("ceph.")) {
+            return try setVirtualAttribute(String(name), to: value.map { String($0) }, at: place, number)
+        }
+        var values = try former.attributes.values()
+        if mustBeNew, values[name] != nil { throw FileError(EEXIST) }
+        if mustExist, values[name] == nil { throw FileError(ENODATA) }
+        if core.isFull, value != nil { throw FileError(ENOSPC) }
+        values[name] = value
+        let attributes = try ExtendedAttributes(values)
+        try core.require(Operation.Need(inode: number, fromOthers: .cacheAttributes), for: operation)
+        try change(number) { ($0.attributes, $0.attributesVersion) = (attributes, $0.attributesVersion &+ 1) }
+        return Outcome(target: place)
+    }
+
+    /// Of Ceph's own attributes, only the quotas of a subvolume can be set.
+    private func setVirtualAttribute(_ name: String, to text: String?, at place: Place, _ number: InodeNumber) throws
+        -> Outcome
+    {
+        guard name == "ceph.quota.max_bytes" || name == "ceph.quota.max_files" else {
+            throw FileError(text == nil ? ENODATA : EOPNOTSUPP)
+        }
+        guard let quota = UInt64(typedSize: text ?? "0") else { throw FileError(EINVAL) }
+        guard place.access.contains(.quotas) else { throw FileError(EACCES) }
+        let subvolume = try tree.subvolume(of: number)
+        guard number == subvolume.root else {
+            if quota == 0 { return Outcome(target: place) }
+            core.environment.log(
+                "\(session.name) has tried to set a quota on \(try core.describe(number)): only the root of a subvolume has one, see `nacre fs subvolume create`"
+            )
+            throw FileError(EPERM)
+        }
+        try tree.update(subvolume: subvolume.id) {
+            if name.hasSuffix("bytes") { $0.quotaBytes = quota } else { $0.quotaFiles = quota }
+        }
+        try change(number)
+        tree.changedQuotas.insert(subvolume.id)
+        return Outcome(target: place)
+    }
+}
+
+extension UInt64 {
+    /// A number, perhaps with a unit such as `G` or `GiB`. Clients keep quotas in signed numbers.
+    init?(typedSize text: String) {
+        let digits = text.prefix { $0.isASCII && $0.isNumber }
+        guard let count = UInt64(digits), let factor = ByteCount.factor(of: text.dropFirst(digits.count)),
+            count <= UInt64(Int64.max) / factor
+        else { return nil }
+        self = count * factor
+    }
+}

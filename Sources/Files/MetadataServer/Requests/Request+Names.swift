@@ -1,0 +1,222 @@
+import FileFormat
+import FileStore
+import FileWire
+import Glibc
+import Wire
+
+/// The requests that create, open and remove names.
+extension Request {
+    private enum OpenFlag {
+        static let (exclusive, truncate, directory): (UInt32, UInt32, UInt32) = (0x80, 0x200, 0x10000)
+    }
+
+    private var openFlags: UInt32 { message.argument(UInt32.self) }
+
+    /// The bits that a file needs while it is open.
+    var openRights: Rights {
+        let mode = openFlags & 3
+        return (mode == 1 ? [] : Rights.reading).union(mode == 0 ? [] : Rights.changing)
+    }
+
+    func open() throws -> Outcome {
+        let place = try resolve(message.path)
+        guard place.target != nil else { return absence(place) }
+        let (number, inode) = try existing(place)
+        let truncates = openFlags & OpenFlag.truncate != 0, writes = truncates || openFlags & 3 != 0
+        if openFlags & OpenFlag.directory != 0, !inode.isDirectory, inode.type != S_IFLNK { throw FileError(ENOTDIR) }
+        if writes, inode.isDirectory { throw FileError(EISDIR) }
+        if writes, inode.isRegular { try place.checkWritable() }
+        guard core.mayGetCapability(session) || session.inodes.contains(number) else { throw FileError(EMFILE) }
+        if truncates, inode.isRegular {
+            try core.require(Operation.Need(inode: number, fromAll: .content), for: operation)
+            try change(number) { inode in
+                inode.resize(to: 0)
+                inode.modified = message.time
+            }
+        } else {
+            try refresh(place, mask: message.argument(UInt32.self, at: 24))
+        }
+        return Outcome(
+            entry: message.wantsEntry ? place.entry : nil, target: place, opens: inode.isRegular ? openRights : [])
+    }
+
+    func create() throws -> Outcome {
+        let place = try resolve(message.path)
+        if place.target != nil, openFlags & OpenFlag.exclusive == 0 { return try open() }
+        // The stripe unit, the stripe count, the object size and the pool; 0 or -1 for the default.
+        let layout = [
+            UInt32(FileLimits.objectSize), 1, UInt32(FileLimits.objectSize),
+            UInt32(truncatingIfNeeded: core.dataPool.rawValue),
+        ]
+        for (index, standard) in layout.enumerated() {
+            guard [0, .max, standard].contains(message.argument(UInt32.self, at: 8 + 4 * index)) else {
+                throw FileError(EINVAL)
+            }
+        }
+        guard core.mayGetCapability(session) else { throw FileError(EMFILE) }
+        var outcome = try make(newInode(S_IFREG | message.argument(UInt32.self, at: 4) & 0o7777), at: place)
+        (outcome.opens, outcome.extra) = (openRights, Self.created(outcome.target?.target ?? .none))
+        return outcome
+    }
+
+    func makeNode() throws -> Outcome {
+        let mode = message.argument(UInt32.self)
+        var inode: Inode
+        switch message.operation {
+        case .mkdir: inode = newInode(S_IFDIR | mode & 0o7777)
+        case .symlink:
+            inode = newInode(S_IFLNK | 0o777)
+            inode.linkTarget = message.secondPath.text
+            inode.size = UInt64(inode.linkTarget.count)
+            guard inode.linkTarget.count < FileLimits.linkTarget else { throw FileError(ENAMETOOLONG) }
+            // Linux rejects a reply whose target ends before its length.
+            guard !inode.linkTarget.array.contains(0) else { throw FileError(EINVAL) }
+        default:
+            let type = mode & S_IFMT == 0 ? S_IFREG : mode & S_IFMT
+            guard [S_IFREG, S_IFCHR, S_IFBLK, S_IFIFO, S_IFSOCK].contains(type) else { throw FileError(EINVAL) }
+            inode = newInode(type | mode & 0o7777)
+            inode.device = message.argument(UInt32.self, at: 4)
+        }
+        return try make(inode, at: try resolve(message.path))
+    }
+
+    private func newInode(_ mode: UInt32) -> Inode {
+        Inode(mode: mode, uid: message.uid, gid: message.gid, time: message.time)
+    }
+
+    private func make(_ new: Inode, at place: Place) throws -> Outcome {
+        guard place.target == nil else { throw FileError(EEXIST) }
+        let directory = try place.writableDirectory(), parent = try tree.existingInode(directory)
+        let subvolume = try tree.subvolume(of: directory)
+        if subvolume.quotaFiles > 0, try tree.usage(of: subvolume.id).files >= subvolume.quotaFiles {
+            throw FileError(EDQUOT)
+        }
+        try core.require(.entries(of: directory), for: operation)
+        var inode = new
+        // The first attributes, such as inherited ACLs.
+        guard let values = try? ExtendedAttributes.values(in: message.data) else { throw FileError(EINVAL) }
+        inode.attributes = try ExtendedAttributes(values)
+        if parent.mode & S_ISGID != 0 {
+            inode.gid = parent.gid
+            if inode.isDirectory { inode.mode |= S_ISGID }
+        }
+        var made = place
+        made.target = try core.create(inode, as: place.name, in: directory, by: operation)
+        return Outcome(entry: made, target: made, offered: [.changeOwner, .changeSize])
+    }
+
+    func link() throws -> Outcome {
+        let (source, number, inode) = try find(message.secondPath)
+        var place = try resolve(message.path)
+        guard place.target == nil else { throw FileError(EEXIST) }
+        let directory = try place.writableDirectory()
+        try source.checkWritable()
+        guard !inode.isDirectory else { throw FileError(EPERM) }
+        guard isInSameSubvolume(number, directory) else { throw FileError(EXDEV) }
+        guard inode.links > 0 else { throw FileError(ENOENT) }
+        guard inode.links < FileLimits.links else { throw FileError(EMLINK) }
+        guard !core.isFull else { throw FileError(ENOSPC) }
+        try core.require(.entries(of: directory), .links(of: number), for: operation)
+        try change(number) { $0.links += 1 }
+        try core.addEntry(place.name, in: directory, for: number, at: message.time, by: operation)
+        place.target = number
+        return Outcome(entry: place, target: place)
+    }
+
+    /// Only `fs subvolume rm` removes the root of a subvolume.
+    private func checkRemovable(_ number: InodeNumber, _ inode: Inode, from directory: InodeNumber, asDirectory: Bool)
+        throws
+    {
+        guard inode.isDirectory == asDirectory else { throw FileError(asDirectory ? ENOTDIR : EISDIR) }
+        guard isInSameSubvolume(number, directory) else { throw FileError(EBUSY) }
+        guard try !inode.isDirectory || tree.isEmpty(number) else { throw FileError(ENOTEMPTY) }
+    }
+
+    func unlink() throws -> Outcome {
+        let (place, number, inode) = try find(message.path), directory = try place.writableDirectory()
+        try checkRemovable(number, inode, from: directory, asDirectory: message.operation == .rmdir)
+        try core.require(.entries(of: directory), .links(of: number), for: operation)
+        try core.removeEntry(place.name, in: directory, of: number, at: message.time, by: operation)
+        return Outcome(entry: place)
+    }
+
+    func rename() throws -> Outcome {
+        let (source, number, inode) = try find(message.secondPath)
+        var place = try resolve(message.path)
+        let (from, to) = (try source.writableDirectory(), try place.writableDirectory())
+        guard place.target != number else { return Outcome() }
+        guard isInSameSubvolume(number, from) else { throw FileError(EBUSY) }
+        guard isInSameSubvolume(from, to) else { throw FileError(EXDEV) }
+        if inode.isDirectory, from != to, let own = try tree.path(of: number),
+            try tree.path(of: to)?.starts(with: own) == true
+        {
+            throw FileError(EINVAL)
+        }
+        var hasOtherNames = false
+        if place.target != nil {
+            let replaced = try existing(place)
+            try checkRemovable(replaced.number, replaced.inode, from: to, asDirectory: inode.isDirectory)
+            hasOtherNames = replaced.inode.links > 1
+        }
+        try core.require(
+            .entries(of: from), .entries(of: to), .links(of: number), .links(of: place.target ?? number), for: operation
+        )
+        // libcephfs takes all names of a replaced file for removed, in any directory.
+        if hasOtherNames, !session.isLinux { try core.revokeCachedNames(of: session) }
+        if let replaced = place.target {
+            try core.removeEntry(place.name, in: to, of: replaced, at: message.time, by: operation)
+        }
+        try core.removeEntry(source.name, in: from, of: number, unlinks: false, at: message.time, by: operation)
+        try core.addEntry(place.name, in: to, for: number, at: message.time, by: operation)
+        place.target = number
+        return Outcome(entry: place, target: place)
+    }
+
+    /// `mkdir`, `rmdir` and `rename` in `.snap`.
+    func changeSnapshots() throws -> Outcome {
+        func name(in path: FileRequest.Path) throws -> Name {
+            let names = path.names.filter { !$0.isEmpty }
+            guard names.count == 1, let text = String(validating: names[0].array, as: UTF8.self) else {
+                throw FileError(EINVAL)
+            }
+            guard names[0].count <= FileLimits.name else { throw FileError(ENAMETOOLONG) }
+            return Name(text)
+        }
+        var (place, directory, _) = try find(.init(message.path.base))
+        var subvolume = try tree.subvolume(of: directory)
+        guard place.access.isSuperset(of: [.write, .snapshots]) else { throw FileError(EPERM) }
+        guard directory == subvolume.root else {
+            core.environment.log(
+                "\(session.name) has tried to change snapshots in \(try core.describe(directory)): only the root of a subvolume has them, see `nacre fs subvolume create`"
+            )
+            throw FileError(EPERM)
+        }
+        let given = try name(in: message.path)
+        switch message.operation {
+        case .makeSnapshot: place.snapshot = try core.takeSnapshot(given, of: subvolume, by: operation)
+        case .removeSnapshot:
+            try core.removeSnapshot(given, of: subvolume, by: operation)
+            // libcephfs would take the directory in the reply for the one that was removed.
+            return Outcome(realm: subvolume.id)
+        default:
+            let former = try name(in: message.secondPath)
+            guard message.secondPath.base == directory else { throw FileError(EXDEV) }
+            guard let index = subvolume.snapshots.firstIndex(where: { $0.name == former }) else {
+                throw FileError(ENOENT)
+            }
+            guard !subvolume.snapshots.contains(where: { $0.name == given }) else { throw FileError(EEXIST) }
+            subvolume.snapshots[index].name = given
+            try tree.put(subvolume)
+            place.snapshot = subvolume.snapshots[index]
+        }
+        return Outcome(target: place, realm: subvolume.id)
+    }
+}
+
+extension Inode {
+    /// Changes the size. If objects may have data beyond it, they need a cut.
+    mutating func resize(to new: UInt64) {
+        if new < size { (truncateSequence, truncateSize, needsCut) = (truncateSequence &+ 1, new, new < reach) }
+        size = new
+    }
+}

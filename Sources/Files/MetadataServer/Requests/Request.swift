@@ -1,0 +1,142 @@
+import FileFormat
+import FileStore
+import FileWire
+import Glibc
+import Wire
+
+/// A client's request, as one attempt to execute it sees it. Its extensions have the operations.
+struct Request {
+    let core: MetadataCore
+    let session: Session
+    let message: FileRequest
+    let operation: Operation
+    /// What a listing has found in earlier attempts.
+    let progress: ListingProgress
+
+    /// What the reply says.
+    struct Outcome {
+        var errno: Int32 = 0
+        /// The place whose directory and name are in the reply, and the one whose inode is.
+        var entry: Place?
+        var target: Place?
+        /// The bits that the open file needs, and those that a new inode gets unasked.
+        var opens: Rights = []
+        var offered: Rights = []
+        var extra = Bytes.empty
+        var listing: Listing?
+        /// The subvolume whose snapshots have changed.
+        var realm: UInt32?
+    }
+
+    var tree: FileTree { core.tree }
+
+    func execute() throws {
+        let earlier =
+            message.code & 0x1000 != 0 || message.operation == .open
+            ? try core.completion(.request, of: session, tid: message.tid) : nil
+        let outcome = try earlier.map(repeated) ?? perform()
+        var reply = FileReply(errno: outcome.errno)
+        if let place = outcome.entry, let directory = place.directory {
+            reply.entry = (try core.view(of: directory, at: place.snapshot), place.name)
+        }
+        if let place = outcome.target, let number = place.target {
+            reply.target = try core.view(of: number, at: place.snapshot)
+        }
+        // Nothing below needs rows that may not be in memory.
+        if earlier == nil, !operation.changed.isEmpty || outcome.realm != nil {
+            try core.recordCompletion(
+                .request, of: session, tid: message.tid, oldest: message.oldestTid,
+                result: reply.target?.number ?? .none)
+        }
+        core.dropNeeds(of: operation)
+        if let realm = outcome.realm { core.announceSnapshots(of: realm) }
+        try answer(reply, outcome)
+    }
+
+    private func answer(_ bare: FileReply, _ outcome: Outcome) throws {
+        var reply = bare
+        for number in operation.changed { core.capabilities[number, session]?.lastChange = core.now }
+        if var entry = reply.entry, let place = outcome.entry {
+            try core.issue(
+                &entry.directory, to: session, mayWrite: place.directoryAccess.contains(.write), offered: .changeSize)
+            reply.entry = entry
+        }
+        if var target = reply.target, let place = outcome.target {
+            let offered = target.inode.isDirectory ? Rights.changeSize : outcome.offered
+            try core.issue(
+                &target, to: session, mayWrite: place.access.contains(.write), opens: outcome.opens, offered: offered,
+                forced: outcome.listing?.isInHashOrder == true ? .cacheSize : [])
+            reply.target = target
+        }
+        reply.extra = try outcome.listing.map(encode) ?? outcome.extra
+        for number in operation.changed where number != reply.target?.number && number != reply.entry?.directory.number
+        {
+            try core.reconsider(number, informing: session)
+        }
+        core.announceQuotas()
+        core.send(reply.message(to: message), over: session.link)
+    }
+
+    private func perform() throws -> Outcome {
+        switch message.operation {
+        case .lookup: try lookup()
+        case .getattr, .lookupInode, .lookupSnapshot: try getattr()
+        case .lookupParent, .lookupName: try lookupParent()
+        case .open: try open()
+        case .create: try create()
+        case .readdir: try readdir()
+        case .listSnapshots: try listSnapshots()
+        case .mknod, .mkdir, .symlink: try makeNode()
+        case .link: try link()
+        case .unlink, .rmdir: try unlink()
+        case .rename: try rename()
+        case .setattr: try setattr()
+        case .setxattr, .removexattr: try setxattr()
+        case .getLock: try getLock()
+        case .setLock: try setLock()
+        case .makeSnapshot, .removeSnapshot, .renameSnapshot: try changeSnapshots()
+        case nil: throw FileError(EOPNOTSUPP)
+        }
+    }
+
+    /// A former server has executed the request. Without an inode in the reply, the client looks the name up.
+    private func repeated(_ result: InodeNumber) throws -> Outcome {
+        guard message.operation == .create || message.operation == .open else { return Outcome() }
+        let place: Place
+        do { place = try resolve(message.path) } catch is FileError { return Outcome() }
+        guard place.target == result else { return Outcome() }
+        return Outcome(
+            entry: place.entry, target: place, opens: openRights,
+            extra: message.operation == .create ? Self.created(result) : .empty)
+    }
+
+    static func created(_ number: InodeNumber) -> Bytes { .encoding(capacity: 8) { $0.writeU64(number.rawValue) } }
+
+    func change(_ number: InodeNumber, _ body: (inout Inode) throws -> Void = { _ in }) throws {
+        try core.change(number, at: message.time, by: operation, body)
+    }
+}
+
+extension MetadataCore {
+    func begin(_ message: FileRequest, of session: Session) {
+        for release in message.releases {
+            guard let capability = capabilities[release.inode, session], capability.matches(release.id) else {
+                continue
+            }
+            confirm(capability, release.kept, asOf: release.sequence)
+            if waiting[release.inode] != nil { settle(release.inode) }
+        }
+        guard session.requests[message.tid] == nil else { return }
+        let progress = ListingProgress()
+        let operation = Operation(for: session) { [self] operation in
+            try Request(core: self, session: session, message: message, operation: operation, progress: progress)
+                .execute()
+        } then: { [self] error in
+            session.requests[message.tid] = nil
+            answeredRequests += 1
+            if let error { send(FileReply(errno: error.errno).message(to: message), over: session.link) }
+        }
+        session.requests[message.tid] = operation
+        run(operation)
+    }
+}

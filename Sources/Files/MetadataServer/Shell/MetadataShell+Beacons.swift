@@ -1,0 +1,102 @@
+import Authentication
+import ClusterMap
+import Glibc
+import NIOCore
+import Protocol
+import RADOS
+import Reports
+import Wire
+
+/// What the server has learnt from the monitors.
+struct BeaconState {
+    var keys: ServiceKeys?
+    var requiresAuth = true
+    /// The newest epoch in a reply. Replies may overtake each other.
+    var epoch: UInt32 = 0
+    /// The epoch of the map whose blocklist was last compared with the sessions.
+    var checkedEpoch = Epoch.none
+    var inFlight = 0
+    var isOpeningPools = false
+    var isDue = false
+}
+
+extension MetadataShell {
+    func requestBeacon() {
+        guard !beacons.isDue else { return }
+        beacons.isDue = true
+        after(.zero) { [self] in
+            beacons.isDue = false
+            sendBeacon()
+        }
+    }
+
+    /// The monitors hold a beacon until they have news. So one is always in flight.
+    @discardableResult
+    func sendBeacon() -> EventLoopFuture<Void> {
+        guard let identity else { preconditionFailure("a beacon before the server listens") }
+        let beacon = core.beacon(of: identity), input = beacon.json()
+        beacons.inFlight += 1
+        let exchange = cluster.loop.makeFutureWithTask { [cluster] () -> (MetadataBeacon.Reply, OSDMap)? in
+            let reply = try await cluster.command(MetadataBeacon.words, input: input, timeout: .seconds(5))
+            // A newer beacon has replaced this one.
+            if reply.errno == EALREADY { return nil }
+            guard reply.errno == 0 else { throw RADOSError(errno: reply.errno, reply.message, isAnswer: true) }
+            return (try MetadataBeacon.Reply(json: reply.output), try await cluster.map())
+        }
+        return exchange.always { [self] result in
+            handle {
+                beacons.inFlight -= 1
+                switch result {
+                case .success(let answer):
+                    core.confirm(beacon)
+                    if let (reply, map) = answer { follow(reply, map) }
+                    if beacons.inFlight == 0, !beacons.isOpeningPools, !isStopped { sendBeacon() }
+                case .failure(let error as RADOSError) where error.isAnswer: fail(error.description)
+                // The file system works on while no monitor answers.
+                case .failure: after(.milliseconds(200)) { [self] in if beacons.inFlight == 0 { sendBeacon() } }
+                }
+            }
+        }.map { _ in }
+    }
+
+    private func follow(_ reply: MetadataBeacon.Reply, _ map: OSDMap) {
+        guard reply.epoch >= beacons.epoch else { return }
+        (beacons.epoch, beacons.requiresAuth) = (reply.epoch, reply.requiresAuth)
+        let keys = try? ServiceKeys(decoding: Bytes(reply.keys))
+        if keys != beacons.keys {
+            beacons.keys = keys
+            listener.closeExpiredSessions()
+        }
+        guard let record = reply.fileSystem else {
+            if core.state != .standby { fail("its file system has another server, or was removed") }
+            return
+        }
+        core.isFull = reply.isFull
+        guard pools != nil else { return openPools(of: record) }
+        core.serve(record)
+        for command in reply.commands { core.execute(command) }
+        if map.epoch != beacons.checkedEpoch || core.state == .reconnect { core.evict(where: map.refuses) }
+        beacons.checkedEpoch = map.epoch
+    }
+
+    /// With the map that names this server, its requests reach only OSDs that refuse the former one.
+    private func openPools(of record: FileSystemRecord) {
+        guard !beacons.isOpeningPools else { return }
+        beacons.isOpeningPools = true
+        call { [cluster] () -> (RADOSPool, RADOSPool)? in
+            guard try await cluster.map().epoch.rawValue >= record.serverSince else { return nil }
+            return (
+                try await cluster.pool(named: FileSystemPool(of: record.name, .metadata).name),
+                try await cluster.pool(named: FileSystemPool(of: record.name, .data).name)
+            )
+        } then: { [self] result in
+            beacons.isOpeningPools = false
+            guard let (metadata, data) = (try? result.get()) ?? nil else {
+                return after(.milliseconds(50)) { [self] in sendBeacon() }
+            }
+            pools = (metadata.channel(for: self), data.channel(for: self), data)
+            core.serve(record)
+            sendBeacon()
+        }
+    }
+}

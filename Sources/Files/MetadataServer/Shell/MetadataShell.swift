@@ -1,0 +1,237 @@
+import Authentication
+import CephSession
+import CephWire
+import ClusterMap
+import Glibc
+import Logging
+import NIOCore
+import Protocol
+import RADOS
+import Reports
+import SecureTransport
+import Wire
+
+/// Connects a `MetadataCore` to clients, OSDs and monitors. Confined to the event loop of the cluster's connection.
+final class MetadataShell: @unchecked Sendable {
+    let cluster: Cluster
+    let logger: Logger
+    private(set) var core: MetadataCore!
+    private(set) var listener: CephListener!
+    private let ended: () -> Void
+    private(set) var isStopped = false
+
+    /// Nil until it listens.
+    var identity: FileSystemRecord.Server?
+    var beacons = BeaconState()
+    /// The pools of the file system, once there is one.
+    var pools: (metadata: PoolChannel, data: PoolChannel, snaps: RADOSPool)?
+    private var callbacks: [UInt64: (Int32, [Bytes]) -> Void] = [:]
+    private var lastToken: UInt64 = 0
+    private var ticker: RepeatedTask?
+    private var (isTurnDue, isTurnScheduled) = (false, false)
+
+    /// How long an evicted client stays blocklisted.
+    private static let blocklistSeconds = 7 * 86_400
+
+    init(on cluster: Cluster, nonce: UInt32, limits: ServerLimits, logger: Logger, ended: @escaping () -> Void) {
+        (self.cluster, self.logger, self.ended) = (cluster, logger, ended)
+        core = MetadataCore(environment: self, limits: limits)
+        listener = CephListener(
+            of: CephDaemon(.metadata, nonce: nonce, seals: true), gatekeeper: self, owner: self, on: cluster.loop,
+            logger: logger)
+    }
+
+    func listen(host: String, port: UInt16) -> EventLoopFuture<UInt16> {
+        listener.listen(host: host, port: port).map { [self] in listener.port ?? port }
+    }
+
+    /// Succeeds when the monitors have accepted the first beacon.
+    func begin(as server: FileSystemRecord.Server) -> EventLoopFuture<Void> {
+        identity = server
+        ticker = cluster.loop.scheduleRepeatedTask(initialDelay: .zero, delay: .milliseconds(100)) { [self] _ in
+            handle { core.tick() }
+        }
+        return sendBeacon()
+    }
+
+    /// Ends all connections. Succeeds when the monitors know, or have not answered for a second.
+    func stop() -> EventLoopFuture<Void> {
+        halt()
+        core.shutdown()
+        (callbacks, listener.admitsClients) = ([:], false)
+        guard let identity else { return cluster.loop.makeSucceededVoidFuture() }
+        let input = core.beacon(of: identity).json()
+        return cluster.loop.makeFutureWithTask { [cluster] in
+            _ = try? await cluster.command(MetadataBeacon.words, input: input, timeout: .seconds(1))
+        }.always { [self] _ in listener = nil }
+    }
+
+    private func halt() {
+        guard !isStopped else { return }
+        isStopped = true
+        ticker?.cancel()
+        listener.shutdown()
+        pools?.metadata.close()
+        pools?.data.close()
+        ended()
+    }
+
+    /// Passes an event to the core. The turn ends after all events that the loop has now.
+    func handle(_ event: () -> Void) {
+        guard !isStopped else { return }
+        event()
+        guard !isTurnDue else { return }
+        isTurnDue = true
+        cluster.loop.execute { [self] in
+            if !isStopped { core.endTurn() }
+            isTurnDue = false
+            if !isStopped { listener.flush() }
+        }
+    }
+
+    /// Runs asynchronous work, and passes its result to the core.
+    func call<Value: Sendable>(
+        _ work: @escaping @Sendable () async throws -> Value, then done: @escaping (Result<Value, any Error>) -> Void
+    ) {
+        cluster.loop.makeFutureWithTask(work).assumeIsolated().whenComplete { [self] result in handle { done(result) } }
+    }
+
+    func after(_ delay: TimeAmount, _ action: @escaping () -> Void) {
+        cluster.loop.assumeIsolated().scheduleTask(in: delay) { [self] in handle(action) }
+    }
+
+    private func submit(
+        _ steps: [ObjectOperation], on name: ObjectName, to channel: PoolChannel?, scope: SnapshotScope, isUrgent: Bool,
+        then done: @escaping (Int32, [Bytes]) -> Void
+    ) {
+        guard !isStopped else { return }
+        lastToken += 1
+        callbacks[lastToken] = done
+        channel?.submit(steps, on: name, scope: scope, token: lastToken, isUrgent: isUrgent)
+    }
+}
+
+extension MetadataShell: ServerEnvironment {
+    var nowMilliseconds: UInt64 { NIODeadline.now().uptimeNanoseconds / 1_000_000 }
+
+    var wallNanoseconds: UInt64 {
+        var time = timespec()
+        clock_gettime(CLOCK_REALTIME, &time)
+        return UInt64(time.tv_sec) * 1_000_000_000 + UInt64(time.tv_nsec)
+    }
+
+    func random() -> UInt64 { .random(in: 1 ... .max) }
+    func log(_ line: String) { logger.notice("\(Text.clean(line))") }
+
+    func fail(_ reason: String) {
+        if !isStopped { logger.error("the metadata server starts anew: \(reason)") }
+        halt()
+    }
+
+    func send(_ message: CephMessage, to connection: SessionID) { listener.send(message, to: connection) }
+    func close(_ connection: SessionID) { listener.close(connection) }
+    func setReading(_ isReading: Bool, from connection: SessionID) { listener.setReading(isReading, from: connection) }
+
+    /// The log does not queue behind purges and copies.
+    func perform(_ steps: [ObjectOperation], onMetadata object: String, then done: @escaping (Int32, [Bytes]) -> Void) {
+        submit(
+            steps, on: ObjectName(object), to: pools?.metadata, scope: .head, isUrgent: !object.hasPrefix("leaf"),
+            then: done)
+    }
+
+    func perform(_ steps: [ObjectOperation], onData object: DataObject, then done: @escaping (Int32, [Bytes]) -> Void) {
+        let prefix =
+            object.namespace.isEmpty
+            ? "" : object.namespace.text + String(Unicode.Scalar(ObjectName.namespaceSeparator))
+        let scope = SnapshotScope(snap: object.snap, context: object.context)
+        submit(steps, on: ObjectName(prefix + object.name), to: pools?.data, scope: scope, isUrgent: false, then: done)
+    }
+
+    func createSnap(then done: @escaping (UInt64?) -> Void) {
+        call { [pool = pools?.snaps] in
+            try await pool?.createSnapshot().rawValue
+        } then: {
+            done((try? $0.get()) ?? nil)
+        }
+    }
+
+    func removeSnap(_ id: UInt64, then done: @escaping (Bool) -> Void) {
+        call { [pool = pools?.snaps] in
+            try await pool?.removeSnapshot(SnapID(id)) != nil
+        } then: {
+            done((try? $0.get()) ?? false)
+        }
+    }
+
+    func blocklist(_ address: CephAddress, then done: @escaping (UInt32) -> Void) {
+        call { [cluster] () -> UInt32? in
+            // An address without a nonce stands for all clients of its host.
+            guard CephInstance.names(address), CephInstance.number(of: address) != nil else {
+                return try await cluster.map().epoch.rawValue
+            }
+            let arguments = ["client": address.description, "expire": "\(Self.blocklistSeconds)"]
+            let reply = try await cluster.command(["osd", "blocklist", "add"], arguments: arguments),
+                map = try await cluster.map()
+            guard reply.errno == 0 else { throw RADOSError(errno: reply.errno, reply.message) }
+            return map.refuses(address) ? map.epoch.rawValue : nil
+        } then: { [self] result in
+            if case .success(let epoch?) = result { return done(epoch) }
+            if case .failure(let error) = result { log("cannot blocklist \(address) yet: \(error)") }
+            after(.seconds(1)) { [self] in blocklist(address, then: done) }
+        }
+    }
+
+    func requestTurn() {
+        guard !isTurnScheduled else { return }
+        isTurnScheduled = true
+        after(.microseconds(100)) { [self] in isTurnScheduled = false }
+    }
+}
+
+extension MetadataShell: ReplyReceiver {
+    func received(_ reply: OperationReply, token: UInt64) {
+        guard let done = callbacks.removeValue(forKey: token), case .done(let errno) = reply.outcome else { return }
+        guard reply.isAnswer else {
+            // This may be within `submit`.
+            return after(.zero) { [self] in fail(errno == ENOENT ? "its pools were removed" : RADOSError.text(errno)) }
+        }
+        handle { if errno == Errno.blocklisted { fail("it has been replaced") } else { done(errno, reply.outputs) } }
+    }
+}
+
+extension MetadataShell: CephListenerOwner {
+    func opened(_ session: SessionID, by client: CephClient) {
+        let capability = client.authenticatedPeer.map { $0.capabilities.texts[.osd] ?? "" } ?? "allow *"
+        handle { core.opened(session, by: client, capability: capability) }
+    }
+
+    func received(_ message: CephMessage, from session: SessionID) { handle { core.received(message, from: session) } }
+    func acknowledged(_ sequence: UInt64, by session: SessionID) { core.acknowledged(sequence, by: session) }
+    func closed(_ session: SessionID) { handle { core.closed(session) } }
+    func wantsFlush() { handle {} }
+}
+
+extension MetadataShell: CephGatekeeper {
+    var admitsUnauthenticated: Bool { !beacons.requiresAuth }
+
+    /// These tickets have the form of those for OSDs, with the `mds` capability in the place of the `osd` capability.
+    func admission(for label: Bytes) -> Admission? {
+        var admission = beacons.keys.flatMap { Ticket(opening: label, for: .osd, $0) }?.admission(to: .osd)
+        admission?.peer.generation = Ticket.generation(of: label)
+        return admission
+    }
+
+    func isStillValid(_ peer: AuthenticatedPeer) -> Bool { peer.generation.flatMap { beacons.keys?[$0] } != nil }
+
+    func lastReceived(from client: UInt64, cookie: UInt64) -> UInt64? {
+        core.lastReceived(from: client, cookie: cookie)
+    }
+}
+
+extension OSDMap {
+    /// Whether the OSDs refuse one of Ceph's clients.
+    func refuses(_ address: CephAddress) -> Bool {
+        CephInstance.number(of: address).map(isBlocklisted) == true
+            || address.host.numeric.map { host in blockedAddresses.keys.contains { $0.contains(host) } } == true
+    }
+}

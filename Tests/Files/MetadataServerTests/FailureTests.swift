@@ -1,0 +1,155 @@
+import Conditions
+import FileFormat
+import FileStore
+import FileWire
+import Glibc
+import MetadataServer
+import Testing
+import Wire
+
+@Suite struct FailureTests {
+    private let world = World(Seeded(seed: 1))
+
+    private func write(_ client: ModelClient, at offset: Int, to path: String) throws -> InodeNumber {
+        try world.result { client.write(7, at: offset, to: path, then: $0) }
+    }
+
+    @Test func silentWriterIsEvictedOnlyWhenSomebodyWaitsAndItsDataIsFound() throws {
+        let (writer, reader) = (world.addClient(), world.addClient())
+        let inode = try write(writer, at: 0, to: "file")
+        // It has written data, but has not reported the size.
+        world.data[inode.objectName(0)] = .init(data: [1, 2, 3])
+        writer.isAlive = false
+        world.run(seconds: 100)
+        #expect(world.blocklist.isEmpty)
+        #expect(try world.result { reader.read("file", then: $0) } == [1, 2, 3])
+        #expect(world.blocklist == [writer.address])
+    }
+
+    @Test func successorWaitsUntilAMissingClientHasStoppedTrustingItsCache() throws {
+        let (missing, other) = (world.addClient(), world.addClient()), start = world.now
+        missing.isAlive = false
+        world.startServer()
+        #expect(try other.call(.mkdir, "new").errno == 0)
+        #expect(world.now - start >= 30_000 + Lease.milliseconds && world.blocklist == [missing.address])
+    }
+
+    @Test func serverWithoutOSDsStopsRenewingSessions() {
+        let client = world.addClient()
+        world.server.isCutOff = true
+        world.run(seconds: 6)
+        let renewals = client.renewals
+        world.run(seconds: 60)
+        #expect(client.renewals == renewals && world.blocklist.isEmpty)
+    }
+
+    @Test func clientThatDoesNotReleaseIsNamedAndFailsSnapshots() throws {
+        let (stuck, other) = (world.addClient(), world.addClient())
+        _ = try write(stuck, at: 0, to: "file")
+        stuck.isStuck = true
+        #expect(try other.call(.makeSnapshot, "/s").errno == EBUSY)
+        var content: [UInt8]?
+        other.read("file") { content = $0 }
+        world.run(seconds: 40)
+        let lines = world.beacon.problems.filter { $0.check == .lateRelease }.map(\.line)
+        let line = try #require(lines.first { $0.contains("client.\(stuck.id) has not released /file") })
+        #expect(line.hasSuffix("waiting: client.\(other.id)"))
+        #expect(content == nil && world.blocklist.isEmpty)
+        #expect(try world.command("fs client evict", ["id": "\(stuck.id)"]).errno == 0)
+        world.run { content != nil }
+    }
+
+    @Test func clientThatKeepsAllInodesGetsNoMore() throws {
+        (world.limits.recallAbove, world.limits.capabilities) = (10, 20)
+        world.startServer()
+        let client = world.addClient()
+        let results = try (0..<30).map { try client.call(.create, "f\($0)", arguments: [0: 0x42]).errno }
+        world.run(seconds: 2)
+        #expect(results.first == 0 && results.last == EMFILE && client.recalls > 0)
+        #expect(world.beacon.statistics.capabilities == 20 && world.beacon.problems.map(\.check) == [.recall])
+    }
+
+    @Test func sparseFilesNeitherRaiseTheWriteLimitNorOverflowAQuota() throws {
+        let client = world.addClient()
+        try world.command("fs subvolume create", ["sub_name": "v", "path": "/v", "size": "1"])
+        for index in 0..<120 {
+            try client.call(.mknod, "v/\(index)")
+            #expect(try client.call(.setattr, "v/\(index)", arguments: [32: 4095, 44: 0x20]).errno == 0)
+        }
+        #expect(try world.command("fs subvolume info", ["sub_name": "v"]).errno == 0)
+        let limits = try (0..<5).map { _ in client.files[try write(client, at: 0, to: "v/0")]?.grant.limit }
+        #expect(limits.allSatisfy { $0 == FileLimits.objectSize })
+    }
+
+    @Test func keyForOnePathReachesNoOtherName() throws {
+        let administrator = world.addClient()
+        for path in ["web", "web/inner", "mail"] { try administrator.call(.mkdir, path) }
+        let (secret, mail) = (
+            try write(administrator, at: 0, to: "mail/secret"), try administrator.call(.lookup, "mail").inode
+        )
+        try administrator.call(.makeSnapshot, "/s")
+        let grant = "allow rw fsname=files path=/web"
+        #expect(world.addClient(grant).isRefused && world.addClient("allow rw fsname=other", root: "/web").isRefused)
+        for refused in world.clients.suffix(2) { refused.isAlive = false }
+        let client = world.addClient(grant, root: "/web"), own = try write(client, at: 0, to: "web/own")
+        for path in ["", "mail", "mail/secret", "mail/absent", "webs", "/s/mail/secret", "/web/mail"] {
+            #expect(try client.call(.getattr, path).errno == EACCES, "\(path)")
+        }
+        for inode in [secret, mail] { #expect(try client.call(.lookupInode, "", base: inode).errno == EACCES) }
+        #expect(try client.call(.lookupParent, "web").errno == EACCES && client.call(.lookup, "web").errno == EACCES)
+        #expect(
+            try client.call(.link, "web/copy", "mail/secret").errno == EACCES
+                && client.call(.rename, "mail/x", "web/own").errno == EACCES)
+        #expect(try client.call(.rmdir, "web").errno == EACCES && client.call(.getattr, "web//s/inner").errno == 0)
+
+        // A new server accepts its own capabilities, and no others.
+        world.startServer()
+        #expect(try client.call(.getattr, "", base: own).errno == 0)
+        client.files[secret] = client.files[own]
+        world.startServer()
+        world.run { world.blocklist.contains(client.address) }
+    }
+
+    @Test(arguments: ["allow rw root_squash", "allow rw path=/a uid=5", "allow w", "allow rw path=\"/a", "rw"])
+    func grantThatIsNotUnderstoodIsRefused(text: String) { #expect(PathGrants(text, in: "files") == nil) }
+
+    @Test func checkFindsAndRepairsDamage() throws {
+        // With one leaf, the damage below needs no rows that are not in memory.
+        world.limits = ServerLimits()
+        world.startServer()
+        let client = world.addClient()
+        let directory = try client.call(.mkdir, "d").inode
+        let inodes = try ["orphan", "lost", "miscounted", "garbled"].map { try client.call(.mknod, "d/\($0)").inode }
+        for inode in client.files.keys.sorted() { client.forget(inode) }
+        world.run(seconds: 1)
+        world.startServer {
+            let store = RowStore(environment: world.server, limits: StoreLimits())
+            var isDurable = false
+            store.open(mayCreate: false) {
+                #expect(throws: Never.self) {
+                    let tree = try FileTree(store)
+                    try tree.transaction {
+                        try tree.set(Bytes("orphan"), in: directory, to: nil)
+                        try tree.set(inodes[1], to: nil)
+                        try tree.update(inodes[2]) { $0.links = 5 }
+                        try store.set(RowKey.inode(inodes[3]), to: Bytes(repeating: 0, count: 20))
+                    }
+                }
+                store.whenDurable { isDurable = true }
+            }
+            world.run {
+                store.commit()
+                return isDurable
+            }
+        }
+        #expect(try client.call(.getattr, "d/garbled").errno == EIO && client.call(.getattr, "d/miscounted").errno == 0)
+        #expect(world.beacon.problems.map(\.check) == [.damage])
+        let found = try world.command("fs check")
+        #expect(found.errno == EUCLEAN && found.report?.text.hasSuffix("7 problem(s) found, 0 repaired") == true)
+        #expect(try world.command("fs check", ["repair": "true"]).errno == 0)
+        #expect(try world.command("fs check").errno == 0 && world.beacon.problems.isEmpty)
+        #expect(
+            try client.list("d").keys.sorted() == ["miscounted"]
+                && client.list("lost+found").keys.sorted() == ["\(inodes[0])"])
+    }
+}

@@ -1,0 +1,374 @@
+import CephSession
+import CephWire
+import FileFormat
+import FileWire
+import Testing
+import Wire
+
+/// A client that caches and buffers whatever its capabilities allow. Its files have one object.
+final class ModelClient {
+    final class File {
+        var grant = Grant()
+        var size: UInt64 = 0
+        var truncateSequence: UInt32 = 0
+        /// The content, while the client may cache or buffer it.
+        var cached: [UInt8]?
+        var isBuffered = false
+        var isDirty = false
+    }
+
+    struct Reply {
+        var errno: Int32
+        var inode = InodeNumber.none
+        var size: UInt64 = 0
+        /// The names and sizes in a listing.
+        var entries: [(name: String, size: UInt64)] = []
+        var isAtEnd = false
+    }
+
+    unowned let world: World
+    let id: UInt64
+    let capability: String
+    var files: [InodeNumber: File] = [:]
+    var (isOpen, isRefused, isAlive) = (false, false, true)
+    /// While true, it renews its session but answers no revocation.
+    var isStuck = false
+    private(set) var renewals = 0
+    private(set) var recalls = 0
+    /// Changes each message before it is sent.
+    var tamper: ((inout CephMessage) -> Void)?
+    private var connection = SessionID(0)
+    private var cookie: UInt64 = 0
+    private var (sent, received): ([CephMessage], UInt64) = ([], 0)
+    private var requests: [UInt64: (message: CephMessage, done: (Reply) -> Void)] = [:]
+    private var flushes: [UInt64: CephMessage] = [:]
+    private var lastTid: UInt64 = 0
+    private var conditions: [(isMet: () -> Bool, action: () -> Void)] = []
+
+    init(_ world: World, capability: String, root: String) {
+        (self.world, self.capability, id) = (world, capability, world.nextNumber())
+        connect(resumes: false)
+        var open = Self.session(0)
+        open.version = 2
+        open.front = .encoding { w in
+            w.writeRaw(open.front)
+            w.writeU32(1)
+            for text in ["root", root] { w.writeString(text) }
+        }
+        send(open)
+    }
+
+    // MARK: The link
+
+    var address: CephAddress { CephAddress(.any, .v4(0x7f00_0001), port: 0, nonce: UInt32(id)) }
+
+    private func connect(resumes: Bool) {
+        if !resumes { (cookie, sent, received) = (world.nextNumber(), [], 0) }
+        connection = SessionID(world.nextNumber())
+        var client = CephClient(number: id, address: address, dialed: .blank)
+        (client.cookie, client.resumesAfter) = (cookie, resumes ? received : nil)
+        world.server.connections[connection] = self
+        world.core.opened(connection, by: client, capability: capability)
+    }
+
+    func send(_ given: CephMessage) {
+        var message = given
+        tamper?(&message)
+        (message.sequence, message.acknowledged) = (UInt64(sent.count + 1), received)
+        sent.append(message)
+        transmit(message)
+    }
+
+    private func transmit(_ message: CephMessage) {
+        world.post("link \(id) up") { [world, connection] in world.core.received(message, from: connection) }
+    }
+
+    /// The socket breaks, with all that is in it.
+    func resume() {
+        world.drop(channels: "link \(id) ")
+        world.core.closed(connection)
+        guard let last = world.core.lastReceived(from: id, cookie: cookie) else { return reconnect() }
+        connect(resumes: true)
+        for message in sent.dropFirst(Int(last)) { transmit(message) }
+    }
+
+    func reconnect() {
+        connect(resumes: false)
+        for (_, request) in requests.sorted(by: { $0.key < $1.key }) { send(request.message) }
+        for (_, flush) in flushes.sorted(by: { $0.key < $1.key }) { send(flush) }
+        let data = Bytes.encoding { w in
+            w.writeArray(files.sorted { $0.key < $1.key }) { w, file in
+                (file.value.grant.sequence, file.value.grant.issueSequence) = (0, 0)
+                w.writeU64(file.key.rawValue)
+                w.versioned(2) { w in
+                    w.writeU32(0)
+                    w.writeU64(file.value.grant.id)
+                    w.writeU32(file.value.grant.wanted.rawValue)
+                    w.writeU32(file.value.grant.rights.rawValue)
+                    w.writeZeros(16 + 4 + 8)
+                }
+            }
+            w.writeZeros(4 + 1)
+        }
+        send(CephMessage(.reconnect, version: id.isMultiple(of: 2) ? 3 : 5, front: .empty, data: Payload(data)))
+    }
+
+    private static func session(_ operation: UInt32) -> CephMessage {
+        CephMessage(
+            .session,
+            front: .encoding { w in
+                w.writeU32(operation)
+                w.writeZeros(24)
+            })
+    }
+
+    func renew() { send(Self.session(4)) }
+
+    func received(_ message: CephMessage) {
+        guard isAlive else { return }
+        #expect(message.sequence == received + 1, "a message is lost or repeated")
+        received = message.sequence
+        do {
+            switch CephMessage.Kind(rawValue: message.kind) {
+            case .session:
+                let operation = try SessionMessage(message).operation
+                (isOpen, isRefused) = (isOpen || operation == .open, isRefused || operation == .reject)
+                if operation == .renewed { renewals += 1 }
+                if operation == .recall { recalls += 1 }
+            case .fileReply: try handleReply(message)
+            case .capability: try handleCapability(message)
+            default: break
+            }
+        } catch {
+            Issue.record("a message cannot be read: \(error)")
+        }
+        while let index = conditions.firstIndex(where: { $0.isMet() }) { conditions.remove(at: index).action() }
+    }
+
+    // MARK: Requests
+
+    /// Paths begin at the root, unless `base` is given. `arguments` has numbers by their byte offsets.
+    func request(
+        _ operation: FileRequest.Operation, _ path: String, _ second: String = "", base: InodeNumber = .root,
+        arguments: [Int: UInt32] = [:], then done: @escaping (Reply) -> Void
+    ) {
+        lastTid += 1
+        var packed = [UInt8](repeating: 0, count: 56)
+        for (offset, value) in arguments {
+            packed.replaceSubrange(offset..<offset + 4, with: Bytes.encoding { $0.writeU32(value) }.array)
+        }
+        let front = Bytes.encoding { w in
+            w.writeU16(1)
+            w.writeU64(requests.keys.min() ?? lastTid)
+            w.writeU32(0)
+            w.writeU32(2)
+            w.writeU32(0)
+            w.writeU32(operation.rawValue)
+            w.writeZeros(16)
+            w.writeRaw(Bytes(packed))
+            for (start, text) in [(base, path), (InodeNumber.root, second)] {
+                w.writeU8(1)
+                w.writeU64(start.rawValue)
+                w.writeString(text)
+            }
+            w.writeCephTime(world.now * 1_000_000)
+        }
+        let message = CephMessage(.fileRequest, tid: lastTid, version: 4, front: front)
+        requests[lastTid] = (message, done)
+        send(message)
+    }
+
+    @discardableResult
+    func call(
+        _ operation: FileRequest.Operation, _ path: String, _ second: String = "", base: InodeNumber = .root,
+        arguments: [Int: UInt32] = [:]
+    ) throws -> Reply {
+        try world.result { request(operation, path, second, base: base, arguments: arguments, then: $0) }
+    }
+
+    /// All names of a directory with their sizes, a few in each request.
+    func list(_ path: String) throws -> [String: UInt64] {
+        var (found, last) = ([String: UInt64](), "")
+        while true {
+            let reply = try call(.readdir, path, last, arguments: [4: 3])
+            try #require(reply.errno == 0 && reply.entries.count <= 3)
+            for entry in reply.entries { #expect(found.updateValue(entry.size, forKey: entry.name) == nil) }
+            guard !reply.isAtEnd else { return found }
+            last = try #require(reply.entries.last).name
+        }
+    }
+
+    private func handleReply(_ message: CephMessage) throws {
+        var r = ByteReader(message.front)
+        _ = try r.readU32()
+        var reply = Reply(errno: -(try r.readI32()))
+        _ = try r.readRaw(5)
+        let (hasEntry, hasTarget) = (try r.readBool(), try r.readBool())
+        var (trace, extra) = (ByteReader(try r.readBytes(atMost: .max)), ByteReader(try r.readBytes(atMost: .max)))
+        if hasEntry {
+            _ = try readInode(&trace)
+            _ = (try trace.readRaw(18), try trace.readBytes(atMost: .max), try trace.readRaw(16))
+        }
+        if hasTarget { (reply.inode, reply.size) = try readInode(&trace) }
+        if message.front.number(at: 0, bytes: 2) == 0x0503, reply.errno == 0 {
+            _ = try extra.readRaw(18)
+            let count = try extra.readU32()
+            reply.isAtEnd = try extra.readU16() & 1 != 0
+            for _ in 0..<count {
+                let name = String(try extra.readBytes(atMost: .max))
+                _ = try extra.readRaw(16)
+                reply.entries.append((name, try readInode(&extra).size))
+            }
+        }
+        requests.removeValue(forKey: message.tid)?.done(reply)
+    }
+
+    private func readInode(_ reader: inout ByteReader) throws -> (number: InodeNumber, size: UInt64) {
+        try reader.versioned("inode", supported: 4) { r, _ throws(WireError) in
+            let (number, snap) = (InodeNumber(try r.readU64()), try r.readU64())
+            _ = try r.readRaw(4 + 16)
+            var grant = Grant()
+            (grant.rights, grant.wanted) = (Rights(rawValue: try r.readU32()), Rights(rawValue: try r.readU32()))
+            (grant.id, grant.sequence) = (try r.readU64(), try r.readU32())
+            _ = try r.readRaw(4 + 8 + 1 + 28 + 24 + 4)
+            let size = try r.readU64()
+            grant.limit = try r.readU64()
+            _ = try r.readU64()
+            let truncateSequence = try r.readU32()
+            guard snap == SnapID.head.rawValue, grant.id != 0 else { return (number, size) }
+            let file = files[number] ?? File()
+            #expect(
+                grant.rights.isSuperset(of: file.grant.rights) || tamper != nil || isStuck, "a reply takes bits away")
+            (grant.issueSequence, grant.wanted) = (grant.sequence, grant.wanted.union(file.grant.wanted))
+            (files[number], file.grant) = (file, grant)
+            adopt(size, truncateSequence, in: file)
+            return (number, file.size)
+        }
+    }
+
+    private func adopt(_ size: UInt64, _ truncateSequence: UInt32, in file: File) {
+        file.size = truncateSequence > file.truncateSequence ? size : max(file.size, size)
+        file.truncateSequence = truncateSequence
+    }
+
+    // MARK: Capabilities
+
+    private func handleCapability(_ message: CephMessage) throws {
+        let update = try CapabilityUpdate(message)
+        guard update.operation != .flushed else { return flushes[message.tid] = nil }
+        guard !isStuck else { return }
+        guard let file = files[update.inode] else {
+            return release(update.inode, update.grant.id, update.grant.sequence)
+        }
+        var truncation = ByteReader(message.front[116..<120])
+        adopt(update.fields.size, try truncation.readU32(), in: file)
+        (file.grant.rights, file.grant.sequence, file.grant.limit) = (
+            update.grant.rights, update.grant.sequence, update.grant.limit
+        )
+        if update.operation == .revoke { report(update.inode) }
+    }
+
+    /// Writes what is buffered, and tells the server the size, the bits and the wishes.
+    func report(_ number: InodeNumber) {
+        guard let file = files[number] else { return }
+        if file.isBuffered { world.data[number.objectName(0), default: .init()].data = file.cached ?? [] }
+        if !file.grant.rights.contains(.cacheData) { file.cached = nil }
+        if file.isDirty { lastTid += 1 }
+        let front = Bytes.encoding { w in
+            w.writeU32(CapabilityOperation.update.rawValue)
+            for value in [number.rawValue, 0, file.grant.id] { w.writeU64(value) }
+            let dirty: Rights = file.isDirty ? .write : []
+            for value in [
+                file.grant.sequence, file.grant.issueSequence, file.grant.rights.rawValue, file.grant.wanted.rawValue,
+                dirty.rawValue,
+            ] { w.writeU32(value) }
+            w.writeZeros(4 + 8 + 4 + 16 + 4 + 8)
+            w.writeU64(file.size)
+            w.writeZeros(8 + 12 + 24 + 28 + 4 + 4 + 8 + 4 + 4)
+            w.writeU64(flushes.keys.min() ?? lastTid)
+            w.writeZeros(8 + 4 + 16)
+        }
+        let message = CephMessage(.capability, tid: file.isDirty ? lastTid : 0, version: 11, front: front)
+        if file.isDirty { flushes[lastTid] = message }
+        (file.isBuffered, file.isDirty) = (false, false)
+        send(message)
+    }
+
+    private func release(_ number: InodeNumber, _ id: UInt64, _ sequence: UInt32) {
+        send(
+            CephMessage(
+                .release,
+                front: .encoding { w in
+                    w.writeU32(1)
+                    w.writeU64(number.rawValue)
+                    w.writeU64(id)
+                    w.writeU32(0)
+                    w.writeU32(sequence)
+                }))
+    }
+
+    /// Drops an inode from the cache, unless the server may lack changes of it.
+    func forget(_ number: InodeNumber) {
+        guard let file = files[number], !file.isDirty, flushes.isEmpty else { return }
+        files[number] = nil
+        release(number, file.grant.id, file.grant.issueSequence)
+    }
+
+    func close(_ number: InodeNumber) {
+        files[number]?.grant.wanted = []
+        report(number)
+    }
+
+    // MARK: Content
+
+    /// Opens a file, and waits for a bit.
+    private func open(
+        _ path: String, flags: UInt32, until right: Rights, then done: @escaping (InodeNumber, File) -> Void
+    ) {
+        request(flags == 0 ? .open : .create, path, arguments: [0: flags, 4: 0o644]) { [self] reply in
+            #expect(reply.errno == 0, "\(path)")
+            let number = reply.inode
+            let isMet = { [self] in files[number]?.grant.rights.isSuperset(of: right) == true }
+            let action = { [self] in files[number].map { done(number, $0) } ?? () }
+            if isMet() { action() } else { conditions.append((isMet, action)) }
+        }
+    }
+
+    private func content(of number: InodeNumber, _ file: File) -> [UInt8] {
+        let content = file.cached ?? world.data[number.objectName(0)]?.data ?? []
+        if file.grant.rights.contains(.cacheData) { file.cached = content }
+        return content
+    }
+
+    func write(_ byte: UInt8, at offset: Int, to path: String, then done: @escaping (InodeNumber) -> Void) {
+        open(path, flags: 0x42, until: .write) { [self] number, file in
+            #expect(file.grant.limit > offset)
+            let changed = content(of: number, file).setting(byte, at: offset)
+            file.isBuffered = file.grant.rights.contains(.buffer)
+            if !file.isBuffered { world.data[number.objectName(0), default: .init()].data = changed }
+            if file.isBuffered || file.cached != nil { file.cached = changed }
+            (file.size, file.isDirty) = (max(file.size, UInt64(offset + 1)), true)
+            done(number)
+        }
+    }
+
+    func read(_ path: String, then done: @escaping ([UInt8]) -> Void) {
+        open(path, flags: 0, until: .read) { [self] number, file in
+            let content = content(of: number, file)
+            guard !file.grant.rights.contains(.cacheSize) else { return done(content.resized(to: Int(file.size))) }
+            request(.getattr, "", base: number, arguments: [0: Rights.cacheSize.rawValue]) {
+                done(content.resized(to: Int($0.size)))
+            }
+        }
+    }
+}
+
+extension [UInt8] {
+    func resized(to size: Int) -> [UInt8] { prefix(size) + [UInt8](repeating: 0, count: Swift.max(0, size - count)) }
+
+    func setting(_ byte: UInt8, at offset: Int) -> [UInt8] {
+        var changed = resized(to: Swift.max(count, offset + 1))
+        changed[offset] = byte
+        return changed
+    }
+}
