@@ -13,7 +13,7 @@ package struct ServiceReport: Report, Hashable, Sendable {
     /// The most problems and samples of one report. The monitors drop the rest.
     package static let (problemLimit, sampleLimit) = (1000, 20_000)
 
-    package enum Service: String, Codable, CaseIterable, Sendable { case backup, mirror }
+    package enum Service: String, Codable, CaseIterable, Sendable { case backup, mirror, mds }
 
     /// The health checks that services raise.
     package enum Check: String, Codable, CaseIterable, Sendable {

@@ -33,6 +33,7 @@ package struct ClusterView {
     package let schedules: [PoolID: ScheduleReport]
     /// The reports of backup and mirror services.
     package let services: ServiceTracker
+    package let metadataServers: MetadataServerTracker
     package let usage: UsageHistory
     /// The monitor's monotonic clock.
     package let nowMilliseconds: UInt64
@@ -53,7 +54,8 @@ package struct ClusterView {
         connectedEntities: @escaping () -> Set<String>, quorum: [QuorumMember], firstMap: @escaping () -> Bytes,
         lines: [LogLine], gateways: GatewayTracker, duplicateOSDs: [OSDID: Endpoint], started: [String: String],
         leaderSince: UInt64,
-        lockSilence: UInt64, schedules: [PoolID: ScheduleReport], services: ServiceTracker, usage: UsageHistory,
+        lockSilence: UInt64, schedules: [PoolID: ScheduleReport], services: ServiceTracker,
+        metadataServers: MetadataServerTracker, usage: UsageHistory,
         nowMilliseconds: UInt64
     ) {
         self.identity = identity
@@ -76,6 +78,7 @@ package struct ClusterView {
         self.lockSilence = lockSilence
         self.schedules = schedules
         self.services = services
+        self.metadataServers = metadataServers
         self.usage = usage
         self.nowMilliseconds = nowMilliseconds
     }

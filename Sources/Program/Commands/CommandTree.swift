@@ -9,7 +9,8 @@ package enum CommandTree {
 
     /// The top-level command groups of `nacre`.
     package static let families: [any ParsableCommand.Type] = [
-        rbd, rados, HostCommand.self, PoolCommand.self, PlacementGroupCommand.self, CrushToolCommand.self,
+        rbd, rados, Family<FileSystemGroups>.self, HostCommand.self, PoolCommand.self, PlacementGroupCommand.self,
+        CrushToolCommand.self,
         AuthCommand.self, SettingsCommand.self, LogCommand.self, WatchCommand.self, ImageCommandTree.slow,
         TopCommand.self,
     ]
@@ -18,6 +19,9 @@ package enum CommandTree {
     package static let others: [any ParsableCommand.Type] =
         [UpgradeCommand.self, TurnCommand.self, ReportCommand.self]
         + ClusterCommands.below("").filter { $0._commandName != ReportCommand._commandName } + CephCommandGroups.all
+
+    /// The commands of `nacre mds`.
+    package static let mds = ClusterCommands.below("mds")
 
     /// The commands of `nacre osd`.
     package static let osd: [any ParsableCommand.Type] =

@@ -165,6 +165,7 @@ struct NacreCommand: AsyncParsableCommand {
             """,
         version: Release.name,
         subcommands: [
-            UpCommand.self, MonitorCommand.self, OSDCommand.self, NBDCommand.self, DiskCommand.self,
+            UpCommand.self, MonitorCommand.self, OSDCommand.self, MetadataServerCommand.self, NBDCommand.self,
+            DiskCommand.self,
         ] + CommandTree.families + [S3Command.self, BackupCommand.self, MirrorCommand.self] + CommandTree.others)
 }

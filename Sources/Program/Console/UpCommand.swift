@@ -16,7 +16,7 @@ struct UpCommand: AsyncParsableCommand {
             the others continue without it. If too few OSDs are left to serve, the process ends with an error, so that \
             it can be started again. SIGTERM or SIGINT stop it cleanly.
 
-            It also runs the backup and mirror services, once the cluster has work for them.
+            It also runs a metadata server, and the backup and mirror services, once the cluster has work for them.
 
             For a permanent installation, use --setup, which gives each daemon a service of its own.
             """)
@@ -38,7 +38,7 @@ struct UpCommand: AsyncParsableCommand {
     var prepare = false
     @Option(
         help: ArgumentHelp(
-            "Run one daemon of an existing directory, as its service does: mon, osd.N, nbd, s3, backup or mirror.",
+            "Run one daemon of an existing directory, as its service does: mon, osd.N, nbd, s3, mds, backup or mirror.",
             valueName: "daemon"))
     var only: HostPart?
     @Flag(help: ArgumentHelp("Start the service of each daemon, as the service `nacre` does.", visibility: .hidden))
@@ -92,6 +92,7 @@ struct UpCommand: AsyncParsableCommand {
             "The ports of OSDs. Later starts remember them. Default: 6800-7568.", valueName: "first-last"))
     var ports: String?
     @Flag(help: "Run no monitor on this host, which joins others.") var noMon = false
+    @Flag(help: "Run no metadata server on this host.") var noMds = false
     @Option(help: ArgumentHelp("The address of the NBD server.", valueName: "host:port"))
     var nbdListen = NBDListenOptions.standard
     @Option(help: ArgumentHelp("A unix socket where the NBD server also listens.", valueName: "path"))
@@ -146,7 +147,7 @@ struct UpCommand: AsyncParsableCommand {
         up.key = identity.key(of: nil)
         up.token = join
         if let mon { up.others = try MonitorAddresses.chosen(ClusterArguments(monitors: mon)) }
-        up.hasMonitor = !noMon
+        (up.hasMonitor, up.hasMetadataServer) = (!noMon, !noMds)
         up.disks = osdDisk
         up.osdsPerDisk = osdsPerDisk
         guard s3Listen != nil || s3TrustedProxy.isEmpty && s3MasterKeys == nil && s3AccessLog == nil else {

@@ -54,6 +54,7 @@ extension ServiceReport.Service {
     func run(on cluster: Cluster, name: String, _ logger: Logger) async {
         switch self {
         case .backup: await FurtherServices.runBackups(on: cluster, name: name, logger)
+        case .mds: preconditionFailure("a metadata server needs an address")
         case .mirror: await MirrorService(cluster, name: name) { logger.notice("\($0)") }.run()
         }
         await cluster.shutdown()

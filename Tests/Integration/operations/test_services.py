@@ -18,7 +18,7 @@ from harness.writers import Machine
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(900)]
 
 SMALL = ("--journal-size", "64M")
-SERVICES = {"nacre-nbd", "nacre-backup", "nacre-mirror"}
+SERVICES = {"nacre-nbd", "nacre-backup", "nacre-mirror", "nacre-mds"}
 SMART = {
     "model_name": "Example NVMe",
     "serial_number": "S123",
@@ -301,7 +301,7 @@ def test_package_and_upgrade_add_the_services_that_an_earlier_release_lacks(work
     system = Container(workspace, hosts[0], package)
     system.set_up()
     before = set(system.processes())
-    for name in "nacre-backup", "nacre-mirror":
+    for name in "nacre-backup", "nacre-mirror", "nacre-mds":
         system.systemctl("stop", name)
         (system.root / f"etc/systemd/system/nacre.target.wants/{name}.service").unlink()
     system.install(package)

@@ -13,6 +13,10 @@ extension MonitorCore {
             reply = CommandReply(number: request.number, errno: refusal.errno, message: Text.cut(refusal.message))
         } else if request.words == ServiceReport.words {
             reply = recordServiceReport(request)
+        } else if request.words == MetadataBeacon.words {
+            return recordBeacon(request, from: session)
+        } else if request.words == FileSystemCommands.authorizeWords {
+            return relay(request, from: session)
         } else {
             if request.words == Self.gatewayReportCommand { recordGatewayReport(request, from: session) }
             if request.words == ScheduleReport.words { recordScheduleReport(request) }
@@ -20,6 +24,7 @@ extension MonitorCore {
             switch CommandTable.find(request.words) {
             case .change: return wantAfterInspection(request, from: session)
             case .read(let read): reply = CommandTable.read(request, read, view)
+            case .metadataServer: return relay(request, from: session)
             case nil: reply = CommandTable.unknown(request)
             }
         }

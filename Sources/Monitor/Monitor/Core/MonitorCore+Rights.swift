@@ -27,6 +27,14 @@ extension MonitorCore {
         if ["auth ", "config-key ", "disk key "].contains(where: words.hasPrefix) || HostKeys.commands.contains(words) {
             rights.insert(.execute)
         }
+        if [FileSystemCommands.authorizeWords, MetadataBeacon.words].contains(request.words) {
+            rights.insert(.execute)
+        }
+        // Even the queries show names and paths, which a key for one path must not reach.
+        if case .metadataServer = function {
+            if mayManageFileSystems(authenticatedPeer) { return nil }
+            rights.insert(.write)
+        }
         let mirrorCommand = MirrorRequest.Command(rawValue: words)
         if mirrorCommand?.isPrivileged == true { rights.insert(.execute) }
         // Who can change a backup target or read its secrets can reach all data. A report can raise or hide an alarm.
@@ -51,6 +59,14 @@ extension MonitorCore {
             EACCES,
             "access denied: \(authenticatedPeer.entity) may not ask for '\(Text.short(words))', which needs mon 'allow \(needed)'"
         )
+    }
+
+    /// Ceph's manager executes these commands, so ceph-csi and its like have a `mgr` capability for them.
+    private func mayManageFileSystems(_ peer: AuthenticatedPeer) -> Bool {
+        guard let text = EntityName(peer.entity).flatMap({ records.entity($0) })?.capabilities["mgr"] else {
+            return false
+        }
+        return Capabilities([.monitor: text]).allowsMonitor([.read, .write])
     }
 
     /// A client that may write to a pool, or to one of its namespaces, may take snapshots there, and remove snapshots

@@ -41,6 +41,8 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
     /// The newest report of each pool's schedules.
     var schedules: [PoolID: ScheduleReport] = [:]
     var services = ServiceTracker()
+    var metadataServers: MetadataServerTracker
+    var metadataRelay = MetadataRelay()
     var lockTracker = MaintenanceLockTracker()
     var renewal = RenewalTracker()
     var duplicateOSDs = DuplicateIncarnations()
@@ -105,6 +107,8 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
         case rebalance
         /// The history of usage is to be stored.
         case usage
+        /// File systems need a server, or have been formatted.
+        case metadataServers
         case command(CommandRequest, SessionID, SessionTable.CommandKey)
     }
 
@@ -146,6 +150,8 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
         watch = OSDTracker(map, now: lastTick)
         failureDetector = FailureDetector(map, now: lastTick, times: times.failureTimeouts)
         gateways = GatewayTracker(now: lastTick)
+        metadataServers = MetadataServerTracker(now: lastTick)
+        metadataRelay.fileSystems = records.fileSystems
         journals = JournalTracker(now: lastTick)
         usage = UsageHistory(records)
     }
@@ -162,6 +168,7 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
         guard let session = sessions[id] else { return }
         sessions.setConnected(id, false)
         gateways.lost(id)
+        metadataServers.lost(id, now: process.nowMilliseconds)
         guard let osd = session.peer.osd, let number = session.osdIncarnation else { return }
         let incarnation = OSDIncarnation(id: osd, incarnation: number)
         // The OSD may have opened another session already. This one then ends a minute later.
@@ -250,7 +257,9 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
     /// Advances the time. Must be called about every `MonitorTimes.tick`.
     package func tick() {
         let now = process.nowMilliseconds
-        if now - lastTick >= times.failureTimeouts.heldUp { failureDetector.resetTimeouts(now: now) }
+        let wasHeldUp = now - lastTick >= times.failureTimeouts.heldUp
+        if wasHeldUp { failureDetector.resetTimeouts(now: now) }
+        metadataServers.tick(now: now, wasHeldUp: wasHeldUp)
         lastTick = now
         watch.tick(now: now)
         // All OSDs that are found dead at this tick go down in one epoch.
@@ -272,6 +281,7 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
         watchConversion()
         watchGateways()
         watchServices()
+        watchMetadataServers()
         watchLock()
         watchMonitorKeys()
         watchRebalancing()
@@ -316,6 +326,7 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
             followGateway(change)
         }
         if proposal.entry.records.contains(where: { MonitorRecords.isSetting($0.key) }) { sendSettings() }
+        if proposal.entry.records.contains(where: { MonitorRecords.isFileSystem($0.key) }) { followFileSystems() }
         for answer in proposal.answers { send(answer) }
         endSessionsOfRemoved(recordsBefore)
         proposeWaiting()
@@ -503,6 +514,9 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
         case .usage:
             usage.store(in: &draft)
             return true
+        case .metadataServers:
+            prepareMetadataServers(&draft)
+            return true
         case .hasNewKey(let name):
             draft.forgetFormerKey(of: name)
             return true
@@ -590,7 +604,7 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
             duplicateOSDs: duplicateOSDs.endpoints(now: process.nowMilliseconds),
             started: [DaemonOption.downOutInterval.name: "\(times.downOut / 1000)"], leaderSince: leaderSince,
             lockSilence: lockTracker.timeSinceReport(of: records.maintenanceLock, now: process.nowMilliseconds),
-            schedules: schedules, services: services, usage: usage,
+            schedules: schedules, services: services, metadataServers: metadataServers, usage: usage,
             nowMilliseconds: process.nowMilliseconds)
     }
 }

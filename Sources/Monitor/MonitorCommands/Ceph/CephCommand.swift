@@ -107,12 +107,12 @@ package struct CephCommand {
         hasForms = true
     }
 
-    /// Whether the manager serves this command. The manager only reports on PGs and OSDs: clients authenticate to it
-    /// with a ticket that any OSD could forge, so it shows no keys and changes nothing.
+    /// Whether the manager serves this command. Clients authenticate to it with a ticket that any OSD could forge.
+    /// So it shows no keys, and changes only the contents of file systems, which OSDs can change anyway.
     package static func isForManager(_ prefix: String) -> Bool {
         let words = prefix.split(separator: " ").map(String.init)
         guard let entry = CephSignature.find(words)?.signature.command.entry else { return false }
-        return !entry.changes && (words.first == "pg" || words.first == "osd")
+        return !entry.changes && ["pg", "osd", "fs"].contains(words[0])
     }
 
     /// The command's `prefix`; empty if there is none.
@@ -126,7 +126,9 @@ package struct CephCommand {
     package func answer(to reply: CommandReply) -> (message: String, output: Bytes) {
         guard !reply.output.isEmpty else { return (reply.message, reply.output) }
         if hasForms, let answer = try? CephReport(json: reply.output) {
-            let text = format == "plain" ? answer.text : format == "json" ? answer.json : answer.pretty
+            // Ceph prints a path or a single value without quotes, in every format.
+            let isValue = words.first == "fs" && answer.json.hasPrefix("\"")
+            let text = format == "plain" || isValue ? answer.text : format == "json" ? answer.json : answer.pretty
             return (answer.note ?? reply.message, Bytes(text))
         }
         return (reply.message, command.map { output($0, reply.output) } ?? reply.output)

@@ -33,14 +33,18 @@ package struct CephSignature: Sendable {
                 return []
             }
             if let inner = shape.inner { return parameters(of: inner) }
-            let name = label.drop { $0 == "_" }.reduce(into: "") { name, letter in
-                name += letter.isUppercase ? "_" + letter.lowercased() : String(letter)
-            }
             return [
                 Parameter(
-                    name: name, kind: shape.kind, isOptional: shape.value is any OptionalValue.Type,
+                    name: name(ofProperty: label), kind: shape.kind, isOptional: shape.value is any OptionalValue.Type,
                     isList: shape.value is any ListValue.Type)
             ]
+        }
+    }
+
+    /// The name of the parameter for a wrapped property: `_volName` gives `vol_name`.
+    static func name(ofProperty label: String) -> String {
+        label.drop { $0 == "_" }.reduce(into: "") { name, letter in
+            name += letter.isUppercase ? "_" + letter.lowercased() : String(letter)
         }
     }
 
@@ -71,7 +75,8 @@ package struct CephSignature: Sendable {
     private static let names: [String: [String]] = [
         "addr": ["client", "range"], "app": ["application"], "args": ["place"], "bucket": ["name"],
         "caps": ["capabilities"], "class": ["name", "device_class"], "debugop": ["question"], "destpool": ["other"],
-        "dstname": ["other"], "dumpcontents": ["parts"], "expire": ["seconds"], "id": ["osd", "osds", "name"],
+        "dstname": ["other"], "dumpcontents": ["parts"], "expire": ["seconds"], "filesystem": ["vol_name"],
+        "fs": ["vol_name"], "fs_name": ["vol_name"], "id": ["osd", "osds", "name"],
         "ids": ["osds", "names"], "key": ["flag", "start"], "logtext": ["text"], "module": ["name"], "name": ["names"],
         "node": ["name"], "nspace": ["namespace"], "num": ["number"], "pgid": ["pgids"], "pool": ["name", "states"],
         "pool2": ["again"], "pool_name": ["name"], "shadow": ["show_shadow"], "srcname": ["name"], "srcpool": ["name"],

@@ -321,6 +321,9 @@ extension MapDraft {
     func guardProfiles(of entry: Keyring.Entry) throws(CommandFailure) {
         let words = (entry.capabilities["mon"] ?? "").split { !$0.isLetter && $0 != "-" }
         if words.contains(["profile", "backup"]) { try require(.eighth, for: "the profile 'backup'") }
+        if Capabilities(words: entry.capabilities).namesFileSystems {
+            try require(.tenth, for: "a grant for a file system")
+        }
     }
 
     /// Refuses a key that earlier releases would mistake for a damaged one.

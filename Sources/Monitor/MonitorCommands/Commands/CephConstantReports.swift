@@ -42,45 +42,6 @@ enum CephConstantReports {
             answer(none, "DEVICE  HOST:DEV  DAEMONS  WEAR  LIFE EXPECTANCY"))
     }
 
-    struct FileSystems: ClusterCommand {
-        typealias Answer = CephReport
-        static let entry = CommandEntry(
-            "fs ls", "There are no file systems.", isShown: false, answer(none, "No filesystems enabled"))
-    }
-
-    struct FileSystemStatus: ClusterCommand {
-        typealias Answer = CephReport
-        static let entry = CommandEntry(
-            "fs status", "There are no file systems.", aliases: ["dump"], isShown: false,
-            answer(["filesystems": none] as JSONFields))
-    }
-
-    struct MetadataServers: ClusterCommand {
-        typealias Answer = CephReport
-        static let entry = CommandEntry(
-            "mds stat", "There are no metadata servers.", isShown: false,
-            answer(["fsmap": ["standbys": none, "filesystems": none] as JSONFields] as JSONFields))
-    }
-
-    struct MetadataServerList: ClusterCommand {
-        typealias Answer = CephReport
-        static let entry = CommandEntry(
-            "mds metadata", "There are no metadata servers.", isShown: false, answer(none, nil))
-    }
-
-    struct MetadataServerVersions: ClusterCommand {
-        typealias Answer = CephReport
-        static let entry = CommandEntry(
-            "mds versions", "There are no metadata servers.", isShown: false, answer(emptyObject, nil))
-    }
-
-    struct StopMetadataServer: ClusterCommand {
-        static let entry = CommandEntry(
-            "mds ok-to-stop", "There are no metadata servers.", isShown: false,
-            .read { _, _ in CommandResult("should be safe to stop: there are no metadata servers") })
-        @Argument(help: "Which.") var ids: [String] = []
-    }
-
     struct Services: ClusterCommand {
         typealias Answer = CephReport
         static let entry = CommandEntry(

@@ -22,7 +22,7 @@ enum CephStatusReports {
                     "quorum_names": quorum.quorumNames, "quorum_leader_name": quorum.quorumLeaderName,
                     "quorum_age": view.quorumAge, "monmap": monitors, "osdmap": osds(view),
                     "pgmap": groups(view, arguments),
-                    "fsmap": ["epoch": 1, "by_rank": [Int](), "up:standby": 0] as JSONFields,
+                    "fsmap": FileSystemReports.summary(view),
                     "mgrmap": CephDaemonReports.managers(view, form),
                     "servicemap": [
                         "epoch": 1, "modified": CephFields.never, "services": [:] as JSONFields,

@@ -71,7 +71,7 @@ package enum ClusterCommands {
             BalancerCommands.Status.self, BalancerCommands.On.self, BalancerCommands.Off.self,
             BalancerCommands.Mode.self,
             CephDaemonReports.Nodes.self, CephDaemonReports.WholeReport.self, CephDaemonReports.Version.self,
-        ] + ofScripts
+        ] + FileSystemCommands.all + FileSystemReports.all + SubvolumeCommands.all + ofScripts
 
     /// Commands that only scripts for Ceph use.
     private static let ofScripts: [any ClusterCommand.Type] = [
@@ -94,10 +94,7 @@ package enum ClusterCommands {
         CephDaemonReports.DisableModule.self, CephDaemonReports.ManagerVersions.self, CephDaemonReports.Features.self,
 
         CephConstantReports.Crashes.self, CephConstantReports.CrashCount.self, CephConstantReports.ForgetCrashes.self,
-        CephConstantReports.Devices.self, CephConstantReports.FileSystems.self,
-        CephConstantReports.FileSystemStatus.self,
-        CephConstantReports.MetadataServers.self, CephConstantReports.MetadataServerList.self,
-        CephConstantReports.MetadataServerVersions.self, CephConstantReports.StopMetadataServer.self,
+        CephConstantReports.Devices.self,
         CephConstantReports.Services.self, CephConstantReports.ServiceStatus.self,
         CephConstantReports.ManagerServices.self, CephDaemonReports.ManagerMetadata.self,
         CephConstantReports.Progress.self,
@@ -119,6 +116,7 @@ package enum ClusterCommands {
         "auth monitor": .change(MonCommands.prime),
         "gateway report": .change(GatewayCommands.report),
         "schedule report": .change(ScheduleCommands.report),
+        "mds beacon": .read(ServiceCommands.report),
         "service report": .read(ServiceCommands.report),
         ServiceReport.neededCommand: .read(ServiceCommands.needed),
         "backup target add": .change(BackupTargetCommands.add),

@@ -49,6 +49,8 @@ package enum CommandTable {
         case read(Read)
         /// A change, evaluated in the next epoch.
         case change(Change)
+        /// A command that the active server of the file system `vol_name` executes.
+        case metadataServer
     }
 
     private static let functions: [String: Function] = {

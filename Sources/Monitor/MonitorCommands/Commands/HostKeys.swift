@@ -39,7 +39,11 @@ extension ServiceReport.Service {
 
     /// The capabilities of that entity.
     package var capabilities: [String: String] {
-        ["mon": self == .backup ? "profile backup" : "profile rbd-mirror", "osd": "profile rbd"]
+        switch self {
+        case .backup: ["mon": "profile backup", "osd": "profile rbd"]
+        case .mirror: ["mon": "profile rbd-mirror", "osd": "profile rbd"]
+        case .mds: ["mon": "profile mds", "osd": "allow rw tag cephfs *=*"]
+        }
     }
 }
 

@@ -50,6 +50,7 @@ enum PoolApplicationCommands {
                 EPERM,
                 "programs may refuse pool '\(pool.name)' when it is not for \(application): add --yes-i-really-mean-it")
         }
+        try draft.records.guardOutsideFileSystems(pool, "lose its application")
         for (name, _) in draft.records.options(of: pool.id, under: keyPrefix(application)) {
             try draft.setOption(keyPrefix(application) + name, of: pool.id, to: nil)
         }

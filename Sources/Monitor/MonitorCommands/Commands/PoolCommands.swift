@@ -181,6 +181,7 @@ enum PoolCommands {
         case "application":
             try PoolApplicationCommands.guardSame(pool, value, arguments)
             pool.application = try application(value)
+            if pool != before { try draft.records.guardOutsideFileSystems(pool, "get another application") }
             if arguments.flag("enable") {
                 if pool != before { draft.set(pool) }
                 return CommandResult("enabled application '\(pool.application)' on pool '\(pool.name)'")
@@ -227,6 +228,7 @@ enum PoolCommands {
             throw CommandFailure(EEXIST, "pool '\(there.name)' exists already: choose another name")
         }
         var pool = try draft.map.existingPool(old)
+        try draft.records.guardOutsideFileSystems(pool, "be renamed")
         pool.name = name
         draft.set(pool)
         return CommandResult("pool '\(old)' renamed to '\(name)'")
@@ -275,6 +277,7 @@ enum PoolCommands {
             throw CommandFailure(
                 EPERM, "pool deletion is disabled: `config set mon mon_allow_pool_delete true` allows it")
         }
+        try draft.records.guardOutsideFileSystems(pool, "be deleted")
         try PoolOptions.guardAllowed("nodelete", "it can be deleted", pool, draft.records)
         draft.forgetOptions(of: pool.id)
         draft.setHasSchedules(false, pool.id)

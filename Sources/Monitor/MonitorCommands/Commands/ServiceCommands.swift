@@ -3,7 +3,7 @@ import Wire
 
 /// The queries and reports of the backup and mirror services.
 enum ServiceCommands {
-    /// The monitor itself answers a report, and keeps it in memory. The table has this entry for the check of rights.
+    /// The monitor itself answers reports and beacons. The table has this entry for the check of rights.
     static func report(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
         CommandResult("")
     }

@@ -28,7 +28,7 @@ struct ClusterMetric: Sendable {
         write = { figures, text in text.add([], value(figures)) }
     }
 
-    static let all = ofCluster + ofMonitors + ofOSDs + ofPools + ofGroups + ofServices
+    static let all = ofCluster + ofMonitors + ofOSDs + ofPools + ofGroups + ofServices + ofFileSystems
 }
 
 /// The state of the cluster at one moment, computed once for all metrics that use it.

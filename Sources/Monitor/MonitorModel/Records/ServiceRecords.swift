@@ -21,8 +21,12 @@ extension MonitorRecords {
 
     /// The services that have work in this cluster.
     package var neededServices: [ServiceReport.Service] {
-        ServiceReport.Service.allCases.filter {
-            !under(Bytes($0 == .backup ? Self.schedulePrefix : "mirror-link/")).isEmpty
+        ServiceReport.Service.allCases.filter { service in
+            switch service {
+            case .backup: !under(Bytes(Self.schedulePrefix)).isEmpty
+            case .mirror: !under(Bytes("mirror-link/")).isEmpty
+            case .mds: !fileSystems.isEmpty
+            }
         }
     }
 

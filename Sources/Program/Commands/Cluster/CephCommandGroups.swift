@@ -30,7 +30,7 @@ enum CephCommandGroups {
     static let all: [any ParsableCommand.Type] = [
         Family<Gateways>.self, Family<Keys>.self, Family<Nodes>.self, Family<Manager>.self, Family<Balancer>.self,
         Family<Crashes>.self,
-        Family<Devices>.self, Family<FileSystems>.self, Family<MetadataServers>.self, Family<Services>.self,
+        Family<Devices>.self, Family<Services>.self,
         Family<Telemetry>.self, TellCommand.self,
     ]
 
@@ -58,12 +58,6 @@ enum CephCommandGroups {
     }
     enum Devices: CommandPrefix {
         static let (words, help) = ("device", "For scripts written for Ceph: see `disk ls`.")
-    }
-    enum FileSystems: CommandPrefix {
-        static let (words, help) = ("fs", "For scripts written for Ceph: there are no file systems.")
-    }
-    enum MetadataServers: CommandPrefix {
-        static let (words, help) = ("mds", "For scripts written for Ceph: there are no metadata servers.")
     }
     enum Services: CommandPrefix {
         static let (words, help) = ("service", "For scripts written for Ceph: no services register.")

@@ -1,5 +1,6 @@
 import ArgumentParser
 import CommandSupport
+import Glibc
 import MonitorCommands
 
 /// Adapts a monitor command to the argument parser.
@@ -30,7 +31,15 @@ struct MonitorCommandAdapter<Command: ClusterCommand>: AsyncParsableCommand {
 
     func run() async throws {
         let files = CommandFiles(input: input, output: output)
-        try await clientOptions.administrate { try await $0.run(command, files: files) }
+        try await clientOptions.administrate { administration in
+            // A long command reports its progress, and is then sent again.
+            while true {
+                do throws(CommandError) { return try await administration.run(command, files: files) } catch {
+                    guard error.errno == EINPROGRESS else { throw error }
+                    Terminal.printError(error.description + "\n")
+                }
+            }
+        }
     }
 }
 

@@ -9,7 +9,7 @@ package enum HostPart: Hashable, Sendable {
     case s3
     case service(ServiceReport.Service)
 
-    /// The backup and mirror services, which every host runs.
+    /// The services that every host runs once the cluster has work for them.
     package static let services = ServiceReport.Service.allCases.map(service)
 
     /// Parses the value of `--only`.
@@ -20,6 +20,7 @@ package enum HostPart: Hashable, Sendable {
         case "s3": self = .s3
         case "backup": self = .service(.backup)
         case "mirror": self = .service(.mirror)
+        case "mds": self = .service(.mds)
         default:
             guard text.hasPrefix("osd."), let number = Int32(text.dropFirst(4)), number >= 0 else { return nil }
             self = .osd(OSDID(number))

@@ -11,6 +11,10 @@ extension FurtherServices {
 
     static func createS3Pools(in cluster: Cluster) async throws(CommandError) { throw missing("S3") }
 
+    static func startMetadataServer(
+        _ configuration: MetadataServerConfiguration, monitors: [Endpoint], key: KeyChoice, _ logger: Logger
+    ) async throws(CommandError) -> @Sendable () async -> Void { throw missing("file systems") }
+
     static func runBackups(on cluster: Cluster, name: String, _ logger: Logger) async {
         logger.error("this host runs no backups: \(missing("backups").description)")
     }

@@ -8,7 +8,7 @@ import Protocol
 import RADOS
 import Reports
 
-/// The backup and mirror services of a host. Each starts, and gets its key, only when the cluster has work for it. So
+/// The metadata server, and the backup and mirror services of a host. Each starts, and gets its key, only when the cluster has work for it. So
 /// nothing is stored for it until the cluster has the format level of that work.
 extension Up {
     /// The time between two requests for work, and between two attempts to start.
@@ -20,6 +20,10 @@ extension Up {
         async
     {
         let logger = DaemonLog.logger(service.rawValue), name = Self.entity(of: service)
+        // A service that ended would be started again.
+        while service == .mds, !hasMetadataServer {
+            guard (try? await Task.sleep(for: .seconds(3600))) != nil else { return }
+        }
         var (isNeeded, isRefused) = (false, false)
         repeat {
             do throws(CommandError) {
@@ -36,13 +40,29 @@ extension Up {
                 var current = clusterContext
                 current.monitors = monitors(clusterContext)
                 let key = try await key(of: name, service.capabilities, current, isRefused: isRefused)
+                if service == .mds {
+                    try await FurtherServices.startMetadataServer(
+                        metadataServer(current), monitors: current.monitors, key: key, logger)()
+                    continue
+                }
                 let cluster = try await RunningDaemon.connect(to: current.monitors, key, logger, as: service.rawValue)
                 return await service.run(on: cluster, name: Self.machine, logger)
             } catch {
+                guard FurtherServices.areBuilt || error.errno != ENOTSUP else {
+                    return logger.error("\(error.description)")
+                }
                 isRefused = error.errno == EACCES && !isRefused
                 if !Task.isCancelled { logger.warning("the \(service.rawValue) service waits: \(error.description)") }
             }
         } while (try? await Task.sleep(for: Self.servicePeriod)) != nil
+    }
+
+    /// It listens at the address of this host's OSDs, in their range of ports.
+    private func metadataServer(_ clusterContext: ClusterContext) throws(CommandError) -> MetadataServerConfiguration {
+        var configuration = MetadataServerConfiguration(name: Self.machine)
+        configuration.listen = Endpoint(host: clusterContext.host, port: 0)
+        if let ports = try Membership(in: directory)?.ports { configuration.ports = try HostAddresses.ports(ports) }
+        return configuration
     }
 
     /// The monitors may have changed while the service has waited.

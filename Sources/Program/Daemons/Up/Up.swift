@@ -13,7 +13,7 @@ import Reports
 import Wire
 
 /// Runs the daemons of one host, or one of them, in one directory: a monitor (or the address of a remote one), OSDs, an
-/// NBD server, and the backup and mirror services.
+/// NBD server, a metadata server, and the backup and mirror services.
 ///
 /// | path | contents |
 /// |---|---|
@@ -51,6 +51,8 @@ package struct Up: Sendable {
     package var others: [Endpoint] = []
     /// False for a host that must not have a monitor.
     package var hasMonitor = true
+    /// False for a host that must not serve file systems.
+    package var hasMetadataServer = true
     /// The options of the NBD server.
     package var nbd: NBDConfiguration
     /// The configuration of the S3 gateway; nil for none.

@@ -6,6 +6,8 @@ struct CephClientSettings {
     private var sections: [String: [String: String]] = [:]
 
     init(_ records: MonitorRecords) {
+        // This check writes to the data pool, and would block even reads while that is full. OSDs check rights anyway.
+        if !records.fileSystems.isEmpty { sections["global"] = ["client_check_pool_perm": "false"] }
         for setting in records.settings {
             guard let option = DaemonOption.named(setting.name), option.isForCeph else { continue }
             sections[setting.target, default: [:]][setting.name] = option.valueForCeph(setting.value)

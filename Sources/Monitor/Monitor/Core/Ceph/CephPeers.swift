@@ -72,6 +72,7 @@ package struct CephPeers {
     private var log = CephLogFollowers()
     private var records: MonitorRecords
     private var settings: CephClientSettings
+    private var fileSystems: [FileSystemRecord]
 
     /// The maximum number of pending requests per client.
     private static let requestLimit = 1024
@@ -81,6 +82,7 @@ package struct CephPeers {
         (self.identity, self.map, monitorsSince) = (identity, map, map.epoch)
         self.records = records
         settings = CephClientSettings(records)
+        fileSystems = records.fileSystems
         maps.follow(map, nil)
     }
 
@@ -121,7 +123,9 @@ package struct CephPeers {
     /// Switches to the new records after these changes.
     package mutating func follow(_ next: MonitorRecords, after changes: [RecordChange]) -> [Action] {
         records = next
-        guard changes.contains(where: { MonitorRecords.isSetting($0.key) }) else { return [] }
+        let hasOtherFileSystems = changes.contains { MonitorRecords.isFileSystem($0.key) }
+        guard hasOtherFileSystems || changes.contains(where: { MonitorRecords.isSetting($0.key) }) else { return [] }
+        if hasOtherFileSystems { fileSystems = next.fileSystems }
         settings = CephClientSettings(next)
         let followers = clients.filter { $0.value.settings != nil }.keys.sorted()
         return followers.flatMap { sendSettings($0, ifChanged: true) }
@@ -155,7 +159,7 @@ package struct CephPeers {
         let name = subscription.name
         // Every client may know its settings and the monitors.
         if name == "config" { return sendSettings(session, ifChanged: false) }
-        guard let version = newestVersion(name) else { return [] }
+        guard let version = newestVersion(name, for: session) else { return [] }
         guard version >= subscription.start, name == "monmap" || mayRead(session) else {
             clients[session]?.follows[name] = subscription
             return []
@@ -166,19 +170,28 @@ package struct CephPeers {
         switch name {
         case "osdmap": return maps.newest().map { [.send($0, session)] } ?? []
         case "monmap": return [.send(monitorMap(for: session), session)]
-        default: return managerMap(for: session).map { [.send($0, session)] } ?? []
+        case "mgrmap": return managerMap(for: session).map { [.send($0, session)] } ?? []
+        default:
+            let known = max(subscription.start, 1) - 1
+            return fileSystems(for: session).messages(of: name, after: known).map { .send($0, session) }
         }
     }
 
     /// The newest version of the named map; nil if Nacre has no such map.
-    private func newestVersion(_ name: String) -> UInt64? {
+    private func newestVersion(_ name: String, for session: SessionID) -> UInt64? {
         switch name {
         case "osdmap": UInt64(map.epoch.rawValue)
         case "monmap": UInt64(monitorsSince.rawValue)
         // The manager map never changes.
         case "mgrmap": 1
-        default: nil
+        default: fileSystems(for: session).version(of: name)
         }
+    }
+
+    private func fileSystems(for session: SessionID) -> CephFileSystems {
+        let capabilities = clients[session]?.client.authenticatedPeer.map(records.capabilities)
+        let shown = fileSystems.filter { capabilities?.shows(fileSystem: $0.name) ?? true }
+        return CephFileSystems(all: shown, epoch: map.epoch, cluster: map.cluster)
     }
 
     /// This monitor's rank in the monitor map that clients get.
@@ -232,7 +245,11 @@ package struct CephPeers {
             return subscriptions.flatMap { log.add(session, $0) ? [] : sendMap(session, $0) }
         case .getVersion(let name, let handle):
             guard name == "osdmap", !leads, mayRead(session) else {
-                return [.send(CephMonitorAnswer.version(newestVersion(name) ?? 0, handle: handle, tid: tid), session)]
+                return [
+                    .send(
+                        CephMonitorAnswer.version(newestVersion(name, for: session) ?? 0, handle: handle, tid: tid),
+                        session)
+                ]
             }
             return try forward(.version(handle: handle), tid, session, Self.epochCommand)
         case .getSpace(let pool): return try forward(.space(pool), tid, session, ["df"])

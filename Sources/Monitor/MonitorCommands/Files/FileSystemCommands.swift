@@ -1,0 +1,233 @@
+import ArgumentParser
+import Authentication
+import ClusterMap
+import Glibc
+import Protocol
+import Wire
+
+/// The commands that create and configure file systems, and their keys.
+package enum FileSystemCommands {
+    static let all: [any ClusterCommand.Type] = [Create.self, Remove.self, Change.self, Authorize.self]
+
+    /// The most file systems of a cluster, and the longest name of one.
+    private static let (countLimit, nameLimit) = (64, 200)
+
+    package static func missing(_ name: Name) -> CommandFailure {
+        CommandFailure(ENOENT, "file system '\(Text.short(name))' does not exist: `nacre fs ls` shows those that do")
+    }
+
+    struct Create: ClusterCommand {
+        static let entry = CommandEntry(
+            "fs volume create", "Create a file system with its two pools, and admit Ceph's clients.", .change(create))
+        @Argument(help: "Its name.") var name: String
+        var arguments: [String: String] { ["vol_name": name] }
+    }
+
+    /// An existing file system is not an error, because the sender may have missed the first reply.
+    static func create(
+        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
+    ) throws(CommandFailure) -> CommandResult {
+        let name = try arguments.name("vol_name")
+        if draft.records.fileSystem(name) != nil {
+            return CommandResult("file system '\(name)' already exists" + mountAdvice(name, view))
+        }
+        guard name.isASCII, name.utf8.count <= nameLimit, name != "all",
+            name.text.allSatisfy({ $0.isLetter || $0.isNumber || "-_.".contains($0) })
+        else {
+            throw CommandFailure(
+                EINVAL,
+                "'\(Text.short(name))' cannot name a file system: use up to \(nameLimit) of A-Z a-z 0-9 - _ . and not 'all'"
+            )
+        }
+        try draft.require(.tenth, for: "a file system")
+        guard draft.records.fileSystems.count < countLimit else {
+            throw CommandFailure(ENOSPC, "the cluster has \(countLimit) file systems: use subvolumes, or remove one")
+        }
+        var pools: [PoolID] = []
+        for role in FileSystemPool.Role.allCases {
+            let pool = FileSystemPool(of: name, role).name
+            guard draft.map.pool(named: pool) == nil else {
+                throw CommandFailure(EEXIST, "pool '\(pool)' exists already: rename it, or choose another name")
+            }
+            pools.append(draft.map.nextPool)
+            _ = try PoolCommands.create(
+                &draft, view, .of(["pool": pool.text, "application": FileSystemPool.application]))
+        }
+        _ = try SettingCommands.set(
+            &draft, view, .of(["who": "global", "name": DaemonOption.cephClients.name, "value": "true"]))
+        guard draft.records.admitsCephClients else {
+            throw CommandFailure(EPERM, "ceph_clients is false for OSDs: run `nacre config rm osd ceph_clients`")
+        }
+        draft.set(FileSystemRecord(name: name, metadataPool: pools[0], dataPool: pools[1], epoch: draft.epoch))
+        return CommandResult("file system '\(name)' created" + mountAdvice(name, view))
+    }
+
+    private static func mountAdvice(_ name: Name, _ view: ClusterView) -> String {
+        let monitors = view.monitors.mons.map(\.addr).joined(separator: ",")
+        guard view.records.requiresAuth else {
+            return ". Mount it with:\n  mount -t ceph \(monitors):/ /mnt -o mds_namespace=\(name),ms_mode=prefer-crc"
+        }
+        return ". Create a key, and mount it with:\n"
+            + "  nacre fs authorize \(name) client.\(name) / rw -o /etc/ceph/ceph.client.\(name).keyring\n"
+            + "  mount -t ceph \(monitors):/ /mnt -o name=\(name),mds_namespace=\(name),ms_mode=prefer-crc"
+    }
+
+    struct Remove: ClusterCommand {
+        static let entry = CommandEntry(
+            "fs volume rm", "Delete a file system with its pools and all files.", .change(remove))
+        @Argument(help: "Its name.") var volName: String
+        @Flag(help: "Yes.") var yesIReallyMeanIt = false
+        var arguments: [String: String] { ["vol_name": volName].adding("yes-i-really-mean-it", if: yesIReallyMeanIt) }
+    }
+
+    static func remove(
+        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
+    ) throws(CommandFailure) -> CommandResult {
+        let fileSystem = try arguments.fileSystem(in: draft.records), name = fileSystem.name
+        guard arguments.flag("yes-i-really-mean-it") else {
+            throw CommandFailure(EPERM, "this DESTROYS all files in '\(name)': add --yes-i-really-mean-it")
+        }
+        draft.setRecord(MonitorRecords.fileSystemKey(name), to: nil)
+        for role in FileSystemPool.Role.allCases {
+            let pool = FileSystemPool(of: name, role).name.text
+            _ = try PoolCommands.delete(
+                &draft, view, .of(["pool": pool, "pool2": pool, "yes-i-really-really-mean-it": "true"]))
+        }
+        return CommandResult("file system '\(name)' and its pools are removed")
+    }
+
+    struct Change: ClusterCommand {
+        static let entry = CommandEntry("fs set", "Set a variable of a file system.", .change(set))
+        @Argument(help: FileSystemArgument.help) var volName: String
+        @Argument(
+            help: "session_timeout: the seconds of silence after which a client is evicted, if another one waits.")
+        var variable: String
+        @Argument(help: "The new value.") var value: String
+        var arguments: [String: String] { ["vol_name": volName, "var": variable, "val": value] }
+    }
+
+    static func set(
+        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
+    ) throws(CommandFailure) -> CommandResult {
+        var fileSystem = try arguments.fileSystem(in: draft.records)
+        let (variable, value) = (try arguments.required("var"), try arguments.required("val"))
+        switch (variable, value) {
+        case ("session_timeout", _):
+            fileSystem.sessionTimeout = try CommandArguments.number(
+                value, variable, in: FileSystemRecord.sessionTimeouts)
+            draft.set(fileSystem)
+        case ("max_mds", "1"), ("allow_new_snaps", "true"): break
+        case ("max_mds", _):
+            throw CommandFailure(ENOTSUP, "a file system has one active server: create another file system for more")
+        default:
+            throw CommandFailure(EINVAL, "'\(Text.short(variable))' cannot be set: the variable is session_timeout")
+        }
+        return CommandResult("set file system '\(fileSystem.name)' \(variable) to \(value)")
+    }
+
+    // MARK: Keys
+
+    package static let authorizeWords = ["fs", "authorize"]
+
+    struct Authorize: ClusterCommand {
+        typealias Answer = [EntityReport]
+        static let entry = CommandEntry(
+            "fs authorize", "Create a key for paths of a file system, and show it in the form of a keyring.",
+            discussion: """
+                A path protects names only. To protect data too, give the path of a subvolume that was created with \
+                --namespace-isolated.
+                """, .change(authorize))
+        @Argument(help: FileSystemArgument.help) var volName: String
+        @Argument(help: "Such as client.web.") var entity: String
+        @Argument(
+            help: "Pairs of a path and its rights: r, or rw with p for quotas and s for snapshots, as in / r /web rws.")
+        var capabilities: [String]
+        var arguments: [String: String] {
+            ["vol_name": volName, "entity": entity, "caps": capabilities.joined(separator: "\n")]
+        }
+        var isSecret: Bool { true }
+        func text(_ entities: [EntityReport]) -> String { entities.keyring }
+    }
+
+    /// The input has the pool namespace of each path, from the metadata server. It is empty if the data is not isolated.
+    static func authorize(
+        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
+    ) throws(CommandFailure) -> CommandResult {
+        let fileSystem = try arguments.fileSystem(in: draft.records).name, name = try arguments.entity()
+        let words = try arguments.required("caps").split(separator: "\n").map(String.init)
+        let namespaces = try arguments.record([String].self)
+        guard words.count == 2 * namespaces.count, name.text.hasPrefix("client.") else {
+            throw CommandFailure(EINVAL, "give a client, and pairs of a path and its rights, as in client.web / rw")
+        }
+        var (paths, data) = ([String](), [String]())
+        for (index, namespace) in namespaces.enumerated() {
+            let (path, rights) = (words[2 * index], words[2 * index + 1])
+            guard path.hasPrefix("/"), !path.contains("\""),
+                !path.split(separator: "/").contains(where: { $0 == "." || $0 == ".." })
+            else {
+                throw CommandFailure(
+                    EINVAL, "'\(Text.short(path))' is not a path: begin with /, and use no quotes, . or ..")
+            }
+            guard ["r", "rw", "rwp", "rws", "rwps", "rwsp"].contains(rights) else {
+                throw CommandFailure(EINVAL, "'\(Text.short(rights))' are no rights: give r, rw, rwp, rws or rwps")
+            }
+            let quoted = path.contains { $0.isWhitespace || ",;='".contains($0) } ? "\"\(path)\"" : path
+            paths.append("allow \(rights) fsname=\(fileSystem)" + (path == "/" ? "" : " path=\(quoted)"))
+            let scope = namespace.isEmpty ? "" : " namespace=\(namespace)"
+            let grant = "allow \(rights.prefix(2))\(scope) tag cephfs data=\(fileSystem)"
+            if !data.contains(grant) { data.append(grant) }
+        }
+        let capabilities = [
+            "mon": "allow r fsname=\(fileSystem)", "mds": paths.joined(separator: ", "),
+            "osd": data.joined(separator: ", "),
+        ]
+        try CommandArguments.check(capabilities)
+        var entry = Keyring.Entry(name: name, secret: view.newSecret(for: name), capabilities: capabilities)
+        if let existing = draft.records.entity(name) {
+            guard existing.capabilities == capabilities else {
+                throw CommandFailure(
+                    EINVAL,
+                    "\(name) exists with other rights: change them with `auth caps`, or remove it with `auth rm`")
+            }
+            entry = existing
+        } else {
+            try draft.make(entry)
+        }
+        entry.capabilities = [:]
+        var result = CommandResult([EntityReport(entry)])
+        if namespaces.indices.contains(where: { namespaces[$0].isEmpty && words[2 * $0] != "/" }) {
+            result.message =
+                "data is not isolated: this key can reach the content of all files in '\(fileSystem)'; "
+                + "use a subvolume with --namespace-isolated to prevent that"
+        }
+        return result
+    }
+}
+
+enum FileSystemArgument {
+    static var help: ArgumentHelp { ArgumentHelp("The file system.", valueName: "fs") }
+}
+
+extension CommandArguments {
+    /// The arguments for a command that is a part of another one.
+    fileprivate static func of(_ arguments: [String: String]) -> CommandArguments {
+        CommandArguments(CommandRequest(number: 0, words: [], arguments: arguments))
+    }
+
+    func fileSystem(in records: MonitorRecords) throws(CommandFailure) -> FileSystemRecord {
+        let name = try name("vol_name")
+        guard let found = records.fileSystem(name) else { throw FileSystemCommands.missing(name) }
+        return found
+    }
+}
+
+extension MonitorRecords {
+    /// Refuses to change what makes a pool part of a file system.
+    func guardOutsideFileSystems(_ pool: Pool, _ action: String) throws(CommandFailure) {
+        guard let owner = FileSystemPool(pool.name, application: pool.application)?.fileSystem, fileSystem(owner) != nil
+        else { return }
+        throw CommandFailure(
+            EBUSY,
+            "pool '\(pool.name)' cannot \(action): it belongs to file system '\(owner)', which `fs volume rm` removes")
+    }
+}

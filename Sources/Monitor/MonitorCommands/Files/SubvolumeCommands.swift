@@ -1,0 +1,250 @@
+import ArgumentParser
+import Wire
+
+/// The commands that the active metadata server executes. Their arguments have the names that ceph-csi sends.
+enum SubvolumeCommands {
+    static let all: [any ClusterCommand.Type] = [
+        Check.self, ListClients.self, Evict.self, CreateGroup.self, ListGroups.self, GroupPath.self, RemoveGroup.self,
+        Create.self, List.self, Path.self, Info.self, Resize.self, Remove.self, SetValue.self, GetValue.self,
+        ListValues.self, RemoveValue.self, CreateSnapshot.self, ListSnapshots.self, SnapshotInfo.self,
+        RemoveSnapshot.self, Clone.self, SetSnapshotValue.self, GetSnapshotValue.self, ListSnapshotValues.self,
+        RemoveSnapshotValue.self, CloneStatus.self, CancelClone.self,
+    ]
+
+    struct Check: RelayedCommand {
+        static let entry = CommandEntry("fs check", "Look for damage while clients work.", .metadataServer)
+        @Argument(help: FileSystemArgument.help) var volName: String
+        @Flag(help: "Correct counts, remove names without a file, and link files without a name into lost+found.")
+        var repair = false
+    }
+
+    struct ListClients: RelayedCommand {
+        static let entry = CommandEntry("fs client ls", "Show the clients.", .metadataServer)
+        @Argument(help: FileSystemArgument.help) var volName: String
+    }
+
+    struct Evict: RelayedCommand {
+        static let entry = CommandEntry(
+            "fs client evict", "End a client's session, and blocklist it. It loses the data that it has not written.",
+            .metadataServer)
+        @Argument(help: FileSystemArgument.help) var volName: String
+        @Argument(help: "Its number, as `fs client ls` shows it.") var id: String
+    }
+
+    struct CreateGroup: RelayedCommand {
+        static let entry = CommandEntry(
+            "fs subvolumegroup create", "Create the directory of a group of subvolumes.", .metadataServer)
+        @Argument(help: FileSystemArgument.help) var volName: String
+        @Argument(help: ArgumentHelp("The group.", valueName: "group")) var groupName: String
+        @OptionGroup var owner: OwnerOptions
+    }
+
+    struct ListGroups: RelayedCommand {
+        static let entry = CommandEntry("fs subvolumegroup ls", "Show the groups.", .metadataServer)
+        @Argument(help: FileSystemArgument.help) var volName: String
+    }
+
+    struct GroupPath: RelayedCommand {
+        static let entry = CommandEntry("fs subvolumegroup getpath", "Show the path of a group.", .metadataServer)
+        @Argument(help: FileSystemArgument.help) var volName: String
+        @Argument(help: ArgumentHelp("The group.", valueName: "group")) var groupName: String
+    }
+
+    struct RemoveGroup: RelayedCommand {
+        static let entry = CommandEntry("fs subvolumegroup rm", "Remove an empty group.", .metadataServer)
+        @Argument(help: FileSystemArgument.help) var volName: String
+        @Argument(help: ArgumentHelp("The group.", valueName: "group")) var groupName: String
+        @Flag(help: "Succeed if it does not exist.") var force = false
+    }
+
+    struct Create: RelayedCommand {
+        static let entry = CommandEntry(
+            "fs subvolume create", "Create a tree with its own quota and snapshots.", .metadataServer)
+        @OptionGroup var subvolume: SubvolumeArguments
+        @Option(help: "Its quota, in bytes or with a unit such as 500G.") var size: String?
+        @OptionGroup var group: GroupOption
+        @OptionGroup var owner: OwnerOptions
+        @Flag(
+            name: [.long, .customLong("namespace_isolated")],
+            help: "Keep its data in a namespace of its own, to which keys can be limited.") var namespaceIsolated =
+            false
+        @Option(help: "A new name in an existing directory. Default: /volumes/GROUP/NAME.") var path: String?
+    }
+
+    struct List: RelayedCommand {
+        static let entry = CommandEntry("fs subvolume ls", "Show the subvolumes of a group.", .metadataServer)
+        @Argument(help: FileSystemArgument.help) var volName: String
+        @OptionGroup var group: GroupOption
+    }
+
+    struct Path: RelayedCommand {
+        static let entry = CommandEntry("fs subvolume getpath", "Show the path of a subvolume.", .metadataServer)
+        @OptionGroup var subvolume: SubvolumeArguments
+        @OptionGroup var group: GroupOption
+    }
+
+    struct Info: RelayedCommand {
+        static let entry = CommandEntry(
+            "fs subvolume info", "Show the quota, usage and state of a subvolume.", .metadataServer)
+        @OptionGroup var subvolume: SubvolumeArguments
+        @OptionGroup var group: GroupOption
+    }
+
+    struct Resize: RelayedCommand {
+        static let entry = CommandEntry("fs subvolume resize", "Change the quota of a subvolume.", .metadataServer)
+        @OptionGroup var subvolume: SubvolumeArguments
+        @Argument(help: ArgumentHelp("Bytes, a size such as 500G, or inf.", valueName: "size")) var newSize: String
+        @OptionGroup var group: GroupOption
+        @Flag(name: [.long, .customLong("no_shrink")], help: "Refuse a quota below the usage.") var noShrink = false
+    }
+
+    struct Remove: RelayedCommand {
+        static let entry = CommandEntry("fs subvolume rm", "Delete a subvolume with all its files.", .metadataServer)
+        @OptionGroup var subvolume: SubvolumeArguments
+        @OptionGroup var group: GroupOption
+        @Flag(help: "Succeed if it does not exist.") var force = false
+        @Flag(
+            name: [.long, .customLong("retain_snapshots")],
+            help: "Keep its snapshots, and its space, until they are removed.") var retainSnapshots = false
+    }
+
+    struct SetValue: RelayedCommand {
+        static let entry = CommandEntry("fs subvolume metadata set", "Store a value with a subvolume.", .metadataServer)
+        @OptionGroup var subvolume: SubvolumeArguments
+        @Argument(help: ArgumentHelp("The key.", valueName: "key")) var keyName: String
+        @Argument(help: "The value.") var value: String
+        @OptionGroup var group: GroupOption
+    }
+
+    struct GetValue: RelayedCommand {
+        static let entry = CommandEntry("fs subvolume metadata get", "Show a value of a subvolume.", .metadataServer)
+        @OptionGroup var subvolume: SubvolumeArguments
+        @Argument(help: ArgumentHelp("The key.", valueName: "key")) var keyName: String
+        @OptionGroup var group: GroupOption
+    }
+
+    struct ListValues: RelayedCommand {
+        static let entry = CommandEntry("fs subvolume metadata ls", "Show all values of a subvolume.", .metadataServer)
+        @OptionGroup var subvolume: SubvolumeArguments
+        @OptionGroup var group: GroupOption
+    }
+
+    struct RemoveValue: RelayedCommand {
+        static let entry = CommandEntry("fs subvolume metadata rm", "Remove a value of a subvolume.", .metadataServer)
+        @OptionGroup var subvolume: SubvolumeArguments
+        @Argument(help: ArgumentHelp("The key.", valueName: "key")) var keyName: String
+        @OptionGroup var group: GroupOption
+        @Flag(help: "Succeed if it does not exist.") var force = false
+    }
+
+    struct CreateSnapshot: RelayedCommand {
+        static let entry = CommandEntry(
+            "fs subvolume snapshot create", "Take a snapshot, which appears in .snap.", .metadataServer)
+        @OptionGroup var subvolume: SubvolumeArguments
+        @Argument(help: ArgumentHelp("The snapshot.", valueName: "snapshot")) var snapName: Name
+        @OptionGroup var group: GroupOption
+    }
+
+    struct ListSnapshots: RelayedCommand {
+        static let entry = CommandEntry(
+            "fs subvolume snapshot ls", "Show the snapshots of a subvolume.", .metadataServer)
+        @OptionGroup var subvolume: SubvolumeArguments
+        @OptionGroup var group: GroupOption
+    }
+
+    struct SnapshotInfo: RelayedCommand {
+        static let entry = CommandEntry(
+            "fs subvolume snapshot info", "Show the time and the clones of a snapshot.", .metadataServer)
+        @OptionGroup var subvolume: SubvolumeArguments
+        @Argument(help: ArgumentHelp("The snapshot.", valueName: "snapshot")) var snapName: Name
+        @OptionGroup var group: GroupOption
+    }
+
+    struct RemoveSnapshot: RelayedCommand {
+        static let entry = CommandEntry("fs subvolume snapshot rm", "Remove a snapshot.", .metadataServer)
+        @OptionGroup var subvolume: SubvolumeArguments
+        @Argument(help: ArgumentHelp("The snapshot.", valueName: "snapshot")) var snapName: Name
+        @OptionGroup var group: GroupOption
+        @Flag(help: "Succeed if it does not exist.") var force = false
+    }
+
+    struct Clone: RelayedCommand {
+        static let entry = CommandEntry(
+            "fs subvolume snapshot clone", "Copy a snapshot into a new subvolume, in the background.", .metadataServer)
+        @OptionGroup var subvolume: SubvolumeArguments
+        @Argument(help: ArgumentHelp("The snapshot.", valueName: "snapshot")) var snapName: Name
+        @Argument(help: ArgumentHelp("The new subvolume.", valueName: "clone")) var targetSubName: String
+        @OptionGroup var group: GroupOption
+        @Option(
+            name: [.long, .customLong("target_group_name")],
+            help: ArgumentHelp("The group of the new subvolume.", valueName: "group")) var targetGroupName: String?
+    }
+
+    struct SetSnapshotValue: RelayedCommand {
+        static let entry = CommandEntry(
+            "fs subvolume snapshot metadata set", "Store a value with a snapshot.", .metadataServer)
+        @OptionGroup var subvolume: SubvolumeArguments
+        @Argument(help: ArgumentHelp("The snapshot.", valueName: "snapshot")) var snapName: Name
+        @Argument(help: ArgumentHelp("The key.", valueName: "key")) var keyName: String
+        @Argument(help: "The value.") var value: String
+        @OptionGroup var group: GroupOption
+    }
+
+    struct GetSnapshotValue: RelayedCommand {
+        static let entry = CommandEntry(
+            "fs subvolume snapshot metadata get", "Show a value of a snapshot.", .metadataServer)
+        @OptionGroup var subvolume: SubvolumeArguments
+        @Argument(help: ArgumentHelp("The snapshot.", valueName: "snapshot")) var snapName: Name
+        @Argument(help: ArgumentHelp("The key.", valueName: "key")) var keyName: String
+        @OptionGroup var group: GroupOption
+    }
+
+    struct ListSnapshotValues: RelayedCommand {
+        static let entry = CommandEntry(
+            "fs subvolume snapshot metadata ls", "Show all values of a snapshot.", .metadataServer)
+        @OptionGroup var subvolume: SubvolumeArguments
+        @Argument(help: ArgumentHelp("The snapshot.", valueName: "snapshot")) var snapName: Name
+        @OptionGroup var group: GroupOption
+    }
+
+    struct RemoveSnapshotValue: RelayedCommand {
+        static let entry = CommandEntry(
+            "fs subvolume snapshot metadata rm", "Remove a value of a snapshot.", .metadataServer)
+        @OptionGroup var subvolume: SubvolumeArguments
+        @Argument(help: ArgumentHelp("The snapshot.", valueName: "snapshot")) var snapName: Name
+        @Argument(help: ArgumentHelp("The key.", valueName: "key")) var keyName: String
+        @OptionGroup var group: GroupOption
+        @Flag(help: "Succeed if it does not exist.") var force = false
+    }
+
+    struct CloneStatus: RelayedCommand {
+        static let entry = CommandEntry("fs clone status", "Show whether a clone is complete.", .metadataServer)
+        @Argument(help: FileSystemArgument.help) var volName: String
+        @Argument(help: ArgumentHelp("The clone.", valueName: "clone")) var cloneName: String
+        @OptionGroup var group: GroupOption
+    }
+
+    struct CancelClone: RelayedCommand {
+        static let entry = CommandEntry("fs clone cancel", "Stop copying a clone.", .metadataServer)
+        @Argument(help: FileSystemArgument.help) var volName: String
+        @Argument(help: ArgumentHelp("The clone.", valueName: "clone")) var cloneName: String
+        @OptionGroup var group: GroupOption
+    }
+}
+
+struct SubvolumeArguments: ParsableArguments {
+    @Argument(help: FileSystemArgument.help) var volName: String
+    @Argument(help: ArgumentHelp("The subvolume.", valueName: "subvolume")) var subName: String
+}
+
+struct GroupOption: ParsableArguments {
+    @Option(
+        name: [.long, .customLong("group_name")], help: ArgumentHelp("The group of the subvolume.", valueName: "group"))
+    var groupName: String?
+}
+
+struct OwnerOptions: ParsableArguments {
+    @Option(help: "The owner of the directory.") var uid: String?
+    @Option(help: "The group of the directory.") var gid: String?
+    @Option(help: "The mode of the directory, in octal. Default: 755.") var mode: String?
+}

@@ -1,0 +1,70 @@
+import Wire
+
+/// The metadata servers that send beacons to the leader. Times are milliseconds of the monitor's monotonic clock.
+package struct MetadataServerTracker {
+    package struct Server {
+        package var beacon: MetadataBeacon
+        package var session: SessionID
+        fileprivate var heard: UInt64
+        /// When its connection broke.
+        fileprivate var lost: UInt64?
+    }
+
+    /// A server has failed after so long without a connection, or without a beacon.
+    private static let (breakTimeout, silenceTimeout): (UInt64, UInt64) = (1000, 6000)
+
+    package private(set) var servers: [UInt64: Server] = [:]
+    /// Until this time, a server that this leader has not heard of may be alive.
+    private var graceEnd: UInt64
+    /// The instances that have failed within the grace period.
+    private var failed: Set<UInt64> = []
+
+    package init(now: UInt64) { graceEnd = now + Self.silenceTimeout }
+
+    package mutating func record(_ beacon: MetadataBeacon, from session: SessionID, now: UInt64) {
+        let instance = beacon.server.instance
+        guard beacon.state != .stopping else { return forget(instance, now: now) }
+        guard servers[instance] != nil || servers.count < MonitorBounds.services else { return }
+        servers[instance] = Server(beacon: beacon, session: session, heard: now)
+    }
+
+    package mutating func lost(_ session: SessionID, now: UInt64) {
+        for (instance, server) in servers where server.session == session {
+            servers[instance]?.lost = server.lost ?? now
+        }
+    }
+
+    /// Forgets the servers that have failed. If the monitor itself was held up, all get their time again.
+    package mutating func tick(now: UInt64, wasHeldUp: Bool) {
+        for (instance, server) in servers {
+            if wasHeldUp {
+                servers[instance]?.heard = now
+            } else if now - server.heard >= Self.silenceTimeout || now - (server.lost ?? now) >= Self.breakTimeout {
+                forget(instance, now: now)
+            }
+        }
+    }
+
+    private mutating func forget(_ instance: UInt64, now: UInt64) {
+        servers[instance] = nil
+        if now < graceEnd { failed.insert(instance) }
+    }
+
+    /// The last beacon of a file system's server; nil if it has none that is alive.
+    package func beacon(of fileSystem: FileSystemRecord) -> MetadataBeacon? {
+        fileSystem.server.flatMap { servers[$0.instance]?.beacon }
+    }
+
+    /// True if the file system has no server, or one that has failed.
+    package func needsServer(_ fileSystem: FileSystemRecord, now: UInt64) -> Bool {
+        guard let instance = fileSystem.server?.instance else { return true }
+        return servers[instance] == nil && (now >= graceEnd || failed.contains(instance))
+    }
+
+    /// The servers that can take over, by name.
+    package func standbys(besides fileSystems: [FileSystemRecord]) -> [FileSystemRecord.Server] {
+        let active = Set(fileSystems.compactMap(\.server?.instance))
+        return servers.values.filter { $0.beacon.state == .standby && $0.lost == nil }.map(\.beacon.server)
+            .filter { !active.contains($0.instance) }.sorted { ($0.name, $0.instance) < ($1.name, $1.instance) }
+    }
+}

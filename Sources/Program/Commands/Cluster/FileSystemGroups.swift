@@ -1,0 +1,36 @@
+import ArgumentParser
+
+/// `nacre fs …` and its command groups.
+enum FileSystemGroups: CommandPrefix {
+    static let (words, help, isShown) = ("fs", "Create and manage shared file systems.", true)
+    static var families: [any ParsableCommand.Type] {
+        [Family<Volumes>.self, Family<Subvolumes>.self, Family<Groups>.self, Family<Clones>.self, Family<Clients>.self]
+    }
+
+    enum Volumes: CommandPrefix {
+        static let (words, help, isShown) = ("fs volume", "Create and remove file systems.", true)
+    }
+    enum Subvolumes: CommandPrefix {
+        static let (words, help, isShown) = ("fs subvolume", "Manage trees that have a quota and snapshots.", true)
+        static var families: [any ParsableCommand.Type] { [Family<Snapshots>.self, Family<Values>.self] }
+    }
+    enum Values: CommandPrefix {
+        static let (words, help, isShown) = ("fs subvolume metadata", "Store values with a subvolume.", true)
+    }
+    enum Snapshots: CommandPrefix {
+        static let (words, help, isShown) = ("fs subvolume snapshot", "Take, clone and remove snapshots.", true)
+        static var families: [any ParsableCommand.Type] { [Family<SnapshotValues>.self] }
+    }
+    enum SnapshotValues: CommandPrefix {
+        static let (words, help, isShown) = ("fs subvolume snapshot metadata", "Store values with a snapshot.", true)
+    }
+    enum Groups: CommandPrefix {
+        static let (words, help, isShown) = ("fs subvolumegroup", "Manage the directories below /volumes.", true)
+    }
+    enum Clones: CommandPrefix {
+        static let (words, help, isShown) = ("fs clone", "Follow the copying of a snapshot.", true)
+    }
+    enum Clients: CommandPrefix {
+        static let (words, help, isShown) = ("fs client", "Show and evict clients.", true)
+    }
+}

@@ -1,0 +1,36 @@
+import ClusterMap
+import CommandSupport
+import Logging
+
+/// The name, address and cache of a metadata server.
+package struct MetadataServerConfiguration: Sendable {
+    package static let standardCacheMiB = 256
+
+    package var name: String
+    /// Nil for the address towards the monitors. Port 0 stands for the first free one of `ports`.
+    package var listen: Endpoint?
+    package var ports: ClosedRange<UInt16> = 6800...7568
+    package var cacheMiB = standardCacheMiB
+
+    package init(name: String) { self.name = name }
+}
+
+extension RunningDaemon {
+    /// Starts a metadata server as a process of its own. A server that was replaced connects again, as a standby.
+    package static func metadataServer(
+        _ configuration: MetadataServerConfiguration, monitors: [Endpoint], key: KeyChoice
+    ) async throws(CommandError) -> RunningDaemon {
+        let logger = DaemonLog.logger("mds")
+        let first = try await FurtherServices.startMetadataServer(configuration, monitors: monitors, key: key, logger)
+        return background(ready: "mds \(configuration.name)") {
+            await first()
+            while (try? await Task.sleep(for: .seconds(1))) != nil {
+                do throws(CommandError) {
+                    try await FurtherServices.startMetadataServer(configuration, monitors: monitors, key: key, logger)()
+                } catch {
+                    if !Task.isCancelled { logger.warning("the metadata server waits: \(error.description)") }
+                }
+            }
+        }
+    }
+}
