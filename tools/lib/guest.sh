@@ -9,7 +9,7 @@ guest_cache=
 
 # What the virtual network card, the nbd driver and that for `rbd map` need, in load order; ext4 is built in.
 guest_modules=(libcrc32c virtio_ring virtio virtio_pci_legacy_dev virtio_pci_modern_dev virtio_pci failover net_failover
-  virtio_net virtio_blk nbd gf128mul ghash-generic ctr crypto_null gcm libceph rbd)
+  virtio_net virtio_blk nbd gf128mul ghash-generic ctr crypto_null gcm libceph rbd netfs fscache ceph)
 
 # Where apt looks for their kernel, where that is not of the Debian here.
 guest_apt=()

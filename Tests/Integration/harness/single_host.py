@@ -11,6 +11,7 @@ class SingleHost:
         self.workspace = workspace
         self.options = options
         self.monitor, self.gateway, self.metrics = (workspace.address() for _ in range(3))
+        self.keyring = None
         self.env = {"NACRE_MON": self.monitor}
         self.nacre = Command(workspace, NACRE, env=self.env)
 

@@ -1,0 +1,50 @@
+#!/bin/sh
+# Runs in the guest of test_kernel_client.py. /settings has MONITOR, and the keys ALL and MIXED.
+set -eu
+# shellcheck source=/dev/null
+. /settings
+
+attach() { mkdir -p "$1" && mount -t ceph "$MONITOR:/" "$1" -o "name=$2,secret=$3,mds_namespace=files,ms_mode=prefer-crc,noshare"; }
+same() { [ "$1" = "$2" ] || { echo "guest: '$1' is not '$2'" && exit 1; }; }
+refused() { if timeout 20 "$@" 2>/errors; then echo "guest: $* has succeeded" && exit 1; fi; }
+
+ip route add default via 10.0.2.2
+attach /one all "$ALL"
+attach /two all "$ALL"
+cp -a /tree /one/tree
+(cd /two/tree && sha256sum -c -s /manifest)
+
+mail=volumes/_nogroup/mail
+echo old >/one/$mail/file
+mkdir /two/$mail/.snap/monday
+echo new >/one/$mail/file
+same "$(cat /two/$mail/.snap/monday/file /two/$mail/file | xargs)" "old new"
+same "$(ls /one/$mail/.snap)" monday
+ls -l /two/volumes/_nogroup
+refused dd if=/dev/zero of=/one/$mail/large bs=1M count=60 conv=fsync
+grep quota /errors
+rmdir /one/$mail/.snap/monday
+
+echo text >/one/readable
+attach /mixed mixed "$MIXED"
+same "$(cat /mixed/readable)" text
+refused sh -c 'echo more >>/mixed/readable'
+grep denied /errors
+echo more >>/one/readable
+same "$(xargs </mixed/readable)" "text more"
+echo mixed >/mixed/tree/new
+
+echo "guest: writes"
+number=0
+until [ -e /two/stop ]; do
+  number=$((number + 1))
+  echo $number >>/one/log
+  same "$(tail -n 1 /two/log)" $number
+  echo $number >/two/new
+  mv /two/new /two/last
+  same "$(cat /one/last)" $number
+done
+same "$(wc -l </one/log)" $number
+rm -r /two/tree
+umount /one /two /mixed
+if dmesg | grep -E 'WARNING|BUG|corrupt| ceph: .*(bad|error|fail)'; then exit 1; fi

@@ -1,0 +1,44 @@
+"""The kernel's client mounts a file system twice while its servers are killed.
+
+KERNEL=trixie chooses the kernel of that Debian release.
+"""
+
+import os
+from pathlib import Path
+
+import pytest
+from harness.guest import GuestSystem
+from harness.processes import wait_until
+
+pytestmark = [pytest.mark.soak, pytest.mark.timeout(1800)]
+
+
+def test_two_mounts_agree_while_servers_are_killed(hosts, workspace):
+    system = GuestSystem(workspace, os.environ.get("KERNEL", ""))
+    hosts.start()
+    first = hosts[0]
+    nacre, fs = first.nacre, first.nacre.extended("fs")
+    monitor = fs("volume", "create", "files").split("mount -t ceph ")[1].split(":/ ")[0]
+    fs("subvolume", "create", "files", "mail", "--size", "20M")
+    settings = [f"MONITOR={monitor}"]
+    for user, grants in ("all", ["/", "rws"]), ("mixed", ["/", "r", "/tree", "rw"]):
+        fs("authorize", "files", f"client.{user}", *grants, "-o", f"{user}.keyring")
+        settings.append(f"{user.upper()}={nacre('auth', 'get-key', f'client.{user}')}")
+    (system.files / "settings").write_text("\n".join(settings) + "\n")
+    guest = system.boot(first.run, "guest", Path(__file__).with_name("kernel_client.sh").read_text())
+    guest.wait_for("writes")
+
+    def active():
+        server = fs.json("status")["mdsmap"][0]
+        return server["state"] == "active" and server["requests"] > 200 and server["name"]
+
+    for _ in range(3):
+        name = wait_until("a server works", active)
+        host = next(host for host in hosts if host.name == name)
+        host.process.kill()
+        host.up()
+        first.wait_until_healthy()
+    wait_until("a server works", active)
+    fs("subvolume", "create", "files", "stop", "--path", "/stop")
+    guest.finish()
+    assert fs.json("check", "files")["found"] == 0

@@ -1,0 +1,212 @@
+"""Files through ceph-fuse and libcephfs."""
+
+import errno
+import fcntl
+import os
+import random
+
+import pytest
+from harness.commands import Command
+from harness.disks import MIB, assert_same, random_bytes
+from harness.files import FileSystem
+from harness.processes import wait_until
+from harness.single_host import SingleHost
+from harness.workspace import TOP
+
+
+def errno_of(function, *arguments):
+    with pytest.raises(OSError) as raised:
+        function(*arguments)
+    return raised.value.errno
+
+
+def test_two_mounts_see_the_same_tree(files, workspace):
+    (one, _), (two, _) = files.mount(), files.mount()
+    run = Command(workspace)
+    run("cp", "-a", TOP / "docs", one)
+    run("diff", "-r", TOP / "docs", two / "docs")
+    assert (two / "docs/s3.md").stat().st_mtime_ns == (TOP / "docs/s3.md").stat().st_mtime_ns
+
+    odd = os.fsdecode(b"\xff \n\xc3\xa4" + b"x" * 250)
+    (one / odd).write_text("one")
+    os.link(two / odd, two / "link")
+    (two / "symlink").symlink_to("link")
+    os.setxattr(one / "link", "user.color", b"red")
+    os.chmod(two / "link", 0o600)
+    assert (one / "symlink").read_text() == "one" and os.getxattr(two / odd, "user.color") == b"red"
+    assert ((one / odd).stat().st_nlink, (one / odd).stat().st_mode & 0o777) == (2, 0o600)
+    assert errno_of(os.setxattr, one / "link", "ceph.dir.pin", b"1") == errno.EOPNOTSUPP
+    assert errno_of(os.rmdir, two / "docs") == errno.ENOTEMPTY
+
+    with open(one / "link", "r+") as first, open(two / "link", "r+") as second:
+        fcntl.lockf(first, fcntl.LOCK_EX)
+        assert errno_of(fcntl.lockf, second, fcntl.LOCK_SH | fcntl.LOCK_NB) == errno.EAGAIN
+        files.fail_over()
+        assert errno_of(fcntl.lockf, second, fcntl.LOCK_SH | fcntl.LOCK_NB) == errno.EAGAIN
+        run("rm", "-r", *two.iterdir())
+        assert first.read() == "one"
+    assert not list(one.iterdir())
+    # After a takeover, FUSE may keep an unlinked file in its cache.
+    run("umount", one)
+    wait_until("the objects are purged", lambda: not files.objects())
+    files.check()
+
+
+def test_caches_of_libcephfs_stay_right(files):
+    (one, _), (two, _) = files.mount(), files.mount()
+    (two / "busy").mkdir()
+    for count in range(5):
+        assert len(os.listdir(one / "busy")) == count
+        (two / f"busy/{count}").touch()
+
+    for count in range(20):
+        here, there = one / f"here{count}", one / f"there{count}"
+        for directory in here, there:
+            directory.mkdir()
+            (directory / "new").touch()
+        os.link(there / "new", here / "link")
+        os.rename(here / "new", here / "link")
+        os.link(there / "new", here / "second")
+
+    (one / "timed").mkdir()
+    os.utime(one / "timed", (1, 1))
+    (one / "timed/new").touch()
+    assert (two / "timed").stat().st_mtime > 1
+
+    files.fs("subvolume", "create", "files", "v", "--path", "/v", "--size", 1)
+    (one / "v/file").touch()
+    (one / "v/.snap/s").mkdir()
+    assert os.listdir(one / "v/.snap/s") == ["file"]
+    (one / "v/.snap/s").rmdir()
+    with open(one / "v/file"):
+        assert "has a file of 'v' open" in files.fs.error("subvolume", "rm", "files", "v", status=errno.EBUSY)
+
+
+def test_random_writes_and_truncations_of_two_clients_equal_a_model(files, pytestconfig):
+    generator, model = random.Random(pytestconfig.getoption("seed")), bytearray()
+    with files.library() as one, files.library() as two:
+        opened = [(client, client.open("/file", os.O_RDWR | os.O_CREAT, 0o644)) for client in (one, two)]
+        for step in range(300):
+            client, file = generator.choice(opened)
+            offset, length = generator.randrange(9 * MIB), generator.randrange(1, 200_000)
+            action = generator.randrange(5)
+            if action == 0:
+                client.ftruncate(file, offset)
+                model = model[:offset].ljust(offset, b"\0")
+            elif action < 3:
+                data = generator.randbytes(length)
+                client.write(file, data, offset)
+                model = model.ljust(offset, b"\0")
+                model[offset : offset + length] = data
+            else:
+                assert_same(client.read(file, offset, length), bytes(model[offset : offset + length]))
+                assert client.fstat(file).st_size == len(model)
+            if step == 150:
+                files.fail_over()
+    files.check()
+
+
+DELIVERY = """
+import itertools, os, sys
+for number in itertools.count():
+    name = f"{sys.argv[2]}.{number}"
+    with open(f"{sys.argv[1]}/tmp/{name}", "x") as file:
+        file.write(name * 100)
+        file.flush()
+        os.fsync(file.fileno())
+    os.rename(f"{sys.argv[1]}/tmp/{name}", f"{sys.argv[1]}/new/{name}")
+    print(name)
+"""
+
+
+def test_delivered_mail_survives_the_loss_of_all_daemons_and_clients(files):
+    mounts = [files.mount(), files.mount()]
+    for name in "tmp", "new":
+        (mounts[0][0] / name).mkdir()
+    writers = [files.python(f"writer{n}", DELIVERY, path, n) for n, (path, _) in enumerate(mounts)]
+
+    def wait_for_deliveries():
+        for writer in writers:
+            goal = writer.output.count("\n") + 30
+            wait_until("mail is delivered", lambda writer=writer, goal=goal: writer.output.count("\n") > goal)
+            assert writer.is_running
+
+    wait_for_deliveries()
+    files.fail_over()
+    wait_for_deliveries()
+    # A server that was only paused starts anew.
+    paused = files.active()
+    files.cluster.daemons[paused].suspend()
+    files.active(other_than=paused)
+    files.cluster.daemons[paused].resume()
+    wait_for_deliveries()
+    wait_until("it stands by", lambda: "1 up:standby" in files.cluster.nacre("mds", "stat"))
+
+    # The next server need not wait long for the clients that are killed.
+    files.fs("set", "files", "session_timeout", 5)
+    files.cluster.kill()
+    delivered = [name for writer in writers for name in writer.output.split("\n")[:-1]]
+    for _, process in mounts:
+        process.kill()
+    files.cluster.start_again()
+    path, _ = files.mount()
+    assert all((path / "new" / name).read_text() == name * 100 for name in delivered)
+    files.check()
+
+
+def test_evicted_client_cannot_write_and_its_synced_data_stays(files):
+    (one, process), (two, _) = files.mount(), files.mount()
+    files.fs("set", "files", "session_timeout", 5)
+    data = random_bytes(5 * MIB)
+    script = "import os, sys, signal; f = os.open(sys.argv[1], os.O_WRONLY | os.O_CREAT); "
+    script += "os.write(f, open('data', 'rb').read()); os.fdatasync(f); print('synced'); signal.pause()"
+    (files.workspace / "data").write_bytes(data)
+    files.python("writer", script, one / "file").wait_for_output("synced")
+    process.suspend()
+    assert_same((two / "file").read_bytes(), data)
+    assert len(files.fs.json("client", "ls", "files")) == 1
+    process.resume()
+    assert not Command(files.workspace, "timeout", 5, "cp", "/etc/passwd").succeeds(one / "file")
+    process.kill()
+    assert_same((two / "file").read_bytes(), data)
+
+
+def test_full_pool_refuses_new_files_and_allows_removals(files):
+    path, _ = files.mount()
+    for name in "abc":
+        with open(path / name, "wb") as file:
+            file.write(random_bytes(MIB, name))
+            os.fsync(file.fileno())
+    for pool in "meta", "data":
+        files.cluster.nacre("osd", "pool", "set-quota", f"cephfs.files.{pool}", "max_objects", 1)
+    run = Command(files.workspace)
+    wait_until("both are full", lambda: "2 pool(s) full" in files.cluster.nacre("health"))
+    wait_until("creating fails", lambda: "No space" in run.attempt("mktemp", "-p", path).stderr)
+    assert "No space" in run.refused("dd", "if=/dev/zero", f"of={path}/a", "count=1", "seek=9000", "conv=notrunc,fsync")
+    files.fail_over()
+    assert_same((files.mount()[0] / "b").read_bytes(), random_bytes(MIB, "b"))
+    run("rm", *path.iterdir())
+    wait_until("the objects are purged", lambda: not files.objects())
+
+
+def test_one_command_creates_a_file_system_on_a_host(workspace):
+    host = SingleHost(workspace)
+    host.up()
+    files = FileSystem(host, workspace, servers=())
+    assert "mount -t ceph 127.0.0.1:" in files.fs("volume", "create", "files")
+    with files.library() as client:
+        client.mkdir("/kept", 0o755)
+    assert "belongs to file system 'files'" in host.nacre.error("osd", "pool", "rename", "cephfs.files.data", "other")
+    assert "one active server" in files.fs.error("set", "files", "max_mds", 2)
+    assert "does not exist" in files.fs.error("subvolume", "ls", "absent", status=errno.ENOENT)
+    assert "cannot name" in files.fs.error("volume", "create", "a b", status=errno.EINVAL)
+    assert files.clients.ceph.json("fs", "ls")[0]["data_pools"] == ["cephfs.files.data"]
+    files.clients.run.refused("timeout", 20, "ceph", "tell", "mds.0", "session", "ls", status=errno.ENOENT)
+    host.process.stop()
+    host.up()
+    with files.library() as client:
+        client.rmdir("/kept")
+    files.fs.error("volume", "rm", "files", status=errno.EPERM)
+    files.fs("volume", "rm", "files", "--yes-i-really-mean-it")
+    assert "cephfs" not in host.nacre("osd", "pool", "ls")
+    host.process.stop()
