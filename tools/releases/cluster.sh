@@ -2,7 +2,7 @@
 # The cluster whose directory is kept of a release. Needs common.sh.
 
 # shellcheck disable=SC2034  # used by the scripts that source this
-release_packages=(iproute2 jq python3-boto3 python3-libnbd qemu-utils zstd)
+release_packages=(iproute2 jq python3-boto3 python3-cephfs python3-libnbd qemu-utils zstd)
 mon_addr=
 uri= # of the NBD server
 s3_addr=
@@ -38,3 +38,9 @@ results() {
 
 # interface record|compare [FILE]: tools/releases/interface.py on the modules that were built with the program.
 interface() { bounded 600 /usr/bin/python3 "$here/interface.py" "$1" "$(dirname "$(readlink -f "$NACRE")")" "${@:2}"; }
+
+# files ACTION: see files.py.
+files() {
+  n config generate-minimal-conf >"$work/ceph.conf"
+  bounded 120 /usr/bin/python3 "$here/files.py" "$1" "$work/ceph.conf"
+}
