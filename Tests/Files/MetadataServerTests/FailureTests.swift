@@ -26,6 +26,14 @@ import Wire
         #expect(world.blocklist == [writer.address])
     }
 
+    @Test func clientThatDiesWhileItsLinkIsPausedIsEvicted() throws {
+        let (writer, reader) = (world.addClient(), world.addClient())
+        _ = try write(writer, at: 0, to: "file")
+        writer.dieAfterBurst()
+        _ = try world.result { reader.read("file", then: $0) }
+        #expect(world.blocklist == [writer.address])
+    }
+
     @Test func successorWaitsUntilAMissingClientHasStoppedTrustingItsCache() throws {
         let (missing, other) = (world.addClient(), world.addClient()), start = world.now
         missing.isAlive = false

@@ -92,6 +92,17 @@ final class ModelClient {
         for message in sent.dropFirst(Int(last)) { transmit(message) }
     }
 
+    /// Sends so many messages at once that the server stops reading, and then dies.
+    func dieAfterBurst() {
+        var message = CephMessage(.release, front: Bytes(repeating: 0, count: 4))
+        for sequence in 1...10_000 {
+            message.sequence = UInt64(sent.count + sequence)
+            world.core.received(message, from: connection)
+        }
+        world.core.closed(connection)
+        isAlive = false
+    }
+
     func reconnect() {
         connect(resumes: false)
         for (_, request) in requests.sorted(by: { $0.key < $1.key }) { send(request.message) }

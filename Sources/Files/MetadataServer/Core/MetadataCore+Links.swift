@@ -125,9 +125,9 @@ extension MetadataCore {
     }
 
     private func setPaused(_ isPaused: Bool, _ link: Link) {
-        guard link.isPaused != isPaused, let connection = link.connection else { return }
+        guard link.isPaused != isPaused else { return }
         link.isPaused = isPaused
-        environment.setReading(!isPaused, from: connection)
+        if let connection = link.connection { environment.setReading(!isPaused, from: connection) }
     }
 
     func drainSoon(_ link: Link) {

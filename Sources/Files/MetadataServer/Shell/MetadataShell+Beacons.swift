@@ -51,7 +51,8 @@ extension MetadataShell {
                     core.confirm(beacon)
                     if let (reply, map) = answer { follow(reply, map) }
                     if beacons.inFlight == 0, !beacons.isOpeningPools, !isStopped { sendBeacon() }
-                case .failure(let error as RADOSError) where error.isAnswer: fail(error.description)
+                case .failure(let error as RADOSError) where [Errno.blocklisted, EACCES, EINVAL].contains(error.errno):
+                    fail(error.description)
                 // The file system works on while no monitor answers.
                 case .failure: after(.milliseconds(200)) { [self] in if beacons.inFlight == 0 { sendBeacon() } }
                 }
