@@ -71,29 +71,35 @@ package struct Reconnect {
     package var hasMore = false
 
     package init(_ message: CephMessage) throws(WireError) {
-        guard message.version >= 3 else { throw WireError("a reconnect of version \(message.version)") }
+        guard message.version >= 2 else { throw WireError("a reconnect of version \(message.version)") }
         let data = message.data.joined
         var reader = ByteReader(data)
         holdings = try reader.readArray(atMost: .max) { r throws(WireError) in
-            var holding = Holding(inode: InodeNumber(try r.readU64()))
-            try r.versioned("capability", supported: 2) { r, _ throws(WireError) in
-                _ = try r.readBytes(atMost: .max)
-                holding.grant.id = try r.readU64()
-                (holding.grant.wanted, holding.grant.rights) = (
-                    Rights(rawValue: try r.readU32()), Rights(rawValue: try r.readU32())
-                )
-                _ = try r.readRaw(8 + 8)
-                var locks = ByteReader(try r.readBytes(atMost: .max))
-                for isWholeFile in [false, true] where locks.remaining > 0 {
-                    for var lock in try locks.readArray(atMost: .max, FileLock.init(from:)) where lock.kind != .unlocked
-                    {
-                        lock.isWholeFile = isWholeFile
-                        holding.locks.append(lock)
-                    }
-                }
+            let holding = Holding(inode: InodeNumber(try r.readU64()))
+            // Newer kernels may send version 2, whose records have no header.
+            guard message.version > 2 else { return try Self.read(holding, from: &r) }
+            return try r.versioned("capability", supported: 2) { r, _ throws(WireError) in
+                try Self.read(holding, from: &r)
             }
-            return holding
         }
         hasMore = message.version >= 5 && reader.remaining > 0 && data[data.count - 1] != 0
+    }
+
+    private static func read(_ empty: Holding, from r: inout ByteReader) throws(WireError) -> Holding {
+        var holding = empty
+        _ = try r.readBytes(atMost: .max)
+        holding.grant.id = try r.readU64()
+        (holding.grant.wanted, holding.grant.rights) = (
+            Rights(rawValue: try r.readU32()), Rights(rawValue: try r.readU32())
+        )
+        _ = try r.readRaw(8 + 8)
+        var locks = ByteReader(try r.readBytes(atMost: .max))
+        for isWholeFile in [false, true] where locks.remaining > 0 {
+            for var lock in try locks.readArray(atMost: .max, FileLock.init(from:)) where lock.kind != .unlocked {
+                lock.isWholeFile = isWholeFile
+                holding.locks.append(lock)
+            }
+        }
+        return holding
     }
 }
