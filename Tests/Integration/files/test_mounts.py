@@ -47,7 +47,7 @@ def test_two_mounts_see_the_same_tree(files, workspace):
         assert first.read() == "one"
     assert not list(one.iterdir())
     # After a takeover, FUSE may keep an unlinked file in its cache.
-    run("umount", one)
+    run("umount", one, two)
     wait_until("the objects are purged", lambda: not files.objects())
     files.check()
 
@@ -184,8 +184,10 @@ def test_full_pool_refuses_new_files_and_allows_removals(files):
     wait_until("creating fails", lambda: "No space" in run.attempt("mktemp", "-p", path).stderr)
     assert "No space" in run.refused("dd", "if=/dev/zero", f"of={path}/a", "count=1", "seek=9000", "conv=notrunc,fsync")
     files.fail_over()
-    assert_same((files.mount()[0] / "b").read_bytes(), random_bytes(MIB, "b"))
+    other, _ = files.mount()
+    assert_same((other / "b").read_bytes(), random_bytes(MIB, "b"))
     run("rm", *path.iterdir())
+    run("umount", path, other)
     wait_until("the objects are purged", lambda: not files.objects())
 
 
