@@ -147,7 +147,8 @@ struct MonitorGrant: Hashable, Sendable {
             }
         case "mds":
             return [
-                read, MonitorGrant(command: "mds beacon"), MonitorGrant(command: "osd blocklist add", needsNonce: true),
+                read, MonitorGrant(command: "mds beacon"), MonitorGrant(command: "mds call"),
+                MonitorGrant(command: "osd blocklist add", needsNonce: true),
             ]
         case "rbd-mirror":
             let commands = ["mirror link", "mirror fence", "mirror resume", "service report"]

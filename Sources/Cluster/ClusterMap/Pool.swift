@@ -205,3 +205,8 @@ public struct Pool: Hashable, Sendable {
         }
     }
 }
+
+extension Pool {
+    /// True for the data pool of a file system.
+    package var hasFileData: Bool { FileSystemPool(name, application: application)?.role == .data }
+}

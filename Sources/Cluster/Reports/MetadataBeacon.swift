@@ -1,49 +1,11 @@
 import Wire
 
-/// What the monitors store of a file system.
-package struct FileSystemRecord: Report, Hashable, Sendable {
-    /// One run of a metadata server.
-    package struct Server: Codable, Hashable, Sendable {
-        /// Its client instance, which is blocklisted when it is replaced.
-        package var instance: UInt64
-        package var name: String
-        /// Where clients reach it, as `IP:PORT/NONCE`.
-        package var address: String
-
-        package init(instance: UInt64, name: String, address: String) {
-            (self.instance, self.name, self.address) = (instance, name, address)
-        }
-    }
-
-    /// In seconds.
-    package static let sessionTimeouts: ClosedRange<UInt32> = 5...3600
-
-    package var name: Name
-    package var metadataPool: Int64
-    package var dataPool: Int64
-    /// The seconds of silence after which a client is evicted, if another one waits for it.
-    package var sessionTimeout: UInt32 = 30
-    /// The epoch of the last change.
-    package var epoch: UInt32
-    /// The server that is or was active, and the epoch in which it took over.
-    package var server: Server?
-    package var serverSince: UInt32 = 0
-    /// True once a server has created the metadata. From then on, missing metadata is damage.
-    package var isFormatted = false
-
-    package init(name: Name, metadataPool: PoolID, dataPool: PoolID, epoch: Epoch) {
-        (self.name, self.epoch) = (name, epoch.rawValue)
-        (self.metadataPool, self.dataPool) = (metadataPool.rawValue, dataPool.rawValue)
-    }
-
-    /// Ceph's `fscid`. The ids of pools are never reused.
-    package var id: Int32 { Int32(truncatingIfNeeded: metadataPool) }
-}
-
 /// What a metadata server tells the monitors, as the input file of `mds beacon`. The leader answers when it has news
 /// for the server, or after a second, and the server then sends the next beacon.
 package struct MetadataBeacon: Report, Sendable {
     package static let words = ["mds", "beacon"]
+    /// The command with which rank 0 reaches another rank. Its arguments `rank` and `words` say what runs where.
+    package static let callWords = ["mds", "call"]
 
     package enum State: String, Codable, Sendable { case standby, replay, reconnect, active, stopping }
 
@@ -70,13 +32,26 @@ package struct MetadataBeacon: Report, Sendable {
         package var cacheBytes = 0
         package var files: UInt64 = 0
         package var bytes: UInt64 = 0
+        /// The subvolumes whose files are being deleted.
+        package var removals = 0
         /// Which clients wait for which.
         package var waits: [String] = []
 
         package init() {}
+
+        /// The figures of two ranks together. Most clients have a session at each.
+        package func adding(_ other: Statistics) -> Statistics {
+            var sum = self
+            (sum.clients, sum.capabilities) = (max(clients, other.clients), capabilities &+ other.capabilities)
+            (sum.requests, sum.waitingRequests) = (requests &+ other.requests, waitingRequests &+ other.waitingRequests)
+            (sum.files, sum.bytes) = (files &+ other.files, bytes &+ other.bytes)
+            (sum.cacheBytes, sum.waits) = (cacheBytes &+ other.cacheBytes, waits + other.waits)
+            sum.removals &+= other.removals
+            return sum
+        }
     }
 
-    /// An administrator's command that the monitors pass on to the active server.
+    /// A command that the monitors pass on: an administrator's to rank 0, or a call of rank 0 to any rank.
     package struct Command: Codable, Sendable {
         package var id: UInt64
         package var words: String
@@ -105,6 +80,8 @@ package struct MetadataBeacon: Report, Sendable {
         package var fileSystem: FileSystemRecord?
         /// True while one of its pools, or an OSD, is full.
         package var isFull = false
+        /// The ranks that have no server now.
+        package var failedRanks: [Int] = []
         /// The encoded `ServiceKeys` that open clients' tickets; empty until authentication is prepared.
         package var keys: [UInt8] = []
         package var requiresAuth = true
@@ -120,6 +97,8 @@ package struct MetadataBeacon: Report, Sendable {
     /// The ids of the commands that the server is executing.
     package var running: [UInt64] = []
     package var results: [CommandResult] = []
+    /// From rank 0: all subvolumes belong to ranks below this one.
+    package var usedRanks = FileSystemRecord.rankLimit
     package var problems: [Problem] = []
     package var statistics = Statistics()
 

@@ -15,6 +15,18 @@ package struct InodeNumber: Hashable, Comparable, Sendable, CustomStringConverti
     package static let indexes: Range<UInt32> = 4096..<1 << 24
     package static let rangeCount: UInt32 = 1 << 24
 
+    /// Rank 0 hands out the lower half of the ranges. Each other rank has this many, for its subvolumes that grow.
+    private static let rangesPerRank: UInt32 = 1 << 18
+
+    /// The ranges that a rank hands out.
+    package static func ranges(ofRank rank: Int) -> Range<UInt32> {
+        let first = rangeCount / 2 + UInt32(rank) * rangesPerRank
+        return rank == 0 ? 0..<rangeCount / 2 : first..<first + rangesPerRank
+    }
+
+    /// The rank that hands out its range.
+    package var issuer: Int { Int((max(range, Self.rangeCount / 2) - Self.rangeCount / 2) / Self.rangesPerRank) }
+
     /// `rangeCount` for a number that no inode can have.
     package var range: UInt32 { UInt32(min(rawValue >> 24, UInt64(Self.rangeCount))) }
     package var index: UInt32 { UInt32(rawValue & 0xff_ffff) }
@@ -23,6 +35,15 @@ package struct InodeNumber: Hashable, Comparable, Sendable, CustomStringConverti
     package func objectName(_ object: UInt64) -> String {
         let digits = String(object, radix: 16)
         return "\(self).\(String(repeating: "0", count: max(0, 8 - digits.utf8.count)))\(digits)"
+    }
+
+    /// The file that an object belongs to; nil for another name.
+    package init?(ofObject name: Substring) {
+        let parts = name.split(separator: ".", omittingEmptySubsequences: false).map { UInt64($0, radix: 16) }
+        guard parts.count == 2, let number = parts[0], let index = parts[1],
+            InodeNumber(number).objectName(index) == name
+        else { return nil }
+        self.init(number)
     }
 
     package static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }

@@ -8,6 +8,8 @@ import Wire
 /// | 0, `s`, client | `SessionRecord` |
 /// | 0, `r` or `f`, client, tid | a request or a flush that was executed: the inode of its result |
 /// | 0, `v`, subvolume | `Subvolume` |
+/// | 0, `x`, subvolume | a `Subvolume` that is moving to another rank |
+/// | 0, `p`, subvolume | `Placement`, only at rank 0 |
 /// | 0, `u`, subvolume | `Usage` |
 /// | 0, `n` | the next free range |
 /// | 1, inode | empty: the inode needs a cut or a purge |
@@ -30,16 +32,22 @@ package enum RowKey {
 
     package static let sessions = Bytes([0, 0x73])
     package static let subvolumes = Bytes([0, 0x76])
+    package static let placements = Bytes([0, 0x70])
     package static let nextRange = Bytes([0, 0x6e])
     package static let work = Bytes([1])
 
     package static func session(_ client: UInt64) -> Bytes { sessions.appending(client, bytes: 8) }
     package static func subvolume(_ id: UInt32) -> Bytes { subvolumes.appending(UInt64(id), bytes: 3) }
+    package static func leaving(_ id: UInt32) -> Bytes { Bytes([0, 0x78]).appending(UInt64(id), bytes: 3) }
+    package static func placement(_ id: UInt32) -> Bytes { placements.appending(UInt64(id), bytes: 3) }
+    package static func work(inRange range: UInt32) -> Bytes { work.appending(UInt64(range), bytes: 3) }
     package static func usage(_ id: UInt32) -> Bytes { Bytes([0, 0x75]).appending(UInt64(id), bytes: 3) }
     package static func work(_ inode: InodeNumber) -> Bytes { work.appending(inode.rawValue, bytes: 6) }
 
+    package static func completions(_ kind: Completion) -> Bytes { Bytes([0, kind.rawValue]) }
+
     package static func completions(_ kind: Completion, of client: UInt64) -> Bytes {
-        Bytes([0, kind.rawValue]).appending(client, bytes: 8)
+        completions(kind).appending(client, bytes: 8)
     }
 
     package static func completion(_ kind: Completion, of client: UInt64, tid: UInt64) -> Bytes {

@@ -67,12 +67,19 @@ package struct Subvolume: Report, Equatable, Sendable {
     package var failure: Int32?
     /// The values that administrators store with it.
     package var values: [String: String] = [:]
+    /// The names down to its root. Only other ranks than 0 need that.
+    package var path: [[UInt8]]?
+    /// The number of the last move to another rank that was begun or refused.
+    package var lastMove: UInt64 = 0
 
     package init(id: UInt32, group: Name, name: Name, created: UInt64) {
         (self.id, self.group, self.name, self.created, ranges) = (id, group, name, created, [id])
     }
 
     package var root: InodeNumber { InodeNumber(range: id, index: 1) }
+
+    /// True if its root has no name any more.
+    package var isRemoved: Bool { state == .retained || state == .removing }
 
     /// The generation of the newest snapshot; 0 if there is none.
     package var newestGeneration: UInt64 { max(snapshots.last?.generation ?? 0, checkedGeneration ?? 0) }

@@ -13,8 +13,11 @@ package final class FileTree {
     package private(set) var subvolumes: [UInt32: Subvolume] = [:]
     /// The subvolume of each range.
     private var owners: [UInt32: UInt32] = [:]
-    /// The former records of the subvolumes that the current transaction has changed.
-    private var undo: [(id: UInt32, former: Subvolume?)] = []
+    /// At rank 0, the subvolumes of other ranks by their ids, and the id for each of their ranges.
+    package private(set) var placements: [UInt32: Placement] = [:]
+    private var placedRanges: [UInt32: UInt32] = [:]
+    /// Restores the decoded records that the current transaction has changed.
+    private var undo: [() -> Void] = []
     /// The subvolumes with a quota whose usage has changed. The server empties this.
     package var changedQuotas: Set<UInt32> = []
     /// Receives a description of each row that cannot be read.
@@ -27,6 +30,10 @@ package final class FileTree {
             let subvolume = try Subvolume(json: row.value)
             remember(subvolume.id, subvolume)
         }
+        for row in try store.rows(from: RowKey.placements, prefix: RowKey.placements, limit: .max) {
+            let placement = try Placement(json: row.value)
+            remember(placement.id, placement: placement)
+        }
     }
 
     /// Runs `body`. If it throws, all its changes are undone.
@@ -35,7 +42,7 @@ package final class FileTree {
         do {
             return try store.transaction(body)
         } catch {
-            for (id, former) in undo.reversed() { remember(id, former) }
+            for restore in undo.reversed() { restore() }
             throw error
         }
     }
@@ -56,11 +63,13 @@ package final class FileTree {
         for range in subvolume?.ranges ?? [] { owners[range] = id }
     }
 
-    package func put(_ subvolume: Subvolume) throws {
-        try store.set(RowKey.subvolume(subvolume.id), to: subvolume.json())
-        undo.append((subvolume.id, subvolumes[subvolume.id]))
-        remember(subvolume.id, subvolume)
+    private func setRecord(of id: UInt32, to subvolume: Subvolume?) throws {
+        try store.set(RowKey.subvolume(id), to: subvolume?.json())
+        undo.append { [self, former = subvolumes[id]] in remember(id, former) }
+        remember(id, subvolume)
     }
+
+    package func put(_ subvolume: Subvolume) throws { try setRecord(of: subvolume.id, to: subvolume) }
 
     /// Changes the record of a subvolume that may be gone.
     package func update(subvolume id: UInt32, _ change: (inout Subvolume) throws -> Void) throws {
@@ -71,9 +80,8 @@ package final class FileTree {
 
     /// Removes the record of a subvolume whose rows are gone.
     package func remove(subvolume id: UInt32) throws {
-        for key in [RowKey.subvolume(id), RowKey.usage(id)] { try store.set(key, to: nil) }
-        undo.append((id, subvolumes[id]))
-        remember(id, nil)
+        for key in [RowKey.leaving(id), RowKey.usage(id)] { try store.set(key, to: nil) }
+        try setRecord(of: id, to: nil)
     }
 
     package func usage(of id: UInt32) throws -> Usage {
@@ -88,9 +96,10 @@ package final class FileTree {
     }
 
     package func newRange() throws -> UInt32 {
+        let own = InodeNumber.ranges(ofRank: store.rank)
         var reader = try store.value(of: RowKey.nextRange).map(ByteReader.init)
-        let range = try reader?.readU32() ?? 0
-        guard range < InodeNumber.rangeCount else {
+        let range = try reader?.readU32() ?? own.lowerBound
+        guard own.contains(range) else {
             throw FileError(ENOSPC, "the file system has used all inode numbers")
         }
         try store.set(RowKey.nextRange, to: .encoding(capacity: 4) { $0.writeU32(range + 1) })
@@ -107,6 +116,35 @@ package final class FileTree {
         }
         try changeUsage(of: subvolume) { $0.nextIndex = index + 1 }
         return InodeNumber(range: subvolume.ranges.last ?? subvolume.id, index: index)
+    }
+
+    // MARK: Other ranks
+
+    /// Hides a subvolume that moves to another rank. Its rows no longer change.
+    package func setAside(_ subvolume: Subvolume) throws {
+        try store.set(RowKey.leaving(subvolume.id), to: subvolume.json())
+        try setRecord(of: subvolume.id, to: nil)
+    }
+
+    /// The record of a subvolume that was set aside.
+    package func leaving(_ id: UInt32) throws -> Subvolume? {
+        try store.value(of: RowKey.leaving(id)).map(Subvolume.init(json:))
+    }
+
+    package func placement(of number: InodeNumber) -> Placement? {
+        placedRanges[number.range].flatMap { placements[$0] }
+    }
+
+    package func setPlacement(of id: UInt32, to placement: Placement?) throws {
+        try store.set(RowKey.placement(id), to: placement?.json())
+        undo.append { [self, former = placements[id]] in remember(id, placement: former) }
+        remember(id, placement: placement)
+    }
+
+    private func remember(_ id: UInt32, placement: Placement?) {
+        for range in placements[id]?.ranges ?? [] { placedRanges[range] = nil }
+        placements[id] = placement
+        for range in placement?.ranges ?? [] { placedRanges[range] = id }
     }
 
     // MARK: Inodes and entries
@@ -210,6 +248,9 @@ package final class FileTree {
         var (names, current) = ([Bytes](), number)
         while current != .root {
             guard let inode = try inode(current), inode.parent != .none else { return nil }
+            if current.index == 1, let above = subvolumes[current.range]?.path {
+                return above.map { Bytes($0) } + names.reversed()
+            }
             // Renames can exceed the limit of the depth, and damage can close a cycle.
             guard names.count < 16 * FileLimits.depth else { throw FileError(ELOOP) }
             names.append(inode.name)

@@ -30,8 +30,6 @@ final class Leaf {
 
     init(id: UInt64, lower: Bytes) { (self.id, self.lower) = (id, lower) }
 
-    static func objectName(_ id: UInt64) -> String { "leaf.0.\(String(id, radix: 16))" }
-
     static func size(of row: KeyValue) -> Int { row.key.count + row.value.count + rowOverhead }
 
     var isLoaded: Bool { if case .loaded = state { true } else { false } }

@@ -4,7 +4,6 @@ import Wire
 
 /// What the table object records beside the list of leaves.
 struct TableState {
-    static let objectName = "table.0"
     static let key = Bytes("state")
 
     /// The oldest log object that the leaves may lack.
@@ -64,12 +63,12 @@ extension RowStore {
         let plan = rebuildLeaves()
         if log.offset > 0 { log.number += 1 }
         table.garbage =
-            (table.firstLog..<log.number).map(LogState.objectName) + plan.retired.map { Leaf.objectName($0.id) }
+            (table.firstLog..<log.number).map(logObject) + plan.retired.map { object(of: $0) }
         table.firstLog = log.number
         (log.offset, log.bytes, changedLeafBytes) = (0, 0, 0)
         whenDurable { [self] in
             runConcurrently(plan.writes, limit: Self.concurrency) { [self] write, done in
-                environment.perform([.tryWhenFull] + write.steps, onMetadata: Leaf.objectName(write.leaf.id)) {
+                environment.perform([.tryWhenFull] + write.steps, onMetadata: object(of: write.leaf)) {
                     errno, _ in done(errno)
                 }
             } then: { [self] errno in
@@ -82,8 +81,8 @@ extension RowStore {
         var steps: [ObjectOperation] = [.tryWhenFull]
         if !plan.retired.isEmpty { steps.append(.removeOmap(keys: plan.retired.map(\.tableRow.key).sorted())) }
         steps.append(.setOmap(entries: (plan.added.map(\.tableRow) + [table.row]).sorted { $0.key < $1.key }))
-        environment.perform(steps, onMetadata: TableState.objectName) { [self] errno, _ in
-            guard errno == 0 else { return fail("write \(TableState.objectName)", errno) }
+        environment.perform(steps, onMetadata: tableObject) { [self] errno, _ in
+            guard errno == 0 else { return fail("write \(tableObject)", errno) }
             for write in plan.writes { write.leaf.isWriting = false }
             removeGarbage()
         }

@@ -17,42 +17,14 @@ struct LogState {
     var durable: UInt64 = 0
     var lastSendTime: UInt64 = 0
 
-    static func objectName(_ number: UInt64) -> String { "log.0.\(String(number, radix: 16))" }
-
     mutating func add(_ key: Bytes, _ value: Bytes?) {
         pending.updateValue(value, forKey: key)
         pendingBytes += key.count + (value?.count ?? 0) + 9
     }
 
-    /// A batch is a checksum, a length, and rows. A row is a key, and an optional value.
     mutating func takeBatch() -> Bytes {
-        let rows = Bytes.encoding(capacity: pendingBytes + 4) { w in
-            w.writeArray(pending) { w, row in
-                w.writeBytes(row.key)
-                w.writeOptional(row.value) { $0.writeBytes($1) }
-            }
-        }
-        (pending, pendingBytes) = ([:], 0)
-        return .encoding(capacity: rows.count + 8) { w in
-            w.writeU32(Checksum.crc32c(rows))
-            w.writeBytes(rows)
-        }
-    }
-
-    /// Adds the rows of all batches in an object to `rows`.
-    static func read(_ object: Bytes, into rows: inout [Bytes: Bytes?]) throws(WireError) {
-        var reader = ByteReader(object)
-        while reader.remaining > 0 {
-            let checksum = try reader.readU32(), batch = try reader.readBytes(atMost: .max)
-            guard checksum == Checksum.crc32c(batch) else { throw WireError("a batch has a wrong checksum") }
-            var r = ByteReader(batch)
-            for _ in 0..<(try r.readU32()) {
-                let key = try r.readBytes(atMost: .max).compacted()
-                rows.updateValue(
-                    try r.readOptional { r throws(WireError) in try r.readBytes(atMost: .max).compacted() }, forKey: key
-                )
-            }
-        }
+        defer { (pending, pendingBytes) = ([:], 0) }
+        return Batch.encode(pending, capacity: pendingBytes)
     }
 }
 
@@ -92,7 +64,7 @@ extension RowStore {
         let steps: [ObjectOperation] = [.tryWhenFull, .write(offset: UInt64(log.offset), data: batch)]
         (log.offset, log.bytes) = (log.offset + batch.count, log.bytes + batch.count)
         (log.sent, log.lastSendTime) = (log.sent + 1, now)
-        environment.perform(steps, onMetadata: LogState.objectName(log.number)) { [self] errno, _ in
+        environment.perform(steps, onMetadata: logObject(log.number)) { [self] errno, _ in
             guard errno == 0 else { return fail("write its log", errno) }
             log.durable += 1
             confirmLease(asOf: now)
@@ -124,8 +96,8 @@ extension RowStore {
         let now = environment.nowMilliseconds
         guard !lease.isRenewing, now - (lease.confirmed ?? 0) >= Lease.interval else { return }
         lease.isRenewing = true
-        environment.perform([.stat], onMetadata: TableState.objectName) { [self] errno, _ in
-            guard errno == 0 else { return fail("read \(TableState.objectName)", errno) }
+        environment.perform([.stat], onMetadata: tableObject) { [self] errno, _ in
+            guard errno == 0 else { return fail("read \(tableObject)", errno) }
             lease.isRenewing = false
             confirmLease(asOf: now)
         }

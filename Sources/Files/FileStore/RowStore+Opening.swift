@@ -6,15 +6,18 @@ import Wire
 
 extension RowStore {
     /// Reads the table and the log, and calls back when the store can be used. `mayCreate` allows a new, empty store.
-    package func open(mayCreate: Bool, then done: @escaping () -> Void) {
+    package func open(rank: Int, mayCreate: Bool, then done: @escaping () -> Void) {
+        self.rank = rank
         let began = environment.nowMilliseconds
-        readRows(of: TableState.objectName) { [self] errno, rows in
-            if errno == Errno.noEntry, mayCreate { return create { self.open(mayCreate: false, then: done) } }
-            guard errno == 0 else { return fail("read \(TableState.objectName)", errno) }
+        readRows(of: tableObject) { [self] errno, rows in
+            if errno == Errno.noEntry, mayCreate {
+                return create { self.open(rank: rank, mayCreate: false, then: done) }
+            }
+            guard errno == 0 else { return fail("read \(tableObject)", errno) }
             do {
                 try adopt(rows)
             } catch {
-                return environment.fail("\(TableState.objectName) is damaged: \(error)")
+                return environment.fail("\(tableObject) is damaged: \(error)")
             }
             confirmLease(asOf: began)
             readLog([:], then: done)
@@ -23,12 +26,12 @@ extension RowStore {
 
     private func create(then done: @escaping () -> Void) {
         let leaf = Leaf(id: 1, lower: .empty)
-        environment.perform([.tryWhenFull, .create(exclusive: false)], onMetadata: Leaf.objectName(leaf.id)) {
+        environment.perform([.tryWhenFull, .create(exclusive: false)], onMetadata: object(of: leaf)) {
             [self] errno, _ in
             guard errno == 0 else { return fail("create a leaf", errno) }
             let steps: [ObjectOperation] = [.tryWhenFull, .setOmap(entries: [leaf.tableRow, TableState().row])]
-            environment.perform(steps, onMetadata: TableState.objectName) { [self] errno, _ in
-                if errno == 0 { done() } else { fail("create \(TableState.objectName)", errno) }
+            environment.perform(steps, onMetadata: tableObject) { [self] errno, _ in
+                if errno == 0 { done() } else { fail("create \(tableObject)", errno) }
             }
         }
     }
@@ -47,7 +50,7 @@ extension RowStore {
 
     /// Reads log objects until one is missing. The new server begins with that one.
     private func readLog(_ earlier: [Bytes: Bytes?], part: Bytes = .empty, then done: @escaping () -> Void) {
-        let name = LogState.objectName(log.number)
+        let name = logObject(log.number)
         let step = ObjectOperation.read(offset: UInt64(part.count), length: OperationLimits.readSize)
         environment.perform([step], onMetadata: name) { [self] errno, outputs in
             if errno == Errno.noEntry { return replay(earlier, then: done) }
@@ -56,7 +59,7 @@ extension RowStore {
             if output.count == Int(OperationLimits.readSize) { return readLog(earlier, part: content, then: done) }
             var rows = earlier
             do {
-                try LogState.read(content, into: &rows)
+                try Batch.read(content, into: &rows)
             } catch {
                 return environment.fail("\(name) is damaged: \(error)")
             }

@@ -5,19 +5,20 @@ import Protocol
 import Storage
 import Wire
 
-/// The ordered rows of a file system, in the objects of its metadata pool. A state machine without I/O.
+/// The ordered rows of one rank, in the objects of the metadata pool. A state machine without I/O.
 ///
 /// Rows change in memory, in transactions. `commit` appends the changes to a log, one batch at a time, and a checkpoint
 /// later writes them to the leaves. The truth is the leaves, overlaid with the log.
 ///
 /// | object | contents |
 /// |---|---|
-/// | `table.0` | the lower bound and the id of each leaf, and the `TableState` |
-/// | `leaf.0.ID` | rows |
-/// | `log.0.N` | batches |
+/// | `table.RANK` | the lower bound and the id of each leaf, and the `TableState` |
+/// | `leaf.RANK.ID` | rows |
+/// | `log.RANK.N` | batches |
 package final class RowStore {
     unowned let environment: any StoreEnvironment
     let limits: StoreLimits
+    package internal(set) var rank = 0
     /// Sorted by their lower bounds. The first begins with the empty key.
     var leaves: [Leaf] = []
     var table = TableState()
@@ -40,6 +41,10 @@ package final class RowStore {
     package init(environment: any StoreEnvironment, limits: StoreLimits) {
         (self.environment, self.limits) = (environment, limits)
     }
+
+    var tableObject: String { "table.\(rank)" }
+    func object(of leaf: Leaf) -> String { "leaf.\(rank).\(String(leaf.id, radix: 16))" }
+    func logObject(_ number: UInt64) -> String { "log.\(rank).\(String(number, radix: 16))" }
 
     /// Drops the cache, and all actions that wait.
     package func close() {
@@ -90,7 +95,7 @@ package final class RowStore {
         switch leaf.state {
         case .loaded: return leaf
         case .unreadable(let since) where environment.nowMilliseconds - since < Self.retryMilliseconds:
-            throw FileError(EIO, "the object \(Leaf.objectName(leaf.id)) cannot be read")
+            throw FileError(EIO, "the object \(object(of: leaf)) cannot be read")
         case .absent, .unreadable: load(leaf)
         case .loading: break
         }
@@ -108,7 +113,7 @@ package final class RowStore {
 
     func load(_ leaf: Leaf) {
         leaf.state = .loading
-        readRows(of: Leaf.objectName(leaf.id)) { [self] errno, rows in
+        readRows(of: object(of: leaf)) { [self] errno, rows in
             if errno == 0 {
                 leaf.fill(rows)
                 cachedBytes += leaf.size

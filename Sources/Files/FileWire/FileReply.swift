@@ -1,5 +1,6 @@
 import CephWire
 import FileFormat
+import Glibc
 import Wire
 
 /// The state of a capability, as a message tells it to the client.
@@ -33,6 +34,19 @@ package struct InodeView {
     package init(_ number: InodeNumber, _ inode: Inode, in subvolume: Subvolume, dataPool: PoolID) {
         (self.number, self.inode, self.subvolume, self.dataPool) = (number, inode, subvolume, dataPool)
     }
+
+    /// The root of a subvolume of another rank. Version 0 keeps a client from replacing the fields that it has, and
+    /// without a capability it asks that rank before it uses any.
+    package init(stubOf placement: Placement, dataPool: PoolID) {
+        var inode = Inode(mode: S_IFDIR | 0o755, uid: 0, gid: 0, time: 0)
+        (inode.version, inode.attributesVersion) = (0, 0)
+        var subvolume = Subvolume(id: placement.id, group: placement.group, name: placement.name, created: 0)
+        subvolume.namespace = placement.namespace
+        self.init(placement.root, inode, in: subvolume, dataPool: dataPool)
+        grant.isAuthoritative = false
+    }
+
+    package var isStub: Bool { inode.version == 0 }
 
     private var isRoot: Bool { number == subvolume.root }
 
@@ -126,7 +140,7 @@ package struct FileReply {
 
     package init(errno: Int32 = 0) { self.errno = errno }
 
-    package func message(to request: FileRequest) -> CephMessage {
+    package func message(to request: FileRequest, from rank: Int) -> CephMessage {
         let front = Bytes.encoding(capacity: 1024 + extra.count) { w in
             w.writeU32(request.code)
             w.writeI32(-errno)
@@ -138,7 +152,7 @@ package struct FileReply {
             w.lengthPrefixed { w in
                 if let entry {
                     entry.directory.encode(into: &w)
-                    w.writeFragment()
+                    w.writeFragment(at: rank)
                     w.writeBytes(entry.name)
                     w.writeNoLease()
                 }
@@ -147,7 +161,7 @@ package struct FileReply {
             w.writeBytes(extra)
             // Linux keeps only the first realm, unless it has files in the others.
             w.lengthPrefixed { w in
-                target?.subvolume.encodeRealm(into: &w)
+                if target?.isStub == false { target?.subvolume.encodeRealm(into: &w) }
                 if let other = entry?.directory.subvolume, other.id != target?.subvolume.id {
                     other.encodeRealm(into: &w)
                 }
@@ -158,10 +172,10 @@ package struct FileReply {
 
     /// The `extra` of a listing. `isWhole` is true if the entries are all of the directory.
     package static func listing(
-        _ entries: [(name: Bytes, view: InodeView)], isAtEnd: Bool, isWhole: Bool, isInHashOrder: Bool
+        _ entries: [(name: Bytes, view: InodeView)], isAtEnd: Bool, isWhole: Bool, isInHashOrder: Bool, from rank: Int
     ) -> Bytes {
         .encoding(capacity: 64 + entries.count * entrySize) { w in
-            w.writeFragment()
+            w.writeFragment(at: rank)
             w.writeU32(UInt32(entries.count))
             w.writeU16((isAtEnd ? 1 : 0) | (isWhole ? 0x100 : 0) | (isInHashOrder ? 0x600 : 0))
             for (name, view) in entries {
@@ -184,8 +198,10 @@ extension ByteWriter {
         patchU32(UInt32(count - start - 4), at: start)
     }
 
-    /// The only fragment of a directory, at rank 0.
-    fileprivate mutating func writeFragment() { versioned(1) { $0.writeZeros(12) } }
+    /// The only fragment of a directory, and the rank that has it.
+    fileprivate mutating func writeFragment(at rank: Int) {
+        versioned(1) { w in for value in [0, UInt32(rank), 0] { w.writeU32(value) } }
+    }
 
     /// Clients then cache a name only while they have `Fs` on its directory.
     fileprivate mutating func writeNoLease() { versioned(1) { $0.writeZeros(10) } }

@@ -68,6 +68,8 @@ package struct FileRequest {
     /// The client has the replies to all requests before this one.
     package var oldestTid: UInt64
     package var code: UInt32
+    /// How often a rank has sent the client to another one.
+    package var forwards: UInt8
     /// True if the reply to `open` must have the directory entry.
     package var wantsEntry: Bool
     package var uid: UInt32
@@ -92,7 +94,8 @@ package struct FileRequest {
         oldestTid = try r.readU64()
         _ = try r.readU32()
         wantsEntry = try r.readU32() & 2 != 0
-        _ = try r.readU16()
+        _ = try r.readU8()
+        forwards = try r.readU8()
         let releaseCount = try r.readU16()
         (code, uid, gid) = (try r.readU32(), try r.readU32(), try r.readU32())
         _ = try r.readU64()
@@ -107,6 +110,16 @@ package struct FileRequest {
             _ = try r.readBytes(atMost: FileLimits.path)
         }
         time = try r.readCephTime()
+    }
+
+    /// Tells the client to send the request to another rank.
+    package func forward(to rank: Int) -> CephMessage {
+        let front = Bytes.encoding { w in
+            w.writeU32(UInt32(rank))
+            w.writeU32(UInt32(forwards) + 1)
+            w.writeBool(true)
+        }
+        return CephMessage(.fileForward, tid: tid, front: front)
     }
 
     /// The argument at a byte offset.

@@ -76,7 +76,7 @@ package struct Reconnect {
         var reader = ByteReader(data)
         holdings = try reader.readArray(atMost: .max) { r throws(WireError) in
             let holding = Holding(inode: InodeNumber(try r.readU64()))
-            // Newer kernels may send version 2, whose records have no header.
+            // Linux sends version 2 for a session that was not open yet. Its records have no header.
             guard message.version > 2 else { return try Self.read(holding, from: &r) }
             return try r.versioned("capability", supported: 2) { r, _ throws(WireError) in
                 try Self.read(holding, from: &r)

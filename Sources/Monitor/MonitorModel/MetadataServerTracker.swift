@@ -18,6 +18,8 @@ package struct MetadataServerTracker {
     private var graceEnd: UInt64
     /// The instances that have failed within the grace period.
     private var failed: Set<UInt64> = []
+    /// The last instances that fell silent without closing their connections.
+    package private(set) var silent: [UInt64] = []
 
     package init(now: UInt64) { graceEnd = now + Self.silenceTimeout }
 
@@ -40,6 +42,7 @@ package struct MetadataServerTracker {
             if wasHeldUp {
                 servers[instance]?.heard = now
             } else if now - server.heard >= Self.silenceTimeout || now - (server.lost ?? now) >= Self.breakTimeout {
+                if server.lost == nil { silent = silent.suffix(MonitorBounds.services) + [instance] }
                 forget(instance, now: now)
             }
         }
@@ -50,20 +53,34 @@ package struct MetadataServerTracker {
         if now < graceEnd { failed.insert(instance) }
     }
 
-    /// The last beacon of a file system's server; nil if it has none that is alive.
-    package func beacon(of fileSystem: FileSystemRecord) -> MetadataBeacon? {
-        fileSystem.server.flatMap { servers[$0.instance]?.beacon }
+    /// The last beacon of a rank's server; nil if it has none that is alive.
+    package func beacon(of rank: FileSystemRecord.Rank) -> MetadataBeacon? {
+        rank.server.flatMap { servers[$0.instance]?.beacon }
     }
 
-    /// True if the file system has no server, or one that has failed.
-    package func needsServer(_ fileSystem: FileSystemRecord, now: UInt64) -> Bool {
-        guard let instance = fileSystem.server?.instance else { return true }
-        return servers[instance] == nil && (now >= graceEnd || failed.contains(instance))
+    /// The figures of all ranks that have a server; nil if none has.
+    package func statistics(of fileSystem: FileSystemRecord) -> MetadataBeacon.Statistics? {
+        let all = fileSystem.ranks.compactMap(beacon).map(\.statistics)
+        return all.isEmpty ? nil : all.reduce(MetadataBeacon.Statistics()) { $0.adding($1) }
+    }
+
+    /// The ranks that have no server, or one that has failed.
+    package func failedRanks(of fileSystem: FileSystemRecord, now: UInt64) -> [Int] {
+        fileSystem.ranks.indices.filter { rank in
+            guard let instance = fileSystem.ranks[rank].server?.instance else { return true }
+            return servers[instance] == nil && (now >= graceEnd || failed.contains(instance))
+        }
+    }
+
+    /// True if the last rank is not wanted, and rank 0 knows that and has moved all subvolumes away from it.
+    package func mayRemoveRank(of fileSystem: FileSystemRecord) -> Bool {
+        guard let first = beacon(of: fileSystem.ranks[0]), first.knownEpoch == fileSystem.epoch else { return false }
+        return fileSystem.ranks.count > max(fileSystem.wantedRanks, first.usedRanks)
     }
 
     /// The servers that can take over, by name.
     package func standbys(besides fileSystems: [FileSystemRecord]) -> [FileSystemRecord.Server] {
-        let active = Set(fileSystems.compactMap(\.server?.instance))
+        let active = Set(fileSystems.flatMap(\.ranks).compactMap(\.server?.instance))
         return servers.values.filter { $0.beacon.state == .standby && $0.lost == nil }.map(\.beacon.server)
             .filter { !active.contains($0.instance) }.sorted { ($0.name, $0.instance) < ($1.name, $1.instance) }
     }

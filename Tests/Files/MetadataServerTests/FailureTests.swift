@@ -1,3 +1,4 @@
+import CephWire
 import Conditions
 import FileFormat
 import FileStore
@@ -40,6 +41,41 @@ import Wire
         world.startServer()
         #expect(try other.call(.mkdir, "new").errno == 0)
         #expect(world.now - start >= 30_000 + Lease.milliseconds && world.blocklist == [missing.address])
+    }
+
+    @Test(arguments: [false, true]) func clientOnASilentHostIsEvictedAtOnce(hostIsSilent: Bool) throws {
+        let (missing, other) = (world.addClient(), world.addClient()), start = world.now
+        missing.isAlive = false
+        world.record.ranks[0].silentAddress =
+            CephAddress(.second, missing.address.host, port: 6800, nonce: 1).description
+        if hostIsSilent { world.silentHosts = [missing.address.host] }
+        world.startServer()
+        #expect(try other.call(.mkdir, "new").errno == 0)
+        #expect((world.now - start < 5000) == hostIsSilent && world.blocklist == [missing.address])
+    }
+
+    @Test func openFileOutlivesItsSubvolume() throws {
+        let client = world.addClient()
+        try world.command("fs subvolume create", ["sub_name": "v", "path": "/v"])
+        let inode = try write(client, at: 0, to: "v/file")
+        client.report(inode)
+        #expect(try world.command("fs subvolume rm", ["sub_name": "v"]).errno == 0)
+        world.run(seconds: 20)
+        #expect(try client.call(.lookup, "v").errno == ENOENT)
+        #expect(client.files[inode]?.grant.rights.contains(.write) == true && world.data.count == 1)
+        client.forgetAll()
+        world.run { world.data.isEmpty }
+    }
+
+    @Test func checkReportsObjectsWithoutAFile() throws {
+        let client = world.addClient()
+        for index in 0..<8 { client.report(try write(client, at: 0, to: "f\(index)")) }
+        #expect(try world.command("fs check", ["data": "true"]).errno == 0)
+        for name in ["ffff.00000000", "5000001.00000002", "notes"] { world.data[name] = .init(data: [1]) }
+        #expect(try world.command("fs check").errno == 0)
+        let result = try world.command("fs check", ["data": "true", "repair": "true"])
+        #expect(result.errno == EUCLEAN && result.report?.text.hasSuffix("3 problem(s) found, 0 repaired") == true)
+        #expect(world.data.count == 11)
     }
 
     @Test func serverWithoutOSDsStopsRenewingSessions() {
@@ -133,7 +169,7 @@ import Wire
         world.startServer {
             let store = RowStore(environment: world.server, limits: StoreLimits())
             var isDurable = false
-            store.open(mayCreate: false) {
+            store.open(rank: 0, mayCreate: false) {
                 #expect(throws: Never.self) {
                     let tree = try FileTree(store)
                     try tree.transaction {

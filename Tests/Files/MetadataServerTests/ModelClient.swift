@@ -2,6 +2,7 @@ import CephSession
 import CephWire
 import FileFormat
 import FileWire
+import MetadataServer
 import Testing
 import Wire
 
@@ -9,12 +10,20 @@ import Wire
 final class ModelClient {
     final class File {
         var grant = Grant()
+        var rank = 0
         var size: UInt64 = 0
         var truncateSequence: UInt32 = 0
         /// The content, while the client may cache or buffer it.
         var cached: [UInt8]?
         var isBuffered = false
         var isDirty = false
+    }
+
+    /// The connection to one rank.
+    private final class Link {
+        var connection = SessionID(0)
+        var cookie: UInt64 = 0
+        var (sent, received): ([CephMessage], UInt64) = ([], 0)
     }
 
     struct Reply {
@@ -37,17 +46,26 @@ final class ModelClient {
     private(set) var recalls = 0
     /// Changes each message before it is sent.
     var tamper: ((inout CephMessage) -> Void)?
-    private var connection = SessionID(0)
-    private var cookie: UInt64 = 0
-    private var (sent, received): ([CephMessage], UInt64) = ([], 0)
-    private var requests: [UInt64: (message: CephMessage, done: (Reply) -> Void)] = [:]
-    private var flushes: [UInt64: CephMessage] = [:]
+    private let root: String
+    private var links: [Int: Link] = [:]
+    private var requests: [UInt64: (rank: Int, message: CephMessage, done: (Reply) -> Void)] = [:]
+    private var flushes: [UInt64: (rank: Int, message: CephMessage)] = [:]
     private var lastTid: UInt64 = 0
     private var conditions: [(isMet: () -> Bool, action: () -> Void)] = []
+    /// The ranks whose sessions are open.
+    private var sessions: Set<Int> = []
 
     init(_ world: World, capability: String, root: String) {
-        (self.world, self.capability, id) = (world, capability, world.nextNumber())
-        connect(resumes: false)
+        (self.world, self.capability, self.root, id) = (world, capability, root, world.nextNumber())
+        openSession(with: 0)
+    }
+
+    // MARK: Links
+
+    var address: CephAddress { CephAddress(.any, .v4(0x0a00_0000 + UInt32(id)), port: 0, nonce: UInt32(id)) }
+
+    private func openSession(with rank: Int) {
+        connect(to: rank, resumes: false)
         var open = Self.session(0)
         open.version = 2
         open.front = .encoding { w in
@@ -55,60 +73,67 @@ final class ModelClient {
             w.writeU32(1)
             for text in ["root", root] { w.writeString(text) }
         }
-        send(open)
+        send(open, to: rank)
     }
 
-    // MARK: The link
-
-    var address: CephAddress { CephAddress(.any, .v4(0x7f00_0001), port: 0, nonce: UInt32(id)) }
-
-    private func connect(resumes: Bool) {
-        if !resumes { (cookie, sent, received) = (world.nextNumber(), [], 0) }
-        connection = SessionID(world.nextNumber())
+    private func connect(to rank: Int, resumes: Bool) {
+        let link = resumes ? links[rank] ?? Link() : Link()
+        if !resumes { link.cookie = world.nextNumber() }
+        (link.connection, links[rank]) = (SessionID(world.nextNumber()), link)
         var client = CephClient(number: id, address: address, dialed: .blank)
-        (client.cookie, client.resumesAfter) = (cookie, resumes ? received : nil)
-        world.server.connections[connection] = self
-        world.core.opened(connection, by: client, capability: capability)
+        (client.cookie, client.resumesAfter) = (link.cookie, resumes ? link.received : nil)
+        world.servers[rank].connections[link.connection] = self
+        world.servers[rank].core.opened(link.connection, by: client, capability: capability)
     }
 
-    func send(_ given: CephMessage) {
+    private func send(_ given: CephMessage, to rank: Int) {
+        guard let link = links[rank] else { return }
         var message = given
         tamper?(&message)
-        (message.sequence, message.acknowledged) = (UInt64(sent.count + 1), received)
-        sent.append(message)
-        transmit(message)
+        (message.sequence, message.acknowledged) = (UInt64(link.sent.count + 1), link.received)
+        link.sent.append(message)
+        transmit(message, over: link, to: rank)
     }
 
-    private func transmit(_ message: CephMessage) {
-        world.post("link \(id) up") { [world, connection] in world.core.received(message, from: connection) }
+    private func transmit(_ message: CephMessage, over link: Link, to rank: Int) {
+        world.post("\(rank) link \(id) up") { [world, connection = link.connection] in
+            world.servers[rank].core.received(message, from: connection)
+        }
     }
 
     /// The socket breaks, with all that is in it.
-    func resume() {
-        world.drop(channels: "link \(id) ")
-        world.core.closed(connection)
-        guard let last = world.core.lastReceived(from: id, cookie: cookie) else { return reconnect() }
-        connect(resumes: true)
-        for message in sent.dropFirst(Int(last)) { transmit(message) }
+    func resume(with rank: Int) {
+        guard let link = links[rank] else { return }
+        let core: MetadataCore = world.servers[rank].core
+        world.drop(channels: "\(rank) link \(id) ")
+        core.closed(link.connection)
+        guard let last = core.lastReceived(from: id, cookie: link.cookie) else { return reconnect(to: rank) }
+        connect(to: rank, resumes: true)
+        for message in link.sent.dropFirst(Int(last)) { transmit(message, over: link, to: rank) }
     }
 
     /// Sends so many messages at once that the server stops reading, and then dies.
     func dieAfterBurst() {
+        guard let link = links[0] else { return }
         var message = CephMessage(.release, front: Bytes(repeating: 0, count: 4))
         for sequence in 1...10_000 {
-            message.sequence = UInt64(sent.count + sequence)
-            world.core.received(message, from: connection)
+            message.sequence = UInt64(link.sent.count + sequence)
+            world.core.received(message, from: link.connection)
         }
-        world.core.closed(connection)
+        world.core.closed(link.connection)
         isAlive = false
     }
 
-    func reconnect() {
-        connect(resumes: false)
-        for (_, request) in requests.sorted(by: { $0.key < $1.key }) { send(request.message) }
-        for (_, flush) in flushes.sorted(by: { $0.key < $1.key }) { send(flush) }
+    /// Even a session that was not open yet reconnects, because the server may have recorded it.
+    func reconnect(to rank: Int) {
+        guard links[rank] != nil else { return }
+        connect(to: rank, resumes: false)
+        if sessions.contains(rank) { sendRequests(to: rank) }
+        for (_, flush) in flushes.sorted(by: { $0.key < $1.key }) where flush.rank == rank {
+            send(flush.message, to: rank)
+        }
         let data = Bytes.encoding { w in
-            w.writeArray(files.sorted { $0.key < $1.key }) { w, file in
+            w.writeArray(files.filter { $0.value.rank == rank }.sorted { $0.key < $1.key }) { w, file in
                 (file.value.grant.sequence, file.value.grant.issueSequence) = (0, 0)
                 w.writeU64(file.key.rawValue)
                 w.versioned(2) { w in
@@ -121,7 +146,20 @@ final class ModelClient {
             }
             w.writeZeros(4 + 1)
         }
-        send(CephMessage(.reconnect, version: id.isMultiple(of: 2) ? 3 : 5, front: .empty, data: Payload(data)))
+        send(
+            CephMessage(.reconnect, version: id.isMultiple(of: 2) ? 3 : 5, front: .empty, data: Payload(data)), to: rank
+        )
+    }
+
+    private func sendRequests(to rank: Int) {
+        for (_, request) in requests.sorted(by: { $0.key < $1.key }) where request.rank == rank {
+            send(request.message, to: rank)
+        }
+    }
+
+    private func submit(_ tid: UInt64) {
+        guard let (rank, message, _) = requests[tid] else { return }
+        if sessions.contains(rank) { send(message, to: rank) } else if links[rank] == nil { openSession(with: rank) }
     }
 
     private static func session(_ operation: UInt32) -> CephMessage {
@@ -133,21 +171,24 @@ final class ModelClient {
             })
     }
 
-    func renew() { send(Self.session(4)) }
+    func renew() { for rank in links.keys.sorted() { send(Self.session(4), to: rank) } }
 
-    func received(_ message: CephMessage) {
-        guard isAlive else { return }
-        #expect(message.sequence == received + 1, "a message is lost or repeated")
-        received = message.sequence
+    func received(_ message: CephMessage, from rank: Int) {
+        guard isAlive, let link = links[rank] else { return }
+        #expect(message.sequence == link.received + 1, "a message is lost or repeated")
+        link.received = message.sequence
         do {
             switch CephMessage.Kind(rawValue: message.kind) {
             case .session:
                 let operation = try SessionMessage(message).operation
                 (isOpen, isRefused) = (isOpen || operation == .open, isRefused || operation == .reject)
+                if operation == .open, sessions.insert(rank).inserted { sendRequests(to: rank) }
+                if operation == .close, !sessions.contains(rank) { openSession(with: rank) }
                 if operation == .renewed { renewals += 1 }
                 if operation == .recall { recalls += 1 }
-            case .fileReply: try handleReply(message)
-            case .capability: try handleCapability(message)
+            case .fileReply: try handleReply(message, from: rank)
+            case .fileForward: try handleForward(message)
+            case .capability: try handleCapability(message, from: rank)
             default: break
             }
         } catch {
@@ -185,8 +226,20 @@ final class ModelClient {
             w.writeCephTime(world.now * 1_000_000)
         }
         let message = CephMessage(.fileRequest, tid: lastTid, version: 4, front: front)
-        requests[lastTid] = (message, done)
-        send(message)
+        // Without a capability, a client asks any rank.
+        let rank = files[base]?.rank ?? Int.random(in: world.servers.indices, using: &world.random)
+        requests[lastTid] = (rank, message, done)
+        submit(lastTid)
+    }
+
+    private func handleForward(_ message: CephMessage) throws {
+        var r = ByteReader(message.front)
+        guard var request = requests[message.tid] else { return }
+        var front = request.message.front.array
+        (request.rank, front[19]) = (Int(try r.readU32()), UInt8(try r.readU32()))
+        request.message.front = Bytes(front)
+        requests[message.tid] = request
+        submit(message.tid)
     }
 
     @discardableResult
@@ -209,7 +262,7 @@ final class ModelClient {
         }
     }
 
-    private func handleReply(_ message: CephMessage) throws {
+    private func handleReply(_ message: CephMessage, from rank: Int) throws {
         var r = ByteReader(message.front)
         _ = try r.readU32()
         var reply = Reply(errno: -(try r.readI32()))
@@ -217,10 +270,10 @@ final class ModelClient {
         let (hasEntry, hasTarget) = (try r.readBool(), try r.readBool())
         var (trace, extra) = (ByteReader(try r.readBytes(atMost: .max)), ByteReader(try r.readBytes(atMost: .max)))
         if hasEntry {
-            _ = try readInode(&trace)
+            _ = try readInode(&trace, from: rank)
             _ = (try trace.readRaw(18), try trace.readBytes(atMost: .max), try trace.readRaw(16))
         }
-        if hasTarget { (reply.inode, reply.size) = try readInode(&trace) }
+        if hasTarget { (reply.inode, reply.size) = try readInode(&trace, from: rank) }
         if message.front.number(at: 0, bytes: 2) == 0x0503, reply.errno == 0 {
             _ = try extra.readRaw(18)
             let count = try extra.readU32()
@@ -228,13 +281,13 @@ final class ModelClient {
             for _ in 0..<count {
                 let name = String(try extra.readBytes(atMost: .max))
                 _ = try extra.readRaw(16)
-                reply.entries.append((name, try readInode(&extra).size))
+                reply.entries.append((name, try readInode(&extra, from: rank).size))
             }
         }
         requests.removeValue(forKey: message.tid)?.done(reply)
     }
 
-    private func readInode(_ reader: inout ByteReader) throws -> (number: InodeNumber, size: UInt64) {
+    private func readInode(_ reader: inout ByteReader, from rank: Int) throws -> (number: InodeNumber, size: UInt64) {
         try reader.versioned("inode", supported: 4) { r, _ throws(WireError) in
             let (number, snap) = (InodeNumber(try r.readU64()), try r.readU64())
             _ = try r.readRaw(4 + 16)
@@ -248,6 +301,8 @@ final class ModelClient {
             let truncateSequence = try r.readU32()
             guard snap == SnapID.head.rawValue, grant.id != 0 else { return (number, size) }
             let file = files[number] ?? File()
+            #expect(files[number] == nil || file.rank == rank, "two ranks have given a capability")
+            file.rank = rank
             #expect(
                 grant.rights.isSuperset(of: file.grant.rights) || tamper != nil || isStuck, "a reply takes bits away")
             (grant.issueSequence, grant.wanted) = (grant.sequence, grant.wanted.union(file.grant.wanted))
@@ -264,12 +319,12 @@ final class ModelClient {
 
     // MARK: Capabilities
 
-    private func handleCapability(_ message: CephMessage) throws {
+    private func handleCapability(_ message: CephMessage, from rank: Int) throws {
         let update = try CapabilityUpdate(message)
         guard update.operation != .flushed else { return flushes[message.tid] = nil }
         guard !isStuck else { return }
-        guard let file = files[update.inode] else {
-            return release(update.inode, update.grant.id, update.grant.sequence)
+        guard let file = files[update.inode], file.rank == rank else {
+            return release(update.inode, update.grant.id, update.grant.sequence, to: rank)
         }
         var truncation = ByteReader(message.front[116..<120])
         adopt(update.fields.size, try truncation.readU32(), in: file)
@@ -300,12 +355,12 @@ final class ModelClient {
             w.writeZeros(8 + 4 + 16)
         }
         let message = CephMessage(.capability, tid: file.isDirty ? lastTid : 0, version: 11, front: front)
-        if file.isDirty { flushes[lastTid] = message }
+        if file.isDirty { flushes[lastTid] = (file.rank, message) }
         (file.isBuffered, file.isDirty) = (false, false)
-        send(message)
+        send(message, to: file.rank)
     }
 
-    private func release(_ number: InodeNumber, _ id: UInt64, _ sequence: UInt32) {
+    private func release(_ number: InodeNumber, _ id: UInt64, _ sequence: UInt32, to rank: Int) {
         send(
             CephMessage(
                 .release,
@@ -315,14 +370,21 @@ final class ModelClient {
                     w.writeU64(id)
                     w.writeU32(0)
                     w.writeU32(sequence)
-                }))
+                }), to: rank)
     }
 
     /// Drops an inode from the cache, unless the server may lack changes of it.
     func forget(_ number: InodeNumber) {
         guard let file = files[number], !file.isDirty, flushes.isEmpty else { return }
         files[number] = nil
-        release(number, file.grant.id, file.grant.issueSequence)
+        release(number, file.grant.id, file.grant.issueSequence, to: file.rank)
+    }
+
+    /// Closes and drops all inodes, as an unmount does.
+    func forgetAll() {
+        for inode in files.keys.sorted() { close(inode) }
+        world.run { flushes.isEmpty }
+        for inode in files.keys.sorted() { forget(inode) }
     }
 
     func close(_ number: InodeNumber) {

@@ -16,11 +16,18 @@ import Wire
         /// The paths that each client is using. Operations that run at the same time use different files.
         var busy: [UInt64: [String]] = [:]
         let directories = ["a", "b", "b/c"]
+        /// With several ranks, these directories are subvolumes.
+        let subvolumes: [String]
 
-        init(_ random: Seeded) throws {
-            world = World(random)
+        init(_ random: Seeded, ranks: Int = 1) throws {
+            (world, subvolumes) = (World(random, ranks: ranks), ranks > 1 ? ["a", "b"] : [])
             for _ in 0..<3 { _ = world.addClient() }
-            for directory in directories { #expect(try world.clients[0].call(.mkdir, directory).errno == 0) }
+            for name in subvolumes {
+                #expect(try world.command("fs subvolume create", ["sub_name": name, "path": "/\(name)"]).errno == 0)
+            }
+            for directory in directories.dropFirst(subvolumes.count) {
+                #expect(try world.clients[0].call(.mkdir, directory).errno == 0)
+            }
         }
 
         func number(below limit: Int) -> Int { Int.random(in: 0..<limit, using: &world.random) }
@@ -46,6 +53,7 @@ import Wire
             }
             let missing = content == nil ? ENOENT : 0
             switch number(below: 10) {
+            case 1...2 where !subvolumes.isEmpty && path.first != other.first: busy[client.id] = nil
             case 0: client.request(.unlink, path, then: expect(missing) { [self] in model[path] = nil })
             case 1:
                 client.request(
@@ -82,8 +90,8 @@ import Wire
         func step() {
             let client = world.clients[number(below: 3)]
             switch number(below: 400) {
-            case 0: world.startServer()
-            case 1, 2: client.resume()
+            case 0: world.startServer(number(below: world.servers.count))
+            case 1, 2: client.resume(with: number(below: world.servers.count))
             case 3..<60 where busy[client.id] == nil: begin(client)
             case 60..<90 where busy[client.id] == nil:
                 guard let inode = client.files.keys.sorted().randomElement(using: &world.random) else { break }
@@ -129,7 +137,7 @@ import Wire
             for _ in 0..<4000 { run.step() }
             try run.changeSnapshots(round)
         }
-        #expect(world.blocklist.isEmpty && world.record.serverSince > 10)
+        #expect(world.blocklist.isEmpty && world.record.ranks[0].since > 10)
         for client in world.clients { for inode in client.files.keys.sorted() { client.close(inode) } }
         world.run(seconds: 2)
         #expect(try run.listing(below: "") == run.sizes)
@@ -149,10 +157,47 @@ import Wire
         #expect(rows.count == 4 + 3, "the inodes and the names of the directories")
     }
 
+    /// The first attempts of a move meet idle clients, and later ones busy clients.
+    @Test(arguments: 0..<3 as Range<UInt64>) func clientsSeeTheModelWhileSubvolumesMove(offset: UInt64) throws {
+        let run = try Run(Seeded(seed: Seeded("ranks").seed &+ offset), ranks: 3), world = run.world
+        world.callsTimeOut = true
+        var results: [Int32] = []
+        for round in 0..<12 {
+            world.run { run.busy.isEmpty }
+            for client in world.clients { client.forgetAll() }
+            world.run(seconds: 2)
+            for name in run.subvolumes {
+                let arguments = ["sub_name": name, "pin_type": "export", "pin_setting": "\(run.number(below: 3))"]
+                world.relay("fs subvolume pin", arguments, to: 0) { results.append($0.errno) }
+            }
+            for _ in 0..<run.number(below: 400) {
+                if run.number(below: 100) == 0 { world.startServer(run.number(below: 3)) }
+                world.step()
+            }
+            for _ in 0..<1500 { run.step() }
+            world.run { results.count == 2 * round + 2 }
+        }
+        #expect(
+            results.allSatisfy { $0 == 0 || $0 == EBUSY } && results.count { $0 == 0 } > 8 && world.blocklist.isEmpty)
+        world.run { run.busy.isEmpty }
+        for client in world.clients { client.forgetAll() }
+        #expect(try run.listing(below: "") == run.sizes)
+        #expect(try world.command("fs check", ["data": "true"]).errno == 0)
+
+        // Without subvolumes, no rank has anything left of them.
+        for client in world.clients { client.forgetAll() }
+        for name in run.subvolumes { #expect(try world.command("fs subvolume rm", ["sub_name": name]).errno == 0) }
+        world.run(seconds: 90)
+        #expect(try world.clients[0].list("").isEmpty && world.beacon.usedRanks == 1)
+        #expect(world.data.isEmpty && !world.metadata.keys.contains { $0.hasPrefix("move") })
+        let rows = world.metadata.filter { $0.key.hasPrefix("leaf") }.flatMap(\.value.omap.keys)
+        #expect(rows.count { !RowKey.isResident($0) } == 1, "the inode of the root")
+    }
+
     @Test func damagedMessagesEndOnlyTheirSession() throws {
         let run = try Run(Seeded("file messages")), world = run.world
         world.record.sessionTimeout = 5
-        world.core.serve(world.record)
+        world.publish()
         for _ in 0..<40 {
             let client = world.addClient()
             client.tamper = { message in

@@ -1,4 +1,3 @@
-import CephSession
 import CephWire
 import Conditions
 import FileFormat
@@ -12,7 +11,7 @@ import Storage
 import Testing
 import Wire
 
-/// A metadata server, its pools and its clients. Events of different channels happen in a seeded random order.
+/// Metadata servers, their pools and their clients. Events of different channels happen in a seeded random order.
 final class World {
     struct Object {
         var data: [UInt8] = []
@@ -27,20 +26,38 @@ final class World {
     var record = FileSystemRecord(name: "files", metadataPool: PoolID(1), dataPool: PoolID(2), epoch: Epoch(1))
     var limits = ServerLimits()
     var lastNumber: UInt64 = 0
-    private(set) var server: Server!
+    /// By rank.
+    private(set) var servers: [Server] = []
+    /// The commands that the monitors hold until a server has sent the result.
+    private var commands: [(rank: Int, command: MetadataBeacon.Command, done: (MetadataBeacon.CommandResult) -> Void)] =
+        []
+    /// While true, some calls time out at once, and are executed nevertheless.
+    var callsTimeOut = false
+    var silentHosts: [CephAddress.Host] = []
+    private var timers: [(due: UInt64, event: () -> Void)] = []
     private var channels: [String: [() -> Void]] = [:]
 
     /// The sizes are so small that leaves are divided, merged and evicted all the time.
-    init(_ random: Seeded) {
+    init(_ random: Seeded, ranks: Int = 1) {
         self.random = random
         (limits.store.leafRows, limits.store.logBytes, limits.store.cacheBytes, limits.store.fewestLeaves) = (
             8, 8000, 4000, 12
         )
-        startServer()
+        limits.movePartBytes = 1000
+        (record.ranks, record.wantedRanks) = (Array(repeating: .init(), count: ranks), ranks)
+        for rank in 0..<ranks { startServer(rank) }
+        guard ranks > 1 else { return }
+        run { servers.allSatisfy { $0.core.state == .active } }
+        for rank in 0..<ranks { record.ranks[rank].isFormatted = true }
+        publish()
     }
 
-    deinit { server.core.shutdown() }
+    deinit { for server in servers { server.core.shutdown() } }
 
+    /// Gives the servers the changed record.
+    func publish() { for server in servers { server.core.serve(record, as: server.rank) } }
+
+    var server: Server { servers[0] }
     var core: MetadataCore { server.core }
 
     func nextNumber() -> UInt64 {
@@ -50,17 +67,47 @@ final class World {
 
     func post(_ channel: String, _ event: @escaping () -> Void) { channels[channel, default: []].append(event) }
 
+    func later(milliseconds: UInt64, _ event: @escaping () -> Void) { timers.append((now + milliseconds, event)) }
+
     func drop(channels prefix: String) { channels = channels.filter { !$0.key.hasPrefix(prefix) } }
 
     /// Whatever the former server had in flight is lost. `prepare` may change the pools before the successor reads them.
-    func startServer(prepare: () -> Void = {}) {
-        server?.core.shutdown()
-        channels = [:]
-        server = Server(self)
+    func startServer(_ rank: Int = 0, prepare: () -> Void = {}) {
+        if rank < servers.count { servers[rank].core.shutdown() }
+        drop(channels: "\(rank) ")
+        servers.replaceSubrange(rank..<min(rank + 1, servers.count), with: [Server(self, rank: rank)])
         prepare()
-        record.serverSince += 1
-        core.serve(record)
-        for client in clients where client.isAlive { client.reconnect() }
+        record.ranks[rank].since += 1
+        servers[rank].core.serve(record, as: rank)
+        for client in clients where client.isAlive { client.reconnect(to: rank) }
+        for each in commands where each.rank == rank { deliver(each.command, to: rank) }
+    }
+
+    func relay(
+        _ words: String, _ arguments: [String: String], to rank: Int,
+        then done: @escaping (MetadataBeacon.CommandResult) -> Void
+    ) {
+        let command = MetadataBeacon.Command(id: nextNumber(), words: words, arguments: arguments)
+        commands.append((rank, command, done))
+        deliver(command, to: rank)
+    }
+
+    private func deliver(_ command: MetadataBeacon.Command, to rank: Int) {
+        post("\(rank) command \(command.id)") { [self] in servers[rank].core.execute(command) }
+    }
+
+    func beacon(of rank: Int) -> MetadataBeacon {
+        servers[rank].core.beacon(of: .init(instance: 1, name: "a", address: ""))
+    }
+
+    func takeResults(of rank: Int) {
+        let beacon = beacon(of: rank)
+        servers[rank].core.confirm(beacon)
+        for result in beacon.results {
+            if let index = commands.firstIndex(where: { $0.command.id == result.id }) {
+                commands.remove(at: index).done(result)
+            }
+        }
     }
 
     func addClient(_ capability: String = "allow *", root: String = "/") -> ModelClient {
@@ -80,9 +127,10 @@ final class World {
         } else {
             now += 100
             if now % 5000 == 0 { for client in clients where client.isAlive { client.renew() } }
-            core.tick()
+            for server in servers { server.core.tick() }
+            while let index = timers.firstIndex(where: { $0.due <= now }) { timers.remove(at: index).event() }
         }
-        core.endTurn()
+        for server in servers { server.core.endTurn() }
     }
 
     func run(sourceLocation: SourceLocation = #_sourceLocation, until isDone: () -> Bool) {
@@ -104,15 +152,11 @@ final class World {
         return try #require(value)
     }
 
-    var beacon: MetadataBeacon { core.beacon(of: .init(instance: 1, name: "a", address: "")) }
+    var beacon: MetadataBeacon { beacon(of: 0) }
 
     @discardableResult
     func command(_ words: String, _ arguments: [String: String] = [:]) throws -> MetadataBeacon.CommandResult {
-        let id = nextNumber()
-        core.execute(.init(id: id, words: words, arguments: arguments))
-        server.hasResults = false
-        run { server.hasResults && beacon.results.contains { $0.id == id } }
-        let result = try #require(beacon.results.first { $0.id == id })
+        let result = try result { relay(words, arguments, to: 0, then: $0) }
         return result.errno == EINPROGRESS ? try command(words, arguments) : result
     }
 
@@ -144,64 +188,5 @@ final class World {
         }
         stored = object
         return (0, [output])
-    }
-}
-
-/// The environment of one run of the server.
-final class Server: ServerEnvironment {
-    private unowned let world: World
-    private(set) var core: MetadataCore!
-    var connections: [SessionID: ModelClient] = [:]
-    var hasResults = false
-    /// While true, the OSDs do not answer.
-    var isCutOff = false
-
-    init(_ world: World) {
-        self.world = world
-        core = MetadataCore(environment: self, limits: world.limits)
-    }
-
-    var nowMilliseconds: UInt64 { world.now }
-    var wallNanoseconds: UInt64 { world.now * 1_000_000 }
-    func random() -> UInt64 { world.random.next() }
-    func log(_ line: String) {}
-    func fail(_ reason: String) { Issue.record("the server fails: \(reason)") }
-    func requestTurn() { world.post("turn") {} }
-    func requestBeacon() { hasResults = true }
-    func setReading(_ isReading: Bool, from connection: SessionID) {}
-    func close(_ connection: SessionID) { connections[connection] = nil }
-
-    func send(_ message: CephMessage, to connection: SessionID) {
-        guard let client = connections[connection] else { return }
-        world.post("link \(client.id) down") { client.received(message) }
-    }
-
-    /// A crash can come between the execution and the reply.
-    private func request(
-        _ channel: String, _ execute: @escaping () -> (Int32, [Bytes]), _ then: @escaping (Int32, [Bytes]) -> Void
-    ) {
-        guard !isCutOff else { return }
-        world.post(channel) { [world] in
-            let (errno, outputs) = execute()
-            world.post("reply \(channel)") { then(errno, outputs) }
-        }
-    }
-
-    func perform(_ steps: [ObjectOperation], onMetadata object: String, then: @escaping (Int32, [Bytes]) -> Void) {
-        request(object, { [world] in World.execute(steps, on: &world.metadata[object]) }, then)
-    }
-
-    func perform(_ steps: [ObjectOperation], onData object: DataObject, then: @escaping (Int32, [Bytes]) -> Void) {
-        request(object.name, { [world] in World.execute(steps, on: &world.data[object.name]) }, then)
-    }
-
-    func createSnap(then: @escaping (UInt64?) -> Void) { world.post("monitor") { [world] in then(world.nextNumber()) } }
-    func removeSnap(_ id: UInt64, then: @escaping (Bool) -> Void) { world.post("monitor") { then(true) } }
-
-    func blocklist(_ address: CephAddress, then: @escaping (UInt32) -> Void) {
-        world.post("monitor") { [world] in
-            world.blocklist.append(address)
-            then(world.record.serverSince + 1)
-        }
     }
 }

@@ -14,13 +14,16 @@ import Wire
         #expect(try world.run("fs volume create", ["vol_name": "files"]).errno == 0)
     }
 
-    private var active: UInt64? { world.core.records.fileSystem("files")?.server?.instance }
+    private var record: FileSystemRecord? { world.core.records.fileSystem("files") }
+    private var servers: [UInt64?] { record?.ranks.map(\.server?.instance) ?? [] }
+    private var active: UInt64? { servers[0] }
 
-    /// Opens a session for a standby, and sends its beacon.
+    /// Opens a session for a server, and sends its beacon.
     @discardableResult
-    private func beacon(of instance: UInt64) -> SessionID {
+    private func beacon(of instance: UInt64, _ change: (inout MetadataBeacon) -> Void = { _ in }) -> SessionID {
         let session = world.open(.client, incarnation: instance)
-        let beacon = MetadataBeacon(server: .init(instance: instance, name: "\(instance)", address: "127.0.0.1:6800/1"))
+        var beacon = MetadataBeacon(server: .init(instance: instance, name: "\(instance)", address: "127.0.0.1:6800/1"))
+        change(&beacon)
         world.receive(
             .command(CommandRequest(number: 1, words: MetadataBeacon.words, input: beacon.json())), from: session)
         return session
@@ -46,7 +49,31 @@ import Wire
         world.advance(700)
         #expect(active == 1)
         world.advance(600)
-        #expect(active == 2 && world.map.blocklist[1] != nil)
+        #expect(active == 2 && world.map.blocklist[1] != nil && record?.ranks[0].silentAddress == nil)
+    }
+
+    @Test func ranksComeWithStandbysAndGoWhenTheyAreEmpty() throws {
+        func set(_ count: String) throws -> Int32 {
+            try world.run("fs set", ["vol_name": "files", "var": "max_mds", "val": count]).errno
+        }
+        #expect(try set("0") == EINVAL && set("33") == EINVAL && set("2") == 0)
+        beacon(of: 1)
+        #expect(try world.details(of: "MDS_UP_LESS_THAN_MAX") == ["file system 'files' has 1 of 2 active servers"])
+        beacon(of: 2)
+        #expect(servers == [1, 2] && record?.openRanks == 1)
+        for instance: UInt64 in [1, 2] { beacon(of: instance) { $0.state = .active } }
+        world.advance(300)
+        let former = try #require(record).epoch
+        #expect(try record?.openRanks == 2 && set("1") == 0)
+        let epoch = try #require(record).epoch
+        for (known, used, expected): (UInt32, Int, [UInt64?]) in [
+            (former, 1, [1, 2]), (epoch, 2, [1, 2]), (epoch, 1, [1]),
+        ] {
+            beacon(of: 1) { ($0.state, $0.knownEpoch, $0.usedRanks) = (.active, known, used) }
+            world.advance(300)
+            #expect(servers == expected)
+        }
+        #expect(world.map.blocklist[2] != nil)
     }
 
     @Test(arguments: [false, true]) func silentServerIsReplacedAfterSixSeconds(leaderIsNew: Bool) throws {
@@ -57,5 +84,6 @@ import Wire
         #expect(active == 1 && world.map.blocklist.isEmpty)
         world.advance(1000)
         #expect(active == 2 && world.map.blocklist[1] != nil)
+        #expect((record?.ranks[0].silentAddress == nil) == leaderIsNew)
     }
 }

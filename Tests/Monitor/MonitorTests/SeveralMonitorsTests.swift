@@ -83,7 +83,8 @@ import Wire
         #expect(try await ask([again.endpoint, c.endpoint], "pool create", ["pool": "fourth"]).errno == 0)
 
         // And back to one.
-        #expect(try await ask([again.endpoint, c.endpoint], "mon rm", ["names": "b c"]).errno == 0)
+        let removal = try await ask([again.endpoint, c.endpoint], "mon rm", ["names": "b c"])
+        #expect(removal.errno == 0, "\(removal.message)")
         await c.daemon.stop()
         #expect(try await ask([again.endpoint], "pool create", ["pool": "fifth"]).errno == 0)
         await again.daemon.stop()

@@ -70,7 +70,7 @@ public protocol CephMonitorGatekeeper: CephGatekeeper {
 /// A daemon's identity as Ceph's clients see it.
 public struct CephDaemon: Sendable {
     public var service: CephService
-    /// The ID of an OSD, or the rank of a monitor. Linux uses it as the sender of each message.
+    /// The ID of an OSD, or the rank of a monitor or a metadata server. Clients use it as the sender of each message.
     public var number: Int64
     /// The nonce of the daemon's address in the map, which distinguishes its incarnations; 0 for monitors.
     public var nonce: UInt32

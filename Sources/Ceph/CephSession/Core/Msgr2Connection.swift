@@ -51,6 +51,7 @@ public struct Msgr2Connection: ~Copyable {
     private static let outputCapacity = 1024
     /// How often a client may retry authentication.
     private static let maxRefusals = 8
+    private static let otherIncarnation = WireError("it expects another incarnation of this daemon")
     private static let modeAdvice =
         "it does not encrypt: allow `secure` in ms_client_mode and ms_mon_client_mode, or map with ms_mode=prefer-crc"
 
@@ -111,7 +112,10 @@ public struct Msgr2Connection: ~Copyable {
             var reader = ByteReader(frame.first)
             if isLossless { return .acknowledged(try reader.readU64()) }
         case (.hello, .hello):
-            if daemon.service == .monitor { answerHello(frame.first) }
+            let nonce = Self.dialedNonce(inHello: frame.first)
+            if daemon.service == .monitor { answerHello(nonce) }
+            // A request to resume names no address. The answer that it is unknown would make the client drop its session.
+            if isLossless, nonce != daemon.nonce { throw Self.otherIncarnation }
             stage = .authentication
         case (.authentication, .authenticationRequest):
             var request = ByteReader(frame.first)
@@ -140,9 +144,13 @@ public struct Msgr2Connection: ~Copyable {
         return nil
     }
 
-    private mutating func answerHello(_ hello: Bytes) {
+    private static func dialedNonce(inHello hello: Bytes) -> UInt32? {
         var reader = ByteReader(hello)
-        if (try? reader.readU8()) != nil, (try? CephAddress(from: &reader))?.nonce == CephManager.nonce {
+        return (try? reader.readU8()) == nil ? nil : (try? CephAddress(from: &reader))?.nonce
+    }
+
+    private mutating func answerHello(_ dialedNonce: UInt32?) {
+        if dialedNonce == CephManager.nonce {
             daemon = CephDaemon(.manager, number: CephManager.number, nonce: CephManager.nonce, seals: daemon.seals)
             handshake.daemon = daemon
         }
@@ -194,7 +202,7 @@ public struct Msgr2Connection: ~Copyable {
     private mutating func identify(_ identity: consuming ByteReader) throws(WireError) -> CephClient {
         let addresses = try CephAddress.list(from: &identity)
         let dialed = try CephAddress(from: &identity)
-        guard dialed.nonce == daemon.nonce else { throw WireError("it expects another incarnation of this daemon") }
+        guard dialed.nonce == daemon.nonce else { throw Self.otherIncarnation }
         var address = addresses.first ?? .blank
         if address.host == .none { address.host = peer.host }
         guard !CephInstance.isNacreClient(address) else {

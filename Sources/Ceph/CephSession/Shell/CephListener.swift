@@ -70,17 +70,21 @@ public final class CephListener {
         try channel.pipeline.syncOperations.addHandler(handler)
     }
 
-    /// Also listens at this address, until `stopListening`. Fails if the port is in use.
-    public func listen(host: String, port: UInt16) -> EventLoopFuture<Void> {
+    /// Also listens at this address, until `stopListening`. Fails if the port is in use. Unless it
+    /// `accepts` at once, clients wait in the backlog until `startAccepting`.
+    public func listen(host: String, port: UInt16, accepts: Bool = true) -> EventLoopFuture<Void> {
         let bound = NIOLoopBound(self, eventLoop: loop)
         return ServerBootstrap(group: loop)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
+            .serverChannelOption(.autoRead, value: accepts)
             .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture { try bound.value.accept(channel) }
             }
             .bind(host: host, port: Int(port)).map { bound.value.listener = $0 }
     }
+
+    public func startAccepting() { _ = listener?.setOption(.autoRead, value: true) }
 
     /// The port at which it listens; nil if it does not.
     public var port: UInt16? { listener?.localAddress?.port.map { UInt16($0) } }

@@ -18,6 +18,7 @@ public struct CephMessage: Sendable {
         case session = 22
         case reconnect = 23
         case fileRequest = 24
+        case fileForward = 25
         case fileReply = 26
         case osdMap = 41
         case request = 42

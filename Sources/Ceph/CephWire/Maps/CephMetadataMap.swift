@@ -1,6 +1,6 @@
 import Wire
 
-/// Ceph's `MDSMap`: a file system's pools, and the server of its only rank.
+/// Ceph's `MDSMap`: a file system's pools, and the server of each rank.
 package struct CephMetadataMap {
     package struct Server {
         package var instance: UInt64
@@ -22,8 +22,8 @@ package struct CephMetadataMap {
     package var (metadataPool, dataPool) = (PoolID(-1), PoolID(-1))
     /// In seconds.
     package var sessionTimeout: UInt32 = 60
-    /// Nil makes clients refuse to mount.
-    package var server: Server?
+    /// By rank. Without any, clients refuse to mount.
+    package var servers: [Server] = []
 
     private enum State: Int32 {
         case reconnect = 10
@@ -39,22 +39,22 @@ package struct CephMetadataMap {
     /// The messages for a client that has the version `known`. A client keeps its session only if it sees a new server
     /// in the state `reconnect` first.
     package func messages(after known: UInt64, of cluster: UniqueID) -> [CephMessage] {
-        let isNew = known > 0 && 2 * UInt64(server?.since ?? 0) > known
-        return (isNew ? [message(.reconnect, cluster)] : []) + [message(.active, cluster)]
+        let first = servers.map { known > 0 && 2 * UInt64($0.since) > known ? State.reconnect : .active }
+        let last = message(version, servers.map { _ in .active }, cluster)
+        return first.contains(.reconnect) ? [message(version - 1, first, cluster), last] : [last]
     }
 
-    private func message(_ state: State, _ cluster: UniqueID) -> CephMessage {
-        let shown = UInt32(truncatingIfNeeded: state == .active ? version : version - 1)
+    private func message(_ version: UInt64, _ states: [State], _ cluster: UniqueID) -> CephMessage {
+        let shown = UInt32(truncatingIfNeeded: version)
         let front = Bytes.encoding { w in
             w.writeCeph(cluster)
             w.writeU32(shown)
-            w.writeBytes(.encoding { $0.versioned(5, compatible: 4) { encode(shown, state, into: &$0) } })
+            w.writeBytes(.encoding { $0.versioned(5, compatible: 4) { encode(shown, states, into: &$0) } })
         }
         return CephMessage(.metadataMap, front: front)
     }
 
-    private func encode(_ shown: UInt32, _ state: State, into w: inout ByteWriter) {
-        let servers = server.map { [$0] } ?? []
+    private func encode(_ shown: UInt32, _ states: [State], into w: inout ByteWriter) {
         w.writeU32(shown)
         // The flag that allows snapshots; the last failure; the rank of the root.
         w.writeU32(2)
@@ -62,35 +62,35 @@ package struct CephMetadataMap {
         w.writeU32(sessionTimeout)
         w.writeU32(300)
         w.writeU64(Self.fileSizeLimit)
-        w.writeU32(1)
-        w.writeArray(servers) { w, server in
-            w.writeU64(server.instance)
-            w.versioned(9, compatible: 4) { Self.encode(server, state, into: &$0) }
+        w.writeU32(UInt32(max(1, servers.count)))
+        w.writeArray(servers.indices) { w, rank in
+            w.writeU64(servers[rank].instance)
+            w.versioned(9, compatible: 4) { Self.encode(servers[rank], rank, states[rank], into: &$0) }
         }
-        w.writeArray(servers) { w, _ in w.writeI64(dataPool.rawValue) }
+        w.writeArray(servers.prefix(1)) { w, _ in w.writeI64(dataPool.rawValue) }
         w.writeI64(-1)
         w.writeU16(9)
         w.writeZeros(Self.compatibilityBytes)
         w.writeI64(metadataPool.rawValue)
         // The times of creation and change, and the rank of the table server.
         w.writeZeros(8 + 8 + 4)
-        w.writeArray(servers) { w, _ in w.writeI32(0) }
+        w.writeArray(servers.indices) { $0.writeI32(Int32($1)) }
         w.writeU32(0)
-        w.writeArray(servers) { w, server in
-            w.writeI32(0)
-            w.writeU64(server.instance)
+        w.writeArray(servers.indices) { w, rank in
+            w.writeI32(Int32(rank))
+            w.writeU64(servers[rank].instance)
         }
         // Failed and stopped ranks, and the epoch of the last failure.
         w.writeZeros(4 + 4 + 4)
-        for flag in [true, true, false, server != nil] { w.writeBool(flag) }
+        for flag in [true, true, false, !servers.isEmpty] { w.writeBool(flag) }
         w.writeName(name)
         w.writeU32(0)
     }
 
-    private static func encode(_ server: Server, _ state: State, into w: inout ByteWriter) {
+    private static func encode(_ server: Server, _ rank: Int, _ state: State, into w: inout ByteWriter) {
         w.writeU64(server.instance)
         w.writeString(server.name)
-        w.writeI32(0)
+        w.writeI32(Int32(rank))
         w.writeU32(server.since)
         w.writeI32(state.rawValue)
         w.writeU64(1)

@@ -159,8 +159,7 @@ extension CephOSDMap {
     fileprivate func encode(_ pool: Pool, into writer: inout ByteWriter) {
         // Three fields hold this epoch: librados reads the last one, and Linux the others.
         let resend = resent.contains(pool.id) ? map.epoch.rawValue : 0
-        let isFull =
-            pool.quota?.isReached == true && FileSystemPool(pool.name, application: pool.application)?.role == .data
+        let isFull = pool.quota?.isReached == true && pool.hasFileData
         writer.versioned(28, compatible: 5) { w in
             w.writeU8(pool.kind.rawValue)
             w.writeU8(pool.size)

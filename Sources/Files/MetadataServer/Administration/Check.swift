@@ -1,6 +1,7 @@
 import FileFormat
 import FileStore
 import Glibc
+import Protocol
 import Reports
 import Storage
 import Wire
@@ -28,41 +29,91 @@ final class Check {
     }
 
     /// Returns false if the rows have changed since the snapshot.
-    private typealias Repair = (Operation) throws -> Bool
+    typealias Repair = (Operation) throws -> Bool
 
-    private unowned let core: MetadataCore
-    let repairs: Bool
+    struct Options: Equatable {
+        var (repairs, listsData): (Bool, Bool)
+
+        init(_ arguments: [String: String]) {
+            (repairs, listsData) = (arguments["repair"] != nil, arguments["data"] != nil)
+        }
+
+        var arguments: [String: String] {
+            ["repair": repairs, "data": listsData].filter(\.value).mapValues { "\($0)" }
+        }
+    }
+
+    struct Findings: Report {
+        var inodes = 0
+        var found = 0
+        var repaired = 0
+        var problems: [String] = []
+    }
+
+    unowned let core: MetadataCore
+    let options: Options
     /// The subvolume that is being checked.
     private(set) var subvolume: UInt32?
     private var generation: UInt64 = 0
     private var tally = Tally()
     /// The repairs for the current page.
     private var due: [Repair] = []
-    private(set) var (inodes, found, repaired) = (0, 0, 0)
-    private var lines: [String] = []
+    private(set) var findings = Findings()
     private(set) var isFinished = false
     /// The commands that wait for the result.
     var commands: Set<UInt64> = []
 
     private static let lineLimit = 1000
 
-    init(_ core: MetadataCore, repairs: Bool) { (self.core, self.repairs) = (core, repairs) }
+    init(_ core: MetadataCore, _ options: Options) { (self.core, self.options) = (core, options) }
 
     private var tree: FileTree { core.tree }
 
     var report: CephReport {
-        let summary = "\(inodes) inodes checked, \(found) problem(s) found, \(repaired) repaired"
-        let fields: JSONFields = ["inodes": inodes, "found": found, "repaired": repaired, "problems": lines]
-        return CephReport(fields, text: (lines.map(Text.clean) + [summary]).joined(separator: "\n"))
+        let summary =
+            "\(findings.inodes) inodes checked, \(findings.found) problem(s) found, \(findings.repaired) repaired"
+        return CephReport(
+            JSONText(json: String(findings.json())),
+            text: (findings.problems.map(Text.clean) + [summary]).joined(separator: "\n"))
     }
 
-    func run(_ ids: ArraySlice<UInt32>, then done: @escaping () -> Void) {
+    /// Checks the subvolumes of this rank, and their objects. Rank 0 then has the other ranks do the same.
+    func run(then done: @escaping () -> Void) {
+        run(tree.subvolumes.keys.sorted()[...]) { [self] in
+            checkObjects(from: options.listsData ? ListingPosition(0) : nil) { [self] in
+                checkRanks(core.otherRanks) { [self] in
+                    isFinished = true
+                    done()
+                }
+            }
+        }
+    }
+
+    private func checkRanks(_ ranks: Range<Int>, then done: @escaping () -> Void) {
+        guard let rank = ranks.first else { return done() }
+        guard !core.failedRanks.contains(rank) else {
+            note("rank \(rank) was not checked: it has no server")
+            return checkRanks(ranks.dropFirst(), then: done)
+        }
+        core.call(rank: rank, "fs check", options.arguments) { [self] result in
+            guard result.errno != EINPROGRESS else { return checkRanks(ranks, then: done) }
+            switch result.decoded(Findings.self) {
+            case .failure(let error): note("rank \(rank) was not checked: \(error)")
+            case .success(let theirs):
+                findings.inodes += theirs.inodes
+                (findings.found, findings.repaired) = (
+                    findings.found + theirs.found, findings.repaired + theirs.repaired
+                )
+                findings.problems += theirs.problems.prefix(max(0, Self.lineLimit - findings.problems.count))
+            }
+            checkRanks(ranks.dropFirst(), then: done)
+        }
+    }
+
+    private func run(_ ids: ArraySlice<UInt32>, then done: @escaping () -> Void) {
         if let finished = subvolume { core.maintain(finished) }
         (subvolume, tally) = (ids.first, Tally())
-        guard let id = ids.first else {
-            isFinished = true
-            return done()
-        }
+        guard let id = ids.first else { return done() }
         var (checked, recorded): (Subvolume?, Usage) = (nil, Usage())
         core.perform { [self] _ in
             guard tree.subvolumes[id]?.state == .complete else { return }
@@ -109,10 +160,10 @@ final class Check {
         }
     }
 
-    private func note(_ line: String, _ repair: Repair? = nil) {
-        found += 1
-        if lines.count < Self.lineLimit { lines.append(line) }
-        if repairs, let repair { due.append(repair) }
+    func note(_ line: String, _ repair: Repair? = nil) {
+        findings.found += 1
+        if findings.problems.count < Self.lineLimit { findings.problems.append(line) }
+        if options.repairs, let repair { due.append(repair) }
     }
 
     private func repairAll(then done: @escaping () -> Void) {
@@ -121,7 +172,7 @@ final class Check {
         core.perform {
             isRepaired = try repair($0)
         } then: { [self] error in
-            if error == nil, isRepaired { repaired += 1 }
+            if error == nil, isRepaired { findings.repaired += 1 }
             repairAll(then: done)
         }
     }
@@ -164,7 +215,7 @@ final class Check {
 
     private func judgeInode(_ row: KeyValue, in subvolume: Subvolume) {
         let number = RowKey.owner(of: row.key)
-        inodes += 1
+        findings.inodes += 1
         guard let inode = try? tree.inode(number, in: row.value) else {
             return note("inode \(number) cannot be read") { [self] _ in
                 guard number != subvolume.root, try isUnchanged(row.key) else { return false }
@@ -225,47 +276,5 @@ final class Check {
             }
             return true
         }
-    }
-}
-
-extension MetadataCore {
-    /// A command waits so long for the check. It then reports the progress, and is sent again.
-    private static let checkWait: UInt64 = 15_000
-
-    func check(_ id: UInt64, repairs: Bool) {
-        if let running = commands.check, running.repairs != repairs, !running.isFinished {
-            return finish(id, nil, FileError(EBUSY, "another check is running: try again later"))
-        }
-        let check = commands.check.flatMap { $0.repairs == repairs ? $0 : nil } ?? beginCheck(repairs: repairs)
-        check.commands.insert(id)
-        if check.isFinished { return deliver(check) }
-        after(milliseconds: Self.checkWait) { [self] in
-            if check.commands.remove(id) != nil {
-                finish(id, nil, FileError(EINPROGRESS, "\(check.inodes) inodes are checked"))
-            }
-        }
-    }
-
-    private func beginCheck(repairs: Bool) -> Check {
-        let check = Check(self, repairs: repairs)
-        commands.check = check
-        check.run(tree.subvolumes.keys.sorted()[...]) { [self] in
-            damage =
-                check.found == check.repaired ? [] : ["`fs check` has found \(check.found - check.repaired) problem(s)"]
-            if !check.commands.isEmpty { return deliver(check) }
-            // The command is between two of its requests, or has been interrupted.
-            after(milliseconds: 5000) { [self] in if commands.check === check { commands.check = nil } }
-        }
-        return check
-    }
-
-    private func deliver(_ check: Check) {
-        let advice =
-            check.repairs ? "run it again, since files that were in use are not repaired" : "run it with --repair"
-        let error =
-            check.found == check.repaired
-            ? nil : FileError(EUCLEAN, "the check has left \(check.found - check.repaired) problem(s): \(advice)")
-        for id in check.commands.sorted() { finish(id, check.report, error) }
-        (check.commands, commands.check) = ([], nil)
     }
 }

@@ -1,11 +1,10 @@
 import FileFormat
 import FileStore
-import FileWire
 import Glibc
 import Reports
 import Wire
 
-/// The administrators' commands that the monitors have passed on.
+/// The commands that the monitors have passed on.
 struct CommandState {
     /// Those that wait for the end of a takeover.
     var early: [MetadataBeacon.Command] = []
@@ -22,8 +21,9 @@ extension MetadataCore {
         guard !commands.running.contains(command.id), !commands.recent.contains(command.id) else { return }
         commands.running.insert(command.id)
         commands.recent = commands.recent.suffix(255) + [command.id]
-        // These two help to end a takeover.
-        let isUrgent = state == .reconnect && command.words.hasPrefix("fs client ")
+        // These help to end a takeover.
+        let isUrgent =
+            state == .reconnect && (command.words.hasPrefix("fs client ") || command.words == RankCall.clients.rawValue)
         if state == .active || isUrgent { dispatch(command) } else { commands.early.append(command) }
     }
 
@@ -33,27 +33,78 @@ extension MetadataCore {
     }
 
     private func dispatch(_ command: MetadataBeacon.Command) {
-        switch command.words {
-        case "fs check": check(command.id, repairs: command.arguments["repair"] != nil)
-        case "fs client ls": finish(command.id, clientList)
-        case "fs client evict":
-            let text = command.arguments["id"] ?? ""
-            guard let session = UInt64(text.trimmingPrefix("client.").trimmingPrefix("id=")).flatMap({ sessions[$0] })
-            else {
-                return finish(
-                    command.id, nil, FileError(ENOENT, "there is no client '\(Text.short(text))': see `fs client ls`"))
+        let (words, arguments) = (command.words, command.arguments)
+        let answer: Answer = { [self] in finish(command.id, $0, $1) }
+        switch (words, RankCall(rawValue: words)) {
+        case ("fs check", _): check(command.id, Check.Options(arguments))
+        case ("fs client ls", _): listClients(then: answer)
+        case ("fs client evict", _): evictClient(arguments["id"] ?? "", then: answer)
+        case (_, .clients): answer(CephReport(encoding: clientSummaries), nil)
+        case (_, .subvolumes):
+            let summaries = tree.subvolumes.values.map { SubvolumeSummary(id: $0.id, state: .init($0.state)) }
+            answer(CephReport(encoding: summaries), nil)
+        case (_, let stage?) where stage != .record:
+            guard let placement = try? Placement(json: Bytes(arguments["placement"] ?? "")) else {
+                return answer(nil, FileError(EINVAL, "the placement cannot be read"))
             }
-            evict(session, "an administrator has asked for that") { [self] in finish(command.id, nil) }
+            transfer(stage, placement, then: answer)
         default:
-            var report: CephReport?
-            perform { [self] operation in
-                report = try SubvolumeCommand(core: self, arguments: command.arguments, operation: operation).execute(
-                    command.words)
-            } then: { [self] error in
-                let isForced =
-                    error?.errno == ENOENT && command.words.hasSuffix(" rm") && command.arguments["force"] != nil
-                finish(command.id, report, isForced ? nil : error)
+            execute(words, arguments) { report, error in
+                let isForced = error?.errno == ENOENT && words.hasSuffix(" rm") && arguments["force"] != nil
+                answer(report, isForced ? nil : error)
             }
+        }
+    }
+
+    /// Executes a command about subvolumes. `source` is the record of a clone's source that another rank has.
+    private func execute(
+        _ words: String, _ arguments: [String: String], source: Subvolume? = nil, then answer: @escaping Answer
+    ) {
+        var outcome = SubvolumeCommand.Outcome.done(nil)
+        perform { [self] operation in
+            outcome = try SubvolumeCommand(core: self, arguments: arguments, operation: operation, source: source)
+                .execute(words)
+        } then: { [self] error in
+            guard error == nil else { return answer(nil, error) }
+            switch outcome {
+            case .done(let report): answer(report, nil)
+            case .moving(let id, let destination): finishMove(of: id, to: destination, then: answer)
+            case .elsewhere(let placement) where words == SubvolumeCommand.cloneWords:
+                pass(RankCall.record.rawValue, arguments, to: placement) { [self] result in
+                    switch result.decoded(Subvolume.self) {
+                    case .success(let record): execute(words, arguments, source: record, then: answer)
+                    case .failure(let error): answer(nil, error)
+                    }
+                }
+            case .elsewhere(let placement):
+                pass(words, arguments, to: placement) { [self] result in
+                    guard words.hasSuffix(" rm") else { return answer(result.report, result.error) }
+                    survey(placement.rank) { answer(result.report, result.error) }
+                }
+            }
+        }
+    }
+
+    private func pass(
+        _ words: String, _ arguments: [String: String], to placement: Placement,
+        then done: @escaping (MetadataBeacon.CommandResult) -> Void
+    ) {
+        placing.commands[placement.id, default: 0] += 1
+        call(rank: placement.rank, words, arguments) { [self] result in
+            placing.commands[placement.id] = placing.commands[placement.id].flatMap { $0 > 1 ? $0 - 1 : nil }
+            done(result)
+        }
+    }
+
+    private func finishMove(of id: UInt32, to destination: Int, then answer: @escaping Answer) {
+        perform { [self] operation in
+            try awaitMove(of: id, operation)
+            guard tree.placements[id]?.rank ?? 0 != destination, let error = placing.obstacles[id]?.error else {
+                return
+            }
+            throw FileError(error.errno, "the subvolume cannot move: \(error)")
+        } then: {
+            answer(nil, $0)
         }
     }
 
@@ -66,99 +117,6 @@ extension MetadataCore {
                     id: id, errno: error?.errno ?? 0, message: message,
                     report: report ?? CephReport(JSONText(json: ""), text: "")))
             environment.requestBeacon()
-        }
-    }
-
-    private var clientList: CephReport {
-        let all = sessionsInOrder
-        func state(_ session: Session) -> String {
-            session.afterEviction != nil
-                ? "killing"
-                : absent.contains(session.id)
-                    ? "reconnecting" : silence(of: session) >= sessionTimeout ? "stale" : "open"
-        }
-        let fields = all.map { session -> JSONFields in
-            [
-                "id": session.id, "entity": session.record.entity, "state": state(session),
-                "num_caps": session.inodes.count,
-                "inst": "client.\(session.id) \(session.record.address)", "requests_in_flight": session.requests.count,
-                "client_metadata": JSONFields(
-                    session.record.metadata.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }),
-            ]
-        }
-        let rows = all.map { session in
-            let metadata = session.record.metadata
-            return [
-                "\(session.id)", session.record.entity, metadata["hostname"] ?? "", metadata["root"] ?? "",
-                state(session), "\(session.inodes.count)",
-            ].map(Text.clean)
-        }
-        let titles: [(String, Alignment)] = [
-            ("ID", .left), ("KEY", .left), ("HOST", .left), ("ROOT", .left), ("STATE", .left), ("CAPS", .right),
-        ]
-        return CephReport(fields, text: Layout.table(titles, rows).split(separator: "\n").joined(separator: "\n"))
-    }
-
-    // MARK: The beacon
-
-    /// The next beacon. Call `confirm` when the monitors have answered it.
-    package func beacon(of server: FileSystemRecord.Server) -> MetadataBeacon {
-        var beacon = MetadataBeacon(server: server)
-        (beacon.state, beacon.knownEpoch) = (state, fileSystem?.epoch ?? 0)
-        (beacon.running, beacon.results) = (commands.running.sorted(), commands.results)
-        guard let name = fileSystem?.name, openTree != nil else { return beacon }
-        beacon.statistics = statistics
-        beacon.problems = damage.map { .init(.damage, "\(name): \($0)") }
-        beacon.problems += waits(longerThan: sessionTimeout).map { .init(.lateRelease, "\(name): \($0)") }
-        for session in sessionsInOrder where !mayGetCapability(session) {
-            beacon.problems.append(
-                .init(.recall, "\(name): \(session.name) keeps \(session.inodes.count) inodes, and can open no more"))
-        }
-        if store.stallMilliseconds >= 30_000 {
-            beacon.problems.append(
-                .init(.slowMetadata, "\(name): the log has waited for \(store.stallMilliseconds / 1000) s"))
-        }
-        return beacon
-    }
-
-    /// The monitors have got the results in this beacon.
-    package func confirm(_ beacon: MetadataBeacon) {
-        let ids = Set(beacon.results.map(\.id))
-        commands.results.removeAll { ids.contains($0.id) }
-    }
-
-    private var statistics: MetadataBeacon.Statistics {
-        var figures = MetadataBeacon.Statistics()
-        (figures.clients, figures.capabilities, figures.cacheBytes) = (
-            sessions.count, capabilities.count, store.cachedBytes
-        )
-        (figures.requests, figures.waitingRequests) = (
-            answeredRequests, sessions.values.reduce(0) { $0 + $1.requests.count }
-        )
-        for subvolume in tree.subvolumes.values where subvolume.state != .removing {
-            guard let usage = try? tree.usage(of: subvolume.id) else { continue }
-            (figures.files, figures.bytes) = (figures.files &+ usage.files, figures.bytes &+ usage.bytes)
-        }
-        figures.waits =
-            waits(longerThan: 1000)
-            + absent.sorted().prefix(20).compactMap { sessions[$0].map { "all wait for \($0.name) to reconnect" } }
-        return figures
-    }
-
-    /// The oldest revocations, with the paths and the clients that wait.
-    private func waits(longerThan milliseconds: UInt64) -> [String] {
-        let late = capabilities.revoking.filter { now - $0.revokedSince >= milliseconds }
-        return late.sorted { ($0.revokedSince, $0.inode) < ($1.revokedSince, $1.inode) }.prefix(20).map { capability in
-            let wanting = capabilities[capability.inode].filter {
-                !$0.meant.isSuperset(of: $0.wanted.intersection([.read, .write]))
-            }
-            let others = ((waiting[capability.inode] ?? []).compactMap(\.session) + wanting.map(\.session)).filter {
-                $0 !== capability.session
-            }
-            let names = Set(others.map(\.name)).sorted().prefix(5).joined(separator: ", ")
-            let path = String(((try? describe(capability.inode)) ?? "inode \(capability.inode)").suffix(400))
-            return "\(capability.session.name) has not released \(path) for \((now - capability.revokedSince) / 1000) s"
-                + (names.isEmpty ? "" : "; waiting: \(names)")
         }
     }
 }

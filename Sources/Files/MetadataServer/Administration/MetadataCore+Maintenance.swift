@@ -109,8 +109,12 @@ extension MetadataCore {
 
     /// Removes all files and rows of a subvolume, and then its record.
     private func delete(_ subvolume: Subvolume, then done: @escaping Completion) {
-        // A client may still be writing what it has buffered.
-        guard !capabilities.revoking.contains(where: { tree.subvolumeID(of: $0.inode) == subvolume.id }) else {
+        // Open files stay usable. Clients drop the others, since they have heard that those have no links.
+        let isInUse = capabilities.contains {
+            tree.subvolumeID(of: $0.inode) == subvolume.id
+                && $0.has.union($0.wanted).overlaps([.cacheData, .read, .write, .buffer])
+        }
+        guard !isInUse else {
             return after(milliseconds: 1000) { done(nil) }
         }
         scan(subvolume.ranges.map(RowKey.rows(ofRange:))[...]) { [self] rows, next in
@@ -144,7 +148,7 @@ extension MetadataCore {
                     try tree.update(subvolume: clone.id) {
                         ($0.state, $0.failure) = (error == nil ? .complete : .failed, error?.errno)
                     }
-                    try tree.changeUsage(of: clone) { ($0.files, $0.bytes) = (usage.files, usage.bytes) }
+                    try tree.changeUsage(of: clone) { $0 = usage }
                 }, then: done)
         }
         guard let origin = clone.source, let source = tree.subvolumes[origin.subvolume],
@@ -158,6 +162,9 @@ extension MetadataCore {
             [RowKey.Kind.inode, .entry].map { RowKey.rows($0, ofRange: range) }
         }
         var usage = Usage()
+        let sameLastRange = source.ranges.count == clone.ranges.count
+        usage.nextIndex =
+            (sameLastRange ? try? tree.usage(of: source.id).nextIndex : nil) ?? InodeNumber.indexes.upperBound
         // The rows come first, so that the removal of a failed clone finds all its objects.
         scan(prefixes[...], at: snapshot.generation) { [self] rows, next in
             perform { [self] _ in

@@ -36,20 +36,22 @@ extension SubvolumeCommand {
         return CephReport(clones.isEmpty ? fields : fields.with(["pending_clones": clones]))
     }
 
-    /// The clone gets as many ranges as its source, so that each inode keeps its index.
-    func clone() throws {
-        let source = try subvolume(), snapshot = source.snapshots[try snapshotIndex(in: source)]
+    /// The clone gets as many ranges as its source, so that each inode keeps its index. It goes to the rank of its
+    /// source, which copies it.
+    func clone(to rank: Int) throws -> Outcome {
+        let source = try source ?? subvolume(), snapshot = source.snapshots[try snapshotIndex(in: source)]
         let (name, group) = (try name("target_sub_name"), try name("target_group_name", default: Self.defaultGroup))
-        guard find(name, in: group) == nil else { throw FileError(EEXIST, "subvolume '\(name)' exists already") }
+        guard find(name, in: group) == nil, findPlacement(name, in: group) == nil else {
+            throw FileError(EEXIST, "subvolume '\(name)' exists already")
+        }
         let root = Inode(mode: S_IFDIR | 0o700, uid: 0, gid: 0, time: core.environment.wallNanoseconds)
         var clone = try add(name, to: group, root: root, isIsolated: !source.namespace.isEmpty)
         (clone.state, clone.source) = (.cloning, Subvolume.Source(subvolume: source.id, snap: snapshot.id))
         (clone.quotaBytes, clone.quotaFiles) = (source.quotaBytes, source.quotaFiles)
         clone.ranges += try source.ranges.dropFirst().map { _ in try tree.newRange() }
         try tree.put(clone)
-        let nextIndex = try tree.usage(of: source.id).nextIndex
-        try tree.changeUsage(of: clone) { $0.nextIndex = nextIndex }
         core.maintain(clone.id)
+        return try core.dispatch(new: clone.id, to: rank)
     }
 
     func cloneStatus() throws -> CephReport {

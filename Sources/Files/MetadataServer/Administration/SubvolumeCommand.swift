@@ -10,20 +10,47 @@ struct SubvolumeCommand {
     let core: MetadataCore
     let arguments: [String: String]
     let operation: Operation
+    /// The record of a clone's source, if another rank has that.
+    let source: Subvolume?
+
+    enum Outcome {
+        case done(CephReport?)
+        /// Another rank has the subvolume.
+        case elsewhere(Placement)
+        /// The command ends with the move of a subvolume.
+        case moving(UInt32, to: Int)
+    }
 
     static let (volumes, defaultGroup): (Name, Name) = ("volumes", "_nogroup")
+    static let cloneWords = "fs subvolume snapshot clone"
 
     var tree: FileTree { core.tree }
 
-    func execute(_ words: String) throws -> CephReport? {
+    func execute(_ words: String) throws -> Outcome {
+        let key = arguments["clone_name"] == nil ? "sub_name" : "clone_name"
+        let placement = arguments[key] == nil ? nil : findPlacement(try name(key), in: try groupName)
+        if let placement { try core.awaitMove(of: placement.id, operation) }
+        if words == "fs subvolume pin" { return try pin(placement) }
+        if let placement, source == nil { return .elsewhere(placement) }
+        switch words {
+        case "fs subvolume create": return try create()
+        case Self.cloneWords: return try clone(to: placement?.rank ?? 0)
+        default: return .done(try report(words))
+        }
+    }
+
+    private func report(_ words: String) throws -> CephReport? {
         switch words.trimmingPrefix("fs ") {
+        case RankCall.record.rawValue[...]: return CephReport(encoding: try subvolume())
         case "authorize": return CephReport(try namespaces())
         case "subvolumegroup create": _ = try createGroup(try name("group_name"), like: try directory())
-        case "subvolumegroup ls": return try listGroups()
+        case "subvolumegroup ls": return Self.names(try groups())
+        case "subvolumegroup exist":
+            return Self.value(try groups().isEmpty ? "no subvolumegroup exists" : "subvolumegroup exists")
         case "subvolumegroup getpath": return Self.value(try core.describe(try group(try name("group_name")).number))
         case "subvolumegroup rm": try removeGroup()
-        case "subvolume create": try create()
-        case "subvolume ls": return try list()
+        case "subvolume ls": return Self.names(try list())
+        case "subvolume exist": return Self.value(try list().isEmpty ? "no subvolume exists" : "subvolume exists")
         case "subvolume getpath": return Self.value(try core.describe(try complete().root))
         case "subvolume info": return try info()
         case "subvolume resize": return try resize()
@@ -32,7 +59,6 @@ struct SubvolumeCommand {
         case "subvolume snapshot ls": return Self.names(try subvolume().snapshots.map(\.name))
         case "subvolume snapshot info": return try snapshotInfo()
         case "subvolume snapshot rm": try removeSnapshot()
-        case "subvolume snapshot clone": try clone()
         case "clone status": return try cloneStatus()
         case "clone cancel": try cancelClone()
         case let rest where rest.contains("metadata "): return try values(rest)
@@ -91,6 +117,16 @@ struct SubvolumeCommand {
         tree.subvolumes.values.first { $0.name == name && $0.group == group && $0.state != .removing }
     }
 
+    func findPlacement(_ name: Name, in group: Name) -> Placement? {
+        tree.placements.values.first { $0.name == name && $0.group == group && $0.state != .removing }
+    }
+
+    /// The subvolumes of a group, at all ranks.
+    private func members(of group: Name) -> Set<Name> {
+        Set(tree.subvolumes.values.filter { $0.group == group && $0.state != .removing }.map(\.name))
+            .union(tree.placements.values.filter { $0.group == group && $0.state != .removing }.map(\.name))
+    }
+
     func subvolume(_ key: String = "sub_name") throws -> Subvolume {
         let name = try name(key)
         guard let found = find(name, in: try groupName) else {
@@ -122,7 +158,8 @@ struct SubvolumeCommand {
     private func namespaces() throws -> [Name] {
         let words = (arguments["caps"] ?? "").split(separator: "\n")
         return try stride(from: 0, to: words.count, by: 2).map {
-            try tree.subvolume(of: try walk(words[$0].split(separator: "/")).number).namespace
+            let number = try walk(words[$0].split(separator: "/")).number
+            return try tree.placement(of: number)?.namespace ?? tree.subvolume(of: number).namespace
         }
     }
 
@@ -141,8 +178,8 @@ struct SubvolumeCommand {
         return (entry.inode, parent)
     }
 
-    private func listGroups() throws -> CephReport {
-        guard let parent = try tree.entry(Bytes(Self.volumes.text), in: .root)?.inode else { return Self.names([]) }
+    private func groups() throws -> [Name] {
+        guard let parent = try tree.entry(Bytes(Self.volumes.text), in: .root)?.inode else { return [] }
         let prefix = RowKey.entries(of: parent)
         var (names, next): ([Name], Bytes?) = ([], prefix)
         while let start = next {
@@ -152,14 +189,12 @@ struct SubvolumeCommand {
             }
             next = page.next
         }
-        return Self.names(names.filter { $0 != Self.defaultGroup }.sorted())
+        return names.filter { $0 != Self.defaultGroup }.sorted()
     }
 
     private func removeGroup() throws {
         let name = try name("group_name"), (number, parent) = try group(name)
-        guard try tree.isEmpty(number),
-            !tree.subvolumes.values.contains(where: { $0.group == name && $0.state != .removing })
-        else {
+        guard try tree.isEmpty(number), members(of: name).isEmpty else {
             throw FileError(ENOTEMPTY, "subvolume group '\(name)' is not empty: remove its subvolumes first")
         }
         try core.require(.entries(of: parent), .links(of: number), for: operation)
@@ -170,26 +205,50 @@ struct SubvolumeCommand {
     // MARK: Subvolumes
 
     /// An existing subvolume is not an error, and gets the new size.
-    private func create() throws {
+    private func create() throws -> Outcome {
         let (name, group, size) = (try name("sub_name"), try groupName, try size("size"))
         let isIsolated = arguments["namespace_isolated"] != nil
         guard let existing = find(name, in: group) else {
+            let rank = core.emptiestRank
             var new = try add(name, to: group, root: try directory(), isIsolated: isIsolated)
             new.quotaBytes = size ?? 0
-            return try tree.put(new)
+            try tree.put(new)
+            return try core.dispatch(new: new.id, to: rank)
         }
         guard existing.state == .complete else {
             throw FileError(
                 EEXIST, "subvolume '\(name)' exists as an unfinished clone, or for its snapshots: remove it first")
         }
         guard !isIsolated || !existing.namespace.isEmpty,
-            try arguments["path"].map({ try walk($0.split(separator: "/")) == (existing.root, true) }) ?? true
+            try arguments["path"].map({
+                try tree.path(of: existing.root) == $0.split(separator: "/").map { Bytes(String($0)) }
+            }) ?? true
         else { throw FileError(EEXIST, "subvolume '\(name)' exists with another path, or without isolation") }
         if let size { try setQuota(of: existing, to: size) }
+        return .done(nil)
+    }
+
+    private func pin(_ placement: Placement?) throws -> Outcome {
+        let id = try placement?.id ?? subvolume().id, setting = arguments["pin_setting"] ?? ""
+        guard arguments["pin_type"] == "export" else {
+            throw FileError(ENOTSUP, "'\(Text.short(arguments["pin_type"] ?? ""))' is no kind of pin here: give export")
+        }
+        guard let rank = Int(setting), core.usableRanks.contains(rank) else {
+            let ranks = core.usableRanks.map(String.init).joined(separator: ", ")
+            throw FileError(
+                EINVAL, "'\(Text.short(setting))' is no active rank: give one of \(ranks), or raise max_mds")
+        }
+        guard rank != placement?.rank ?? 0 else { return .done(nil) }
+        guard core.placing.commands[id] == nil else {
+            throw FileError(EBUSY, "another command for the subvolume is running: try again")
+        }
+        try core.beginMove(of: id, to: rank)
+        return .moving(id, to: rank)
     }
 
     /// Creates an empty subvolume, and its name in the tree.
     func add(_ name: Name, to group: Name, root: Inode, isIsolated: Bool) throws -> Subvolume {
+        guard core.rank == 0 else { throw FileError(EAGAIN, "subvolume '\(name)' was just removed: try again") }
         var (parent, entry) = (InodeNumber.none, Bytes(name.text))
         if group != Self.defaultGroup { parent = try self.group(group).number }
         if let path = arguments["path"] {
@@ -215,11 +274,10 @@ struct SubvolumeCommand {
         return subvolume
     }
 
-    private func list() throws -> CephReport {
+    private func list() throws -> [Name] {
         let name = try groupName
         if name != Self.defaultGroup { _ = try group(name) }
-        return Self.names(
-            tree.subvolumes.values.filter { $0.group == name && $0.state != .removing }.map(\.name).sorted())
+        return members(of: name).sorted()
     }
 
     private func setQuota(of subvolume: Subvolume, to size: UInt64) throws {
@@ -274,7 +332,7 @@ struct SubvolumeCommand {
         let subvolume = try complete(), root = try tree.existingInode(subvolume.root)
         let fields: JSONFields = [
             "state": "complete", "path": try core.describe(subvolume.root), "uid": root.uid, "gid": root.gid,
-            "mode": root.mode,
+            "mode": root.mode, "rank": core.rank,
             "data_pool": dataPool, "pool_namespace": subvolume.namespace, "created_at": Self.time(subvolume.created),
             "atime": Self.time(root.accessed), "mtime": Self.time(root.modified), "ctime": Self.time(root.changed),
         ]
@@ -288,23 +346,18 @@ struct SubvolumeCommand {
                 ENOTEMPTY, "subvolume '\(subvolume.name)' has snapshots: remove them, or add --retain-snapshots")
         }
         guard subvolume.state != .retained else { return }
-        let inodes = core.capabilities.inodes { tree.subvolumeID(of: $0.inode) == subvolume.id }
-        // Such a client would wait for ever for the bits that it needs.
-        for user in inodes.flatMap({ core.capabilities[$0] }) where user.wanted.overlaps([.read, .write]) {
-            guard try tree.inode(user.inode)?.isRegular == true else { continue }
-            throw FileError(
-                EBUSY,
-                "\(user.session.name) has a file of '\(subvolume.name)' open, or has closed it within a minute: unmount it, or try again"
-            )
-        }
         let root = try tree.existingInode(subvolume.root)
-        try core.require(.entries(of: root.parent), for: operation)
-        try core.removeEntry(
-            root.name, in: root.parent, of: subvolume.root, unlinks: false, at: core.environment.wallNanoseconds,
-            by: operation)
-        subvolume.state = subvolume.snapshots.isEmpty ? .removing : .retained
+        if core.rank == 0 {
+            try core.require(.entries(of: root.parent), for: operation)
+            try core.removeEntry(
+                root.name, in: root.parent, of: subvolume.root, unlinks: false, at: core.environment.wallNanoseconds,
+                by: operation)
+        } else {
+            try tree.update(subvolume.root) { ($0.parent, $0.name) = (.none, .empty) }
+        }
+        (subvolume.state, subvolume.path) = (subvolume.snapshots.isEmpty ? .removing : .retained, nil)
         try tree.put(subvolume)
-        for inode in inodes { core.review(inode) }
+        core.announceRemoval(of: subvolume.id)
         core.maintain(subvolume.id)
     }
 }

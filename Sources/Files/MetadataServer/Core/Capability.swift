@@ -79,6 +79,15 @@ struct CapabilityTable {
     /// Those whose clients still have bits that they were told to give up.
     var revoking: some Collection<Capability> { revocations.values }
 
+    func contains(where isWanted: (Capability) -> Bool) -> Bool {
+        holders.values.contains { $0.contains(where: isWanted) }
+    }
+
+    /// The one of the lowest inode.
+    func first(where isWanted: (Capability) -> Bool) -> Capability? {
+        inodes(where: isWanted).first.flatMap { self[$0].first(where: isWanted) }
+    }
+
     func inodes(where isWanted: (Capability) -> Bool) -> [InodeNumber] {
         holders.compactMap { $0.value.contains(where: isWanted) ? $0.key : nil }.sorted()
     }

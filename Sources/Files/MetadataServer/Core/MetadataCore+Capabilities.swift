@@ -68,7 +68,7 @@ extension MetadataCore {
 
     /// The bits that a client may keep.
     private func allowed(_ capability: Capability, _ view: InodeView, _ sharing: Sharing) -> Rights {
-        guard view.subvolume.state == .complete else { return .pin }
+        guard view.subvolume.state == .complete || view.subvolume.isRemoved && view.inode.isRegular else { return .pin }
         var rights = sharing.policy(for: capability)
         for operation in waiting[view.number] ?? [] {
             rights.subtract(operation.withholds(view.number, from: capability.session))
@@ -111,6 +111,7 @@ extension MetadataCore {
 
     /// Reads all that clients are told about an inode.
     func view(of number: InodeNumber, at snapshot: Subvolume.Snapshot? = nil) throws -> InodeView {
+        if let stub = stub(of: number) { return stub }
         var view = InodeView(
             number, try tree.existingInode(number, at: snapshot?.generation), in: try tree.subvolume(of: number),
             dataPool: dataPool)
@@ -125,6 +126,7 @@ extension MetadataCore {
         _ view: inout InodeView, to session: Session, mayWrite: Bool, opens: Rights = [], offered: Rights = [],
         forced: Rights = [], mayAdd: Bool = true
     ) throws {
+        guard !view.isStub else { return }
         guard view.snapshot == nil else {
             return view.grant.rights = Rights.shared.union(view.inode.isRegular ? .reading : .cacheSize)
         }
@@ -168,9 +170,19 @@ extension MetadataCore {
 
     private func tell(_ capability: Capability, _ operation: CapabilityOperation, _ rights: Rights, _ view: InodeView) {
         var view = view
+        if view.subvolume.isRemoved { view.inode.links = 0 }
         view.grant = capability.tell(rights)
         capability.session.barrier = barrier
         send(view.message(operation, barrier: barrier), over: capability.session.link)
+    }
+
+    /// Tells the holders of a removed subvolume's inodes that these have no links.
+    func announceRemoval(of id: UInt32) {
+        for inode in capabilities.inodes(where: { tree.subvolumeID(of: $0.inode) == id }) {
+            perform { [self] _ in
+                for holder in capabilities[inode] { try reconsider(inode, informing: holder.session) }
+            }
+        }
     }
 
     /// Queues `reconsider`.

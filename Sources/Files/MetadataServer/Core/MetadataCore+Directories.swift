@@ -39,6 +39,13 @@ extension MetadataCore {
             if unlinks { inode.links -= min(inode.links, 1) }
             if inode.parent == directory, inode.name == name { (inode.parent, inode.name) = (.none, .empty) }
         }
+        try clearEntry(name, in: directory, isDirectory: isDirectory, at: time, by: operation)
+    }
+
+    /// Removes a name without a change of its inode.
+    func clearEntry(
+        _ name: Bytes, in directory: InodeNumber, isDirectory: Bool, at time: UInt64, by operation: Operation
+    ) throws {
         try tree.set(name, in: directory, to: nil)
         try change(directory, at: time, by: operation) { inode in
             inode.noteEntryChange(at: time)

@@ -211,6 +211,27 @@ extension MetadataCore {
         if absent.isEmpty { activate() } else { environment.log("waits for \(absent.count) client(s) to reconnect") }
     }
 
+    /// Clients have dropped their sessions with a rank that was removed.
+    func forgetRecordedSessions() throws {
+        try tree.transaction {
+            for prefix in [RowKey.sessions] + RowKey.Completion.allCases.map(RowKey.completions) {
+                for row in try store.rows(from: prefix, prefix: prefix, limit: .max) { try store.set(row.key, to: nil) }
+            }
+        }
+    }
+
+    /// The former server has fallen silent. If its whole host has, nobody needs to wait for the clients there.
+    func evictClients(ifSilent address: CephAddress) {
+        func missing() -> [Session] {
+            sessionsInOrder.filter { absent.contains($0.id) && CephAddress($0.record.address)?.host == address.host }
+        }
+        guard !missing().isEmpty else { return }
+        environment.probeHost(of: address) { [self] isSilent in
+            guard isSilent else { return }
+            for session in missing() where links[session.id] == nil { evict(session, "its host is silent") }
+        }
+    }
+
     func reconnect(_ message: Reconnect, from link: Link) throws {
         guard let session = sessions[link.client.number] else {
             return send(SessionMessage(.close).message, over: link)
@@ -257,6 +278,7 @@ extension MetadataCore {
             review(inode)
         }
         for id in tree.subvolumes.keys.sorted() { maintain(id) }
+        for id in tree.placements.keys.sorted() { continueMove(of: id) }
         resumeCommands()
     }
 }

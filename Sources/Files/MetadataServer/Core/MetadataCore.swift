@@ -1,3 +1,4 @@
+import CephWire
 import DequeModule
 import FileFormat
 import FileStore
@@ -5,7 +6,7 @@ import Glibc
 import Reports
 import Wire
 
-/// A metadata server as a state machine without I/O. It begins as a standby, and serves one file system from `start` on.
+/// A metadata server as a state machine without I/O. It begins as a standby, and has one rank of a file system from `serve` on.
 ///
 /// - All metadata is rows of a `FileTree`. An operation changes its rows in one transaction.
 /// - No message leaves before all earlier changes are durable.
@@ -23,6 +24,8 @@ package final class MetadataCore {
     package internal(set) var fileSystem: FileSystemRecord?
     /// While true, nothing is created.
     package var isFull = false
+    /// The ranks that have no server. They get no subvolumes.
+    package var failedRanks: [Int] = []
 
     /// By the clients' global IDs.
     var links: [UInt64: Link] = [:]
@@ -46,6 +49,7 @@ package final class MetadataCore {
     /// The subvolumes that a background job works on.
     var busySubvolumes: Set<UInt32> = []
     var commands = CommandState()
+    var placing = PlacingState()
     /// The descriptions of rows that could not be read.
     var damage: Set<String> = []
     var answeredRequests: UInt64 = 0
@@ -66,21 +70,25 @@ package final class MetadataCore {
         return openTree
     }
 
+    var rank: Int { store.rank }
     var now: UInt64 { environment.nowMilliseconds }
     var sessionTimeout: UInt64 { UInt64(fileSystem?.sessionTimeout ?? 0) * 1000 }
     var dataPool: PoolID { PoolID(fileSystem?.dataPool ?? 0) }
 
-    /// Takes over a file system, or adopts its changed settings. The OSDs must refuse the former server.
-    package func serve(_ record: FileSystemRecord) {
+    /// Takes over a rank, or adopts the changed settings of its file system. The OSDs must refuse the former server.
+    package func serve(_ record: FileSystemRecord, as rank: Int) {
         fileSystem = record
         guard state == .standby else { return }
-        (state, barrier, capabilities.lastSerial) = (.replay, record.serverSince, environment.random())
-        store.open(mayCreate: !record.isFormatted) { [self] in
+        let own = record.ranks[rank]
+        (state, barrier, capabilities.lastSerial) = (.replay, own.since, environment.random())
+        store.open(rank: rank, mayCreate: !own.isFormatted) { [self] in
             do {
                 openTree = try FileTree(store)
                 tree.reportDamage = { [unowned self] in if damage.count < 100 { damage.insert($0) } }
-                if tree.subvolumes.isEmpty { try tree.transaction(createRoot) }
+                if rank == 0, tree.subvolumes.isEmpty { try tree.transaction(createRoot) }
+                if rank > 0, !own.isFormatted { try forgetRecordedSessions() }
                 try awaitRecordedSessions()
+                if let address = own.silentAddress.flatMap({ CephAddress($0) }) { evictClients(ifSilent: address) }
             } catch {
                 environment.fail("the records of its sessions or subvolumes are damaged: \(error)")
             }
@@ -118,6 +126,7 @@ package final class MetadataCore {
         guard now - lastSecond >= 1000 else { return }
         lastSecond = now
         watchSessions()
+        if rank == 0, state == .active { watchPlacements() }
     }
 
     func after(milliseconds: UInt64, _ action: @escaping () -> Void) { timers.append((now + milliseconds, action)) }
@@ -128,7 +137,7 @@ package final class MetadataCore {
         for session in sessions.values { (session.requests, session.link) = ([:], nil) }
         (links, sessions, connections, tokens) = ([:], [:], [:], [:])
         (capabilities, locks, waiting, freezes, commands) = (CapabilityTable(), LockTable(), [:], [], CommandState())
-        (tasks, nextTurn, timers, openTree) = ([], [], [], nil)
+        (tasks, nextTurn, timers, openTree, placing) = ([], [], [], nil, PlacingState())
         store.close()
     }
 }

@@ -1,6 +1,7 @@
 import CephWire
 import FileStore
 import Protocol
+import Reports
 import Wire
 
 /// What a `MetadataCore` needs from the world. All calls and callbacks happen on one thread. Callbacks come later, never
@@ -13,6 +14,16 @@ package protocol ServerEnvironment: StoreEnvironment {
 
     /// Executes steps on an object of the data pool. Calls back with an errno and the outputs.
     func perform(_ steps: [ObjectOperation], onData object: DataObject, then: @escaping (Int32, [Bytes]) -> Void)
+    /// Calls back with an errno and some names of the data pool's objects, with their namespaces. `next` is where to go
+    /// on, or nil at the end.
+    func listData(
+        from position: ListingPosition, then: @escaping (Int32, [ObjectName], _ next: ListingPosition?) -> Void)
+    /// Has a rank execute a command. It may do so even if the result says that it has not answered, and even later.
+    func call(
+        rank: Int, _ words: String, _ arguments: [String: String],
+        then: @escaping (MetadataBeacon.CommandResult) -> Void)
+    /// Calls back with true if the host of an address does not even refuse a connection.
+    func probeHost(of address: CephAddress, then: @escaping (_ isSilent: Bool) -> Void)
     /// Calls back with a new snap id of the data pool, or with nil.
     func createSnap(then: @escaping (UInt64?) -> Void)
     /// Calls back with true if the snap id is removed.
@@ -53,6 +64,8 @@ package struct ServerLimits: Sendable {
     package var sessions = 16384
     /// The locks of one client.
     package var locks = 100_000
+    /// The size of the objects that carry a subvolume to another rank.
+    package var movePartBytes = 1 << 20
 
     package init() {}
 }

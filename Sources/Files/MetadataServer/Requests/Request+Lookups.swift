@@ -114,7 +114,7 @@ extension Request {
         let found = rows.compactMap { row in
             (try? tree.entry(of: directory, in: row.value)).map { (RowKey.name(ofEntry: row.key), $0.inode) }
         }
-        for (_, number) in found { core.store.prefetch(RowKey.inode(number)) }
+        for (_, number) in found where tree.subvolumeID(of: number) != nil { core.store.prefetch(RowKey.inode(number)) }
         return try found.compactMap { name, number in
             guard snapshot == nil || isInSameSubvolume(number, directory) else { return nil }
             do { return (name, try core.view(of: number, at: snapshot)) } catch let error as FileError {
@@ -154,7 +154,8 @@ extension Request {
             try core.issue(&entries[index].view, to: session, mayWrite: place.access.contains(.write), mayAdd: mayAdd)
         }
         return FileReply.listing(
-            entries, isAtEnd: listing.isAtEnd, isWhole: listing.isWhole, isInHashOrder: listing.isInHashOrder)
+            entries, isAtEnd: listing.isAtEnd, isWhole: listing.isWhole, isInHashOrder: listing.isInHashOrder,
+            from: core.rank)
     }
 }
 

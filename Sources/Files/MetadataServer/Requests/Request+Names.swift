@@ -152,6 +152,7 @@ extension Request {
         {
             throw FileError(EINVAL)
         }
+        if inode.isDirectory { try checkNoPlacement(below: number) }
         var hasOtherNames = false
         if place.target != nil {
             let replaced = try existing(place)
@@ -170,6 +171,18 @@ extension Request {
         try core.addEntry(place.name, in: to, for: number, at: message.time, by: operation)
         place.target = number
         return Outcome(entry: place, target: place)
+    }
+
+    /// Other ranks check keys against the paths that their subvolumes had when they got them.
+    private func checkNoPlacement(below directory: InodeNumber) throws {
+        guard !tree.placements.isEmpty, tree.subvolumeID(of: directory) == 0,
+            let path = try tree.path(of: directory)?.map(\.array),
+            let found = tree.placements.values.first(where: { $0.state == .named && $0.path.starts(with: path) })
+        else { return }
+        core.environment.log(
+            "\(session.name) has tried to rename \(try core.describe(directory)): first pin subvolume '\(found.name)' to rank 0"
+        )
+        throw FileError(EBUSY)
     }
 
     /// `mkdir`, `rmdir` and `rename` in `.snap`.
@@ -191,6 +204,8 @@ extension Request {
             )
             throw FileError(EPERM)
         }
+        // The values of a snapshot, which only commands can set.
+        guard message.data.isEmpty else { throw FileError(EOPNOTSUPP) }
         let given = try name(in: message.path)
         switch message.operation {
         case .makeSnapshot: place.snapshot = try core.takeSnapshot(given, of: subvolume, by: operation)

@@ -78,7 +78,7 @@ extension Request {
 
     func existing(_ place: Place) throws -> (number: InodeNumber, inode: Inode) {
         guard let number = place.target else { throw FileError(ENOENT) }
-        guard let inode = try tree.inode(number, at: place.snapshot?.generation) else {
+        guard let inode = try tree.inode(number, at: place.snapshot?.generation) ?? core.stub(of: number)?.inode else {
             tree.reportDamage("a name in directory \(place.directory ?? .none) has no inode")
             throw FileError(EIO)
         }

@@ -74,7 +74,7 @@ struct Request {
             try core.reconsider(number, informing: session)
         }
         core.announceQuotas()
-        core.send(reply.message(to: message), over: session.link)
+        core.send(reply.message(to: message, from: core.rank), over: session.link)
     }
 
     private func perform() throws -> Outcome {
@@ -129,12 +129,16 @@ extension MetadataCore {
         guard session.requests[message.tid] == nil else { return }
         let progress = ListingProgress()
         let operation = Operation(for: session) { [self] operation in
-            try Request(core: self, session: session, message: message, operation: operation, progress: progress)
-                .execute()
+            switch try route(message, of: session, operation) {
+            case .elsewhere(let owner): send(message.forward(to: owner), over: session.link)
+            case .here(let local):
+                try Request(core: self, session: session, message: local, operation: operation, progress: progress)
+                    .execute()
+            }
         } then: { [self] error in
             session.requests[message.tid] = nil
             answeredRequests += 1
-            if let error { send(FileReply(errno: error.errno).message(to: message), over: session.link) }
+            if let error { send(FileReply(errno: error.errno).message(to: message, from: rank), over: session.link) }
         }
         session.requests[message.tid] = operation
         run(operation)

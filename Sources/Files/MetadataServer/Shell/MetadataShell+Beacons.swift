@@ -68,24 +68,24 @@ extension MetadataShell {
             beacons.keys = keys
             listener.closeExpiredSessions()
         }
-        guard let record = reply.fileSystem else {
-            if core.state != .standby { fail("its file system has another server, or was removed") }
+        guard let record = reply.fileSystem, let rank = record.rank(of: identity?.instance ?? 0) else {
+            if core.state != .standby { fail("its rank has another server, or was removed") }
             return
         }
-        core.isFull = reply.isFull
-        guard pools != nil else { return openPools(of: record) }
-        core.serve(record)
+        (core.isFull, core.failedRanks) = (reply.isFull, reply.failedRanks)
+        guard pools != nil else { return openPools(of: record, as: rank) }
+        core.serve(record, as: rank)
         for command in reply.commands { core.execute(command) }
         if map.epoch != beacons.checkedEpoch || core.state == .reconnect { core.evict(where: map.refuses) }
         beacons.checkedEpoch = map.epoch
     }
 
     /// With the map that names this server, its requests reach only OSDs that refuse the former one.
-    private func openPools(of record: FileSystemRecord) {
+    private func openPools(of record: FileSystemRecord, as rank: Int) {
         guard !beacons.isOpeningPools else { return }
         beacons.isOpeningPools = true
         call { [cluster] () -> (RADOSPool, RADOSPool)? in
-            guard try await cluster.map().epoch.rawValue >= record.serverSince else { return nil }
+            guard try await cluster.map().epoch.rawValue >= record.ranks[rank].since else { return nil }
             return (
                 try await cluster.pool(named: FileSystemPool(of: record.name, .metadata).name),
                 try await cluster.pool(named: FileSystemPool(of: record.name, .data).name)
@@ -96,7 +96,9 @@ extension MetadataShell {
                 return after(.milliseconds(50)) { [self] in sendBeacon() }
             }
             pools = (metadata.channel(for: self), data.channel(for: self), data)
-            core.serve(record)
+            core.serve(record, as: rank)
+            listener.daemon.number = Int64(rank)
+            listener.startAccepting()
             sendBeacon()
         }
     }

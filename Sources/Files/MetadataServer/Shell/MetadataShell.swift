@@ -5,6 +5,7 @@ import ClusterMap
 import Glibc
 import Logging
 import NIOCore
+import NIOPosix
 import Protocol
 import RADOS
 import Reports
@@ -24,7 +25,7 @@ final class MetadataShell: @unchecked Sendable {
     var identity: FileSystemRecord.Server?
     var beacons = BeaconState()
     /// The pools of the file system, once there is one.
-    var pools: (metadata: PoolChannel, data: PoolChannel, snaps: RADOSPool)?
+    var pools: (metadata: PoolChannel, data: PoolChannel, dataPool: RADOSPool)?
     private var callbacks: [UInt64: (Int32, [Bytes]) -> Void] = [:]
     private var lastToken: UInt64 = 0
     private var ticker: RepeatedTask?
@@ -41,8 +42,9 @@ final class MetadataShell: @unchecked Sendable {
             logger: logger)
     }
 
+    /// The handshake names the rank, so clients wait in the backlog until the server has one.
     func listen(host: String, port: UInt16) -> EventLoopFuture<UInt16> {
-        listener.listen(host: host, port: port).map { [self] in listener.port ?? port }
+        listener.listen(host: host, port: port, accepts: false).map { [self] in listener.port ?? port }
     }
 
     /// Succeeds when the monitors have accepted the first beacon.
@@ -135,7 +137,8 @@ extension MetadataShell: ServerEnvironment {
     /// The log does not queue behind purges and copies.
     func perform(_ steps: [ObjectOperation], onMetadata object: String, then done: @escaping (Int32, [Bytes]) -> Void) {
         submit(
-            steps, on: ObjectName(object), to: pools?.metadata, scope: .head, isUrgent: !object.hasPrefix("leaf"),
+            steps, on: ObjectName(object), to: pools?.metadata, scope: .head,
+            isUrgent: object.hasPrefix("log") || object.hasPrefix("table"),
             then: done)
     }
 
@@ -147,8 +150,56 @@ extension MetadataShell: ServerEnvironment {
         submit(steps, on: ObjectName(prefix + object.name), to: pools?.data, scope: scope, isUrgent: false, then: done)
     }
 
+    func listData(from position: ListingPosition, then done: @escaping (Int32, [ObjectName], ListingPosition?) -> Void)
+    {
+        call { [pool = pools?.dataPool] in
+            try await pool?.list(from: position, prefix: .empty, at: .head)
+        } then: { result in
+            guard case .success(let listing?) = result else { return done(EIO, [], nil) }
+            done(0, listing.names, listing.next)
+        }
+    }
+
+    func call(
+        rank: Int, _ words: String, _ arguments: [String: String],
+        then done: @escaping (MetadataBeacon.CommandResult) -> Void
+    ) {
+        let all = arguments.merging(["vol_name": core.fileSystem?.name.text ?? "", "rank": "\(rank)", "words": words]) {
+            $1
+        }
+        call { [cluster] in
+            try await cluster.command(MetadataBeacon.callWords, arguments: all, timeout: .seconds(55))
+        } then: { result in
+            switch result {
+            case .success(let reply):
+                done(
+                    .init(
+                        id: 0, errno: reply.errno, message: reply.message, report: try? CephReport(json: reply.output)))
+            case .failure(let error):
+                done(.init(id: 0, errno: ETIMEDOUT, message: "rank \(rank) has not answered: \(error)"))
+            }
+        }
+    }
+
+    /// The kernel of a live host accepts or refuses the connection, even if the server hangs.
+    func probeHost(of address: CephAddress, then done: @escaping (Bool) -> Void) {
+        let bootstrap = ClientBootstrap(group: cluster.loop).connectTimeout(.seconds(2))
+        guard let target = try? SocketAddress(ipAddress: address.host.description, port: Int(address.port)) else {
+            return
+        }
+        bootstrap.connect(to: target).assumeIsolated().whenComplete { [self] result in
+            switch result {
+            case .success(let channel):
+                channel.close(promise: nil)
+                handle { done(false) }
+            case .failure(ChannelError.connectTimeout): handle { done(true) }
+            case .failure(let error): handle { done((error as? IOError)?.errnoCode == EHOSTUNREACH) }
+            }
+        }
+    }
+
     func createSnap(then done: @escaping (UInt64?) -> Void) {
-        call { [pool = pools?.snaps] in
+        call { [pool = pools?.dataPool] in
             try await pool?.createSnapshot().rawValue
         } then: {
             done((try? $0.get()) ?? nil)
@@ -156,7 +207,7 @@ extension MetadataShell: ServerEnvironment {
     }
 
     func removeSnap(_ id: UInt64, then done: @escaping (Bool) -> Void) {
-        call { [pool = pools?.snaps] in
+        call { [pool = pools?.dataPool] in
             try await pool?.removeSnapshot(SnapID(id)) != nil
         } then: {
             done((try? $0.get()) ?? false)

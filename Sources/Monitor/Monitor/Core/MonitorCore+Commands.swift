@@ -15,7 +15,7 @@ extension MonitorCore {
             reply = recordServiceReport(request)
         } else if request.words == MetadataBeacon.words {
             return recordBeacon(request, from: session)
-        } else if request.words == FileSystemCommands.authorizeWords {
+        } else if [FileSystemCommands.authorizeWords, MetadataBeacon.callWords].contains(request.words) {
             return relay(request, from: session)
         } else {
             if request.words == Self.gatewayReportCommand { recordGatewayReport(request, from: session) }

@@ -51,12 +51,16 @@ extension MonitorCore {
         guard let waiting = metadataRelay.beacons[instance] else { return }
         let beacon = metadataServers.servers[instance]?.beacon
         var reply = MetadataBeacon.Reply(epoch: map.epoch)
-        reply.fileSystem = metadataRelay.fileSystems.first { $0.server?.instance == instance }
+        reply.fileSystem = metadataRelay.fileSystems.first { $0.rank(of: instance) != nil }
         if let fileSystem = reply.fileSystem, let beacon {
             reply.isFull = view.isFull(fileSystem)
+            reply.failedRanks = metadataServers.failedRanks(of: fileSystem, now: process.nowMilliseconds)
+            let rank = fileSystem.rank(of: instance)
             for (id, each) in metadataRelay.commands.sorted(by: { $0.value.deadline < $1.value.deadline })
-            where each.request.fileSystem == fileSystem.name && !beacon.running.contains(id) {
-                let words = each.request.words.joined(separator: " ")
+            where each.request.fileSystem == fileSystem.name && each.request.rank == rank
+                && !beacon.running.contains(id)
+            {
+                let words = each.request.relayedWords
                 reply.commands.append(MetadataBeacon.Command(id: id, words: words, arguments: each.request.arguments))
             }
         }
@@ -83,46 +87,72 @@ extension MonitorCore {
         }
         guard !fileSystems.isEmpty else { return }
         let hasStandby = !metadataServers.standbys(besides: fileSystems).isEmpty
-        if fileSystems.contains(where: {
-            isNewlyFormatted($0) || hasStandby && metadataServers.needsServer($0, now: now)
-        }) {
-            want(.metadataServers)
+        func needsChange(_ fileSystem: FileSystemRecord) -> Bool {
+            let lacksServer =
+                fileSystem.ranks.count < fileSystem.wantedRanks
+                || !metadataServers.failedRanks(of: fileSystem, now: now).isEmpty
+            return hasStandby && lacksServer || fileSystem.ranks.contains(where: isNewlyFormatted)
+                || metadataServers.mayRemoveRank(of: fileSystem)
         }
+        if fileSystems.contains(where: needsChange) { want(.metadataServers) }
     }
 
-    private func isNewlyFormatted(_ fileSystem: FileSystemRecord) -> Bool {
-        !fileSystem.isFormatted && metadataServers.beacon(of: fileSystem)?.state == .active
+    private func isNewlyFormatted(_ rank: FileSystemRecord.Rank) -> Bool {
+        !rank.isFormatted && metadataServers.beacon(of: rank)?.state == .active
     }
 
-    /// One epoch names the successor and blocklists the former server.
+    /// Standbys go to failed ranks first, and then to new ones. One epoch names a successor and blocklists the former
+    /// server.
     func prepareMetadataServers(_ draft: inout MapDraft) {
-        let fileSystems = draft.records.fileSystems
-        var standbys = metadataServers.standbys(besides: fileSystems).filter { draft.map.blocklist[$0.instance] == nil }
-        for var fileSystem in fileSystems {
-            if isNewlyFormatted(fileSystem) {
-                fileSystem.isFormatted = true
-                draft.set(fileSystem)
-            }
-            guard metadataServers.needsServer(fileSystem, now: process.nowMilliseconds), !standbys.isEmpty else {
-                continue
-            }
+        let former = draft.records.fileSystems
+        var fileSystems = former
+        var standbys = metadataServers.standbys(besides: former).filter { draft.map.blocklist[$0.instance] == nil }
+        func assign(_ number: Int, of fileSystem: inout FileSystemRecord) {
+            var rank = fileSystem.ranks[number]
             let successor = standbys.removeFirst()
-            if let former = fileSystem.server { draft.fence(former, now: view.clocks.upperBound) }
-            (fileSystem.server, fileSystem.serverSince) = (successor, draft.epoch.rawValue)
-            draft.set(fileSystem)
+            if let failed = rank.server {
+                draft.fence(failed, now: view.clocks.upperBound)
+                rank.silentAddress = metadataServers.silent.contains(failed.instance) ? failed.address : nil
+            }
+            (rank.server, rank.since) = (successor, draft.epoch.rawValue)
+            fileSystem.ranks[number] = rank
             logEvent(
-                "mds.\(successor.name) serves file system '\(fileSystem.name)' from epoch \(draft.epoch) on", &draft)
+                "mds.\(successor.name) serves rank \(number) of file system '\(fileSystem.name)' from epoch \(draft.epoch) on",
+                &draft)
+        }
+        for (index, fileSystem) in former.enumerated() {
+            for (number, rank) in fileSystem.ranks.enumerated() where isNewlyFormatted(rank) {
+                fileSystems[index].ranks[number].isFormatted = true
+            }
+            if metadataServers.mayRemoveRank(of: fileSystem), let idle = fileSystems[index].ranks.removeLast().server {
+                draft.fence(idle, now: view.clocks.upperBound)
+                logEvent("file system '\(fileSystem.name)' no longer needs mds.\(idle.name)", &draft)
+            }
+            for number in metadataServers.failedRanks(of: fileSystems[index], now: process.nowMilliseconds)
+            where !standbys.isEmpty {
+                assign(number, of: &fileSystems[index])
+            }
+        }
+        for index in fileSystems.indices {
+            while fileSystems[index].ranks.count < fileSystems[index].wantedRanks, !standbys.isEmpty {
+                fileSystems[index].ranks.append(FileSystemRecord.Rank())
+                assign(fileSystems[index].ranks.count - 1, of: &fileSystems[index])
+            }
+            if fileSystems[index] != former[index] { draft.set(fileSystems[index]) }
         }
     }
 
     // MARK: Commands
 
-    /// Passes a command to the server of its file system. The reply follows when that has sent the result.
+    /// Passes a command to a server of its file system. The reply follows when that has sent the result.
     func relay(_ request: CommandRequest, from session: SessionID) {
         let waiting = MetadataRelay.Request(
             request: request, session: session, deadline: process.nowMilliseconds + MetadataRelay.commandTimeout)
         guard let fileSystem = metadataRelay.fileSystems.first(where: { $0.name == request.fileSystem }) else {
             return answer(waiting, errno: ENOENT, FileSystemCommands.missing(request.fileSystem).message)
+        }
+        guard let rank = request.rank, fileSystem.ranks.indices.contains(rank) else {
+            return answer(waiting, errno: ENXIO, "file system '\(fileSystem.name)' has no such rank")
         }
         guard metadataRelay.commands.count < MonitorBounds.waitingChanges else {
             return answer(
@@ -130,7 +160,7 @@ extension MonitorCore {
         }
         let id = process.unguessable(8).withUnsafeBytes { $0.loadUnaligned(as: UInt64.self) }
         metadataRelay.commands[id] = waiting
-        if let instance = fileSystem.server?.instance { answerBeacon(of: instance) }
+        if let instance = fileSystem.ranks[rank].server?.instance { answerBeacon(of: instance) }
     }
 
     private func finishCommand(_ result: MetadataBeacon.CommandResult) {
@@ -153,4 +183,9 @@ extension MonitorCore {
 
 extension CommandRequest {
     fileprivate var fileSystem: Name { Name(arguments["vol_name"] ?? "") }
+    fileprivate var rank: Int? { words == MetadataBeacon.callWords ? Int(arguments["rank"] ?? "") : 0 }
+
+    fileprivate var relayedWords: String {
+        words == MetadataBeacon.callWords ? arguments["words"] ?? "" : words.joined(separator: " ")
+    }
 }

@@ -4,11 +4,14 @@ import Wire
 
 extension MonitorCore {
     /// Finds pools that have reached their quota, or have space again. Must be called with every tick.
+    ///
+    /// The data pools of file systems count as at their quota while an OSD is full. Only then do clients give ENOSPC.
     func watchQuotas() {
         for pool in map.poolsInOrder {
-            guard let quota = pool.quota else { continue }
-            let contents = view.contents(of: pool)
-            let isReached = quota.isReached(by: contents)
+            let lacksSpace = pool.hasFileData && view.hasFullOSD
+            guard pool.quota != nil || lacksSpace else { continue }
+            let (quota, contents) = (pool.quota ?? PoolQuota(), view.contents(of: pool))
+            let isReached = lacksSpace || quota.isReached(by: contents)
             // While some PGs have not reported, it is not certain that there is space.
             guard isReached != quota.isReached, isReached || contents.isWhole else { continue }
             want(.quota(pool.id, isReached: isReached))
@@ -16,11 +19,14 @@ extension MonitorCore {
     }
 
     func prepareQuota(_ id: PoolID, isReached: Bool, _ draft: inout MapDraft) {
-        guard var pool = draft.map.pools[id], pool.quota != nil, pool.quota?.isReached != isReached else { return }
-        pool.quota?.isReached = isReached
+        guard var pool = draft.map.pools[id], pool.quota != nil || pool.hasFileData else { return }
+        var quota = pool.quota ?? PoolQuota()
+        guard quota.isReached != isReached else { return }
+        quota.isReached = isReached
+        pool.quota = quota == PoolQuota() ? nil : quota
         draft.set(pool)
         process.note(
-            "pool '\(pool.name)' \(isReached ? "has come to its quota" : "has room again") in epoch \(draft.epoch)")
+            "pool '\(pool.name)' \(isReached ? "is full" : "has room again") in epoch \(draft.epoch)")
     }
 
     /// Removes the pool's snapshots that all its PGs report as trimmed. PGs report them until the map has removed

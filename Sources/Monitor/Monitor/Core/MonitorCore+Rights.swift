@@ -27,7 +27,7 @@ extension MonitorCore {
         if ["auth ", "config-key ", "disk key "].contains(where: words.hasPrefix) || HostKeys.commands.contains(words) {
             rights.insert(.execute)
         }
-        if [FileSystemCommands.authorizeWords, MetadataBeacon.words].contains(request.words) {
+        if [FileSystemCommands.authorizeWords, MetadataBeacon.words, MetadataBeacon.callWords].contains(request.words) {
             rights.insert(.execute)
         }
         // Even the queries show names and paths, which a key for one path must not reach.

@@ -117,6 +117,7 @@ package enum ClusterCommands {
         "gateway report": .change(GatewayCommands.report),
         "schedule report": .change(ScheduleCommands.report),
         "mds beacon": .read(ServiceCommands.report),
+        "mds call": .read(ServiceCommands.report),
         "service report": .read(ServiceCommands.report),
         ServiceReport.neededCommand: .read(ServiceCommands.needed),
         "backup target add": .change(BackupTargetCommands.add),

@@ -100,7 +100,10 @@ package enum FileSystemCommands {
         static let entry = CommandEntry("fs set", "Set a variable of a file system.", .change(set))
         @Argument(help: FileSystemArgument.help) var volName: String
         @Argument(
-            help: "session_timeout: the seconds of silence after which a client is evicted, if another one waits.")
+            help: """
+                max_mds: how many servers are active. session_timeout: the seconds of silence after which a client is \
+                evicted, if another one waits.
+                """)
         var variable: String
         @Argument(help: "The new value.") var value: String
         var arguments: [String: String] { ["vol_name": volName, "var": variable, "val": value] }
@@ -116,11 +119,14 @@ package enum FileSystemCommands {
             fileSystem.sessionTimeout = try CommandArguments.number(
                 value, variable, in: FileSystemRecord.sessionTimeouts)
             draft.set(fileSystem)
-        case ("max_mds", "1"), ("allow_new_snaps", "true"): break
         case ("max_mds", _):
-            throw CommandFailure(ENOTSUP, "a file system has one active server: create another file system for more")
+            fileSystem.wantedRanks = Int(
+                try CommandArguments.number(value, variable, in: 1...UInt32(FileSystemRecord.rankLimit)))
+            draft.set(fileSystem)
+        case ("allow_new_snaps", "true"): break
         default:
-            throw CommandFailure(EINVAL, "'\(Text.short(variable))' cannot be set: the variable is session_timeout")
+            throw CommandFailure(
+                EINVAL, "'\(Text.short(variable))' cannot be set: the variables are max_mds and session_timeout")
         }
         return CommandResult("set file system '\(fileSystem.name)' \(variable) to \(value)")
     }

@@ -8,7 +8,8 @@ import Wire
 /// The queries about file systems and their servers, with Ceph's JSON fields.
 enum FileSystemReports {
     static let all: [any ClusterCommand.Type] = [
-        List.self, Volumes.self, Status.self, Dump.self, Get.self, Stat.self, Metadata.self, Versions.self,
+        List.self, Volumes.self, VolumeInfo.self, Status.self, Dump.self, Get.self, Stat.self, Metadata.self,
+        Versions.self,
         OkToStop.self,
     ]
 
@@ -42,6 +43,32 @@ enum FileSystemReports {
             report { CephReport($0.records.fileSystems.map { ["name": $0.name] as JSONFields }) })
     }
 
+    struct VolumeInfo: ClusterCommand {
+        typealias Answer = CephReport
+        static let entry = CommandEntry("fs volume info", "Show the size and the pools of a file system.", .read(info))
+        @Argument(help: FileSystemArgument.help) var volName: String
+        var arguments: [String: String] { ["vol_name": volName] }
+    }
+
+    private static func info(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult
+    {
+        let fileSystem = try arguments.fileSystem(in: view.records)
+        let figures = view.metadataServers.statistics(of: fileSystem)
+        let pools: JSONFields = [
+            "data": [space(of: fileSystem.dataPool, view)], "metadata": [space(of: fileSystem.metadataPool, view)],
+        ]
+        let fields: JSONFields = [
+            "mon_addrs": view.monitors.mons.map(\.addr), "pending_subvolume_deletions": figures?.removals,
+            "pools": pools, "used_size": figures?.bytes,
+        ]
+        return CommandResult(CephReport(fields))
+    }
+
+    private static func space(of id: Int64, _ view: ClusterView) -> JSONFields {
+        let pool = SpaceCommands.report(view).pools.first { $0.id == id }
+        return ["name": pool?.name, "used": pool?.stats.bytesUsed, "avail": pool?.stats.maxAvail]
+    }
+
     struct Status: ClusterCommand {
         typealias Answer = CephReport
         static let entry = CommandEntry(
@@ -58,33 +85,39 @@ enum FileSystemReports {
         var (servers, clients, pools) = ([JSONFields](), [JSONFields](), [JSONFields]())
         var (rows, waits) = ([[String]](), [String]())
         for each in shown {
-            let beacon = view.metadataServers.beacon(of: each),
-                figures = beacon?.statistics ?? MetadataBeacon.Statistics()
-            let (name, state) = (each.server?.name ?? "", beacon?.state.rawValue ?? "failed")
-            servers.append([
-                "name": name, "rank": 0, "state": state, "caps": figures.capabilities, "inos": figures.files,
-                "requests": figures.requests, "waits": figures.waits,
-            ])
-            clients.append(["fs": each.name, "clients": figures.clients])
-            for (id, type) in [(each.metadataPool, "metadata"), (each.dataPool, "data")] {
-                guard let pool = view.map.pools[PoolID(id)] else { continue }
-                pools.append(["id": id, "name": pool.name, "type": type, "used": view.contents(of: pool).rawBytes])
+            for (number, rank) in each.ranks.enumerated() {
+                let beacon = view.metadataServers.beacon(of: rank)
+                let figures = beacon?.statistics ?? MetadataBeacon.Statistics()
+                let name = rank.server?.name ?? ""
+                let state =
+                    beacon?.state == .active && number >= each.wantedRanks
+                    ? "stopping" : beacon?.state.rawValue ?? "failed"
+                servers.append([
+                    "name": name, "rank": number, "state": state, "caps": figures.capabilities, "inos": figures.files,
+                    "requests": figures.requests, "waits": figures.waits,
+                ])
+                rows.append([
+                    each.name.text, "\(number)", name, state, "\(figures.clients)", "\(figures.files)",
+                    Layout.bytes(figures.bytes), "\(figures.waitingRequests)",
+                ])
+                waits += figures.waits.map(Text.clean)
             }
-            rows.append([
-                each.name.text, name, state, "\(figures.clients)", "\(figures.files)", Layout.bytes(figures.bytes),
-                "\(figures.waitingRequests)",
-            ])
-            waits += figures.waits.map(Text.clean)
+            clients.append(["fs": each.name, "clients": view.metadataServers.statistics(of: each)?.clients ?? 0])
+            for (id, type) in [(each.metadataPool, "metadata"), (each.dataPool, "data")] {
+                pools.append(space(of: id, view).with(["id": id, "type": type]))
+            }
         }
         let standbys = view.metadataServers.standbys(besides: all)
         servers += standbys.map { ["name": $0.name, "state": "standby"] }
-        rows += standbys.map { ["-", $0.name, "standby", "", "", "", ""] }
+        rows += standbys.map { ["-", "-", $0.name, "standby", "", "", "", ""] }
         let titles: [(String, Alignment)] = [
-            ("FS", .left), ("MDS", .left), ("STATE", .left), ("CLIENTS", .right), ("FILES", .right), ("SIZE", .right),
+            ("FS", .left), ("RANK", .right), ("MDS", .left), ("STATE", .left), ("CLIENTS", .right), ("FILES", .right),
+            ("SIZE", .right),
             ("WAITING", .right),
         ]
         let fields: JSONFields = [
             "clients": clients, "mdsmap": servers, "pools": pools, "filesystems": shown.map { describe($0, view) },
+            "mds_version": CephRelease.line("nacre"),
         ]
         let text = (Layout.table(titles, rows).split(separator: "\n").map(String.init) + waits).joined(separator: "\n")
         return CommandResult(CephReport(fields, text: text))
@@ -118,14 +151,16 @@ enum FileSystemReports {
     }
 
     private static func describe(_ fileSystem: FileSystemRecord, _ view: ClusterView) -> JSONFields {
-        let live = view.metadataServers.beacon(of: fileSystem).map { [$0] } ?? []
+        let (ranks, live) = (Array(fileSystem.ranks.indices), view.liveRanks(of: fileSystem))
         let map: JSONFields = [
-            "epoch": fileSystem.epoch, "fs_name": fileSystem.name, "enabled": true, "max_mds": 1, "in": [0],
+            "epoch": fileSystem.epoch, "fs_name": fileSystem.name, "enabled": true, "max_mds": fileSystem.wantedRanks,
+            "in": ranks,
             "session_timeout": fileSystem.sessionTimeout, "max_file_size": CephMetadataMap.fileSizeLimit,
             "metadata_pool": fileSystem.metadataPool, "data_pools": [fileSystem.dataPool],
-            "failed": live.isEmpty ? [0] : [Int](), "up": JSONFields(live.map { ("mds_0", $0.server.instance) }),
+            "failed": ranks.filter { rank in !live.contains { $0.rank == rank } },
+            "up": JSONFields(live.map { ("mds_\($0.rank)", $0.server.instance) }),
             "info": JSONFields(
-                live.map { ("gid_\($0.server.instance)", describe($0.server, rank: 0, $0.state.rawValue)) }),
+                live.map { ("gid_\($0.server.instance)", describe($0.server, rank: $0.rank, $0.state)) }),
         ]
         return ["id": fileSystem.id, "mdsmap": map]
     }
@@ -137,11 +172,11 @@ enum FileSystemReports {
     /// The field `fsmap` of `ceph status`.
     static func summary(_ view: ClusterView) -> JSONFields {
         let all = view.records.fileSystems
-        let ranks = all.compactMap { each in
-            view.metadataServers.beacon(of: each).map { beacon -> JSONFields in
+        let ranks = all.flatMap { each in
+            view.liveRanks(of: each).map { live -> JSONFields in
                 [
-                    "filesystem_id": each.id, "rank": 0, "name": beacon.server.name,
-                    "status": "up:\(beacon.state.rawValue)", "gid": beacon.server.instance,
+                    "filesystem_id": each.id, "rank": live.rank, "name": live.server.name,
+                    "status": "up:\(live.state)", "gid": live.server.instance,
                 ]
             }
         }
@@ -161,8 +196,12 @@ enum FileSystemReports {
     private static func stat(_ view: ClusterView) -> CephReport {
         let all = view.records.fileSystems, standbys = view.metadataServers.standbys(besides: all).count
         let active = all.map { each in
-            view.metadataServers.beacon(of: each).map { "\(each.name):1 {0=\($0.server.name)=up:\($0.state.rawValue)}" }
-                ?? "\(each.name):0/1 1 failed"
+            let (live, count) = (view.liveRanks(of: each), each.ranks.count)
+            let servers = live.map { "\($0.rank)=\($0.server.name)=up:\($0.state)" }.joined(separator: ",")
+            let listed = live.isEmpty ? "" : " {\(servers)}"
+            return live.count == count
+                ? "\(each.name):\(count)\(listed)"
+                : "\(each.name):\(live.count)/\(count)\(listed) \(count - live.count) failed"
         }
         let text = (active + (standbys > 0 ? ["\(standbys) up:standby"] : [])).joined(separator: " ")
         return CephReport(["fsmap": dump(view)] as JSONFields, text: text)
@@ -200,9 +239,9 @@ enum FileSystemReports {
     {
         let names = (arguments.optional("ids") ?? "").split(separator: " ").map { String($0.trimmingPrefix("mds.")) }
         let all = view.records.fileSystems
-        let stopped = all.compactMap(view.metadataServers.beacon).count { names.contains($0.server.name) }
+        let stopped = all.flatMap(view.liveRanks).count { names.contains($0.server.name) }
         guard stopped <= view.metadataServers.standbys(besides: all).count(where: { !names.contains($0.name) }) else {
-            throw CommandFailure(EBUSY, "a file system would have no server: start a standby first")
+            throw CommandFailure(EBUSY, "a rank would have no server: start a standby first")
         }
         return CommandResult("should be safe to stop")
     }
@@ -210,4 +249,15 @@ enum FileSystemReports {
 
 extension FileSystemRecord {
     fileprivate func pool(_ role: FileSystemPool.Role) -> Name { FileSystemPool(of: name, role).name }
+}
+
+extension ClusterView {
+    /// The ranks that have a server now.
+    fileprivate func liveRanks(of fileSystem: FileSystemRecord) -> [(
+        rank: Int, server: FileSystemRecord.Server, state: String
+    )] {
+        fileSystem.ranks.enumerated().compactMap { number, rank in
+            metadataServers.beacon(of: rank).map { (number, $0.server, $0.state.rawValue) }
+        }
+    }
 }

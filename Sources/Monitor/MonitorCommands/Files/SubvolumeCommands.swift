@@ -1,14 +1,14 @@
 import ArgumentParser
 import Wire
 
-/// The commands that the active metadata server executes. Their arguments have the names that ceph-csi sends.
+/// The commands that the metadata servers execute. Their arguments have the names that ceph-csi sends.
 enum SubvolumeCommands {
     static let all: [any ClusterCommand.Type] = [
         Check.self, ListClients.self, Evict.self, CreateGroup.self, ListGroups.self, GroupPath.self, RemoveGroup.self,
         Create.self, List.self, Path.self, Info.self, Resize.self, Remove.self, SetValue.self, GetValue.self,
         ListValues.self, RemoveValue.self, CreateSnapshot.self, ListSnapshots.self, SnapshotInfo.self,
         RemoveSnapshot.self, Clone.self, SetSnapshotValue.self, GetSnapshotValue.self, ListSnapshotValues.self,
-        RemoveSnapshotValue.self, CloneStatus.self, CancelClone.self,
+        RemoveSnapshotValue.self, CloneStatus.self, CancelClone.self, Pin.self, Exist.self, GroupExist.self,
     ]
 
     struct Check: RelayedCommand {
@@ -16,6 +16,7 @@ enum SubvolumeCommands {
         @Argument(help: FileSystemArgument.help) var volName: String
         @Flag(help: "Correct counts, remove names without a file, and link files without a name into lost+found.")
         var repair = false
+        @Flag(help: "Also list the data pool, and report objects without a file.") var data = false
     }
 
     struct ListClients: RelayedCommand {
@@ -41,6 +42,11 @@ enum SubvolumeCommands {
 
     struct ListGroups: RelayedCommand {
         static let entry = CommandEntry("fs subvolumegroup ls", "Show the groups.", .metadataServer)
+        @Argument(help: FileSystemArgument.help) var volName: String
+    }
+
+    struct GroupExist: RelayedCommand {
+        static let entry = CommandEntry("fs subvolumegroup exist", "Show whether there are groups.", .metadataServer)
         @Argument(help: FileSystemArgument.help) var volName: String
     }
 
@@ -74,6 +80,21 @@ enum SubvolumeCommands {
     struct List: RelayedCommand {
         static let entry = CommandEntry("fs subvolume ls", "Show the subvolumes of a group.", .metadataServer)
         @Argument(help: FileSystemArgument.help) var volName: String
+        @OptionGroup var group: GroupOption
+    }
+
+    struct Exist: RelayedCommand {
+        static let entry = CommandEntry("fs subvolume exist", "Show whether a group has subvolumes.", .metadataServer)
+        @Argument(help: FileSystemArgument.help) var volName: String
+        @OptionGroup var group: GroupOption
+    }
+
+    struct Pin: RelayedCommand {
+        static let entry = CommandEntry(
+            "fs subvolume pin", "Move a subvolume that no client uses to another active server.", .metadataServer)
+        @OptionGroup var subvolume: SubvolumeArguments
+        @Argument(help: "export.") var pinType: String
+        @Argument(help: ArgumentHelp("The rank, as `fs status` shows it.", valueName: "rank")) var pinSetting: String
         @OptionGroup var group: GroupOption
     }
 

@@ -7,11 +7,11 @@ extension ClusterMetric {
         fileSystems("nacre_fs_files", .gauge, "Files and directories of a file system") { $0.files },
         fileSystems("nacre_fs_bytes", .gauge, "The sum of the sizes of all files") { $0.bytes },
         fileSystems("nacre_fs_capabilities", .gauge, "Inodes that clients cache") { UInt64($0.capabilities) },
-        fileSystems("nacre_fs_cache_bytes", .gauge, "The size of a metadata server's cache") { UInt64($0.cacheBytes) },
+        fileSystems("nacre_fs_cache_bytes", .gauge, "The size of the servers' caches") { UInt64($0.cacheBytes) },
         fileSystems("nacre_fs_waiting_requests", .gauge, "Requests that wait for a client or for OSDs") {
             UInt64($0.waitingRequests)
         },
-        fileSystems("nacre_fs_requests_total", .counter, "Requests that a metadata server has answered") {
+        fileSystems("nacre_fs_requests_total", .counter, "Requests that the active servers have answered") {
             $0.requests
         },
     ]
@@ -22,8 +22,8 @@ extension ClusterMetric {
     ) -> ClusterMetric {
         ClusterMetric(name, kind, help) { figures, text in
             for each in figures.view.records.fileSystems {
-                guard let beacon = figures.view.metadataServers.beacon(of: each) else { continue }
-                text.add([(name: "fs", value: each.name.text)], value(beacon.statistics))
+                guard let statistics = figures.view.metadataServers.statistics(of: each) else { continue }
+                text.add([(name: "fs", value: each.name.text)], value(statistics))
             }
         }
     }

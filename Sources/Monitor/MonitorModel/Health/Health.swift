@@ -42,7 +42,9 @@ extension ClusterView {
         let full = map.poolsInOrder.filter { $0.quota?.isReached == true }
         add(
             "POOL_FULL", .warning, "\(full.count) pool(s) full", count: full.count,
-            full.map { "pool '\($0.name)' is full (running out of quota)" })
+            full.map {
+                "pool '\($0.name)' is full (\($0.hasFileData && hasFullOSD ? "no space" : "running out of quota"))"
+            })
         checkQuotas(add)
         checkKeptIn(add)
         checkMonitors(add)

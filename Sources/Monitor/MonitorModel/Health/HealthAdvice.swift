@@ -12,6 +12,8 @@ package enum HealthAdvice {
             "OSD_TOO_MANY_REPAIRS": "replace the disk; `nacre osd clear-repairs ID` ends this warning",
             "OSD_CLASSES_DIFFER": "give all OSDs the same libraries in their --class-dir, and restart them",
             "MDS_ALL_DOWN": "start `nacre up` or `nacre mds` on a host; each file system needs a server of its own",
+            "FS_WITH_FAILED_MDS": "start `nacre up` or `nacre mds` on a host; the rank's subvolumes wait until then",
+            "MDS_UP_LESS_THAN_MAX": "start more servers with `nacre mds`, or lower max_mds with `nacre fs set`",
             "FS_DEGRADED": "this ends by itself: clients that are gone are evicted after session_timeout",
             "MDS_CLIENT_LATE_RELEASE": "check the client's host, or run `nacre fs client evict NAME ID`",
             "MDS_CLIENT_RECALL": "close files on the client's host, or drop its caches",

@@ -13,7 +13,7 @@ struct CephFileSystems {
         if name == "fsmap" || name == "fsmap.user" { return UInt64(epoch.rawValue) }
         guard name == "mdsmap" || name.hasPrefix("mdsmap.") else { return nil }
         // A client that mounts a new file system waits for its first server.
-        if let fileSystem = fileSystem(of: name), fileSystem.server == nil { return 0 }
+        if let fileSystem = fileSystem(of: name), fileSystem.ranks[0].server == nil { return 0 }
         return metadataMap(name).version
     }
 
@@ -35,9 +35,9 @@ struct CephFileSystems {
         var map = CephMetadataMap(epoch: record.epoch)
         (map.name, map.sessionTimeout) = (record.name, record.sessionTimeout)
         (map.metadataPool, map.dataPool) = (PoolID(record.metadataPool), PoolID(record.dataPool))
-        if let server = record.server, let address = CephAddress(server.address, .second) {
-            map.server = .init(
-                instance: server.instance, name: server.name, address: address, since: record.serverSince)
+        for rank in record.ranks.prefix(record.openRanks) {
+            guard let server = rank.server, let address = CephAddress(server.address, .second) else { break }
+            map.servers.append(.init(instance: server.instance, name: server.name, address: address, since: rank.since))
         }
         return map
     }

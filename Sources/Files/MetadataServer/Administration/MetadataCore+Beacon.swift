@@ -1,0 +1,69 @@
+import FileFormat
+import FileStore
+import FileWire
+import Reports
+import Wire
+
+extension MetadataCore {
+    /// The next beacon. Call `confirm` when the monitors have answered it.
+    package func beacon(of server: FileSystemRecord.Server) -> MetadataBeacon {
+        var beacon = MetadataBeacon(server: server)
+        (beacon.state, beacon.knownEpoch) = (state, fileSystem?.epoch ?? 0)
+        (beacon.running, beacon.results) = (commands.running.sorted(), commands.results)
+        guard let name = fileSystem?.name, openTree != nil else { return beacon }
+        (beacon.statistics, beacon.usedRanks) = (statistics, placing.usedRanks)
+        beacon.problems = damage.map { .init(.damage, "\(name): \($0)") }
+        beacon.problems += waits(longerThan: sessionTimeout).map { .init(.lateRelease, "\(name): \($0)") }
+        for session in sessionsInOrder where !mayGetCapability(session) {
+            beacon.problems.append(
+                .init(.recall, "\(name): \(session.name) keeps \(session.inodes.count) inodes, and can open no more"))
+        }
+        if store.stallMilliseconds >= 30_000 {
+            beacon.problems.append(
+                .init(.slowMetadata, "\(name): the log has waited for \(store.stallMilliseconds / 1000) s"))
+        }
+        return beacon
+    }
+
+    /// The monitors have got the results in this beacon.
+    package func confirm(_ beacon: MetadataBeacon) {
+        let ids = Set(beacon.results.map(\.id))
+        commands.results.removeAll { ids.contains($0.id) }
+    }
+
+    private var statistics: MetadataBeacon.Statistics {
+        var figures = MetadataBeacon.Statistics()
+        (figures.clients, figures.capabilities, figures.cacheBytes) = (
+            sessions.count, capabilities.count, store.cachedBytes
+        )
+        (figures.requests, figures.waitingRequests) = (
+            answeredRequests, sessions.values.reduce(0) { $0 + $1.requests.count }
+        )
+        for subvolume in tree.subvolumes.values where subvolume.state != .removing {
+            guard let usage = try? tree.usage(of: subvolume.id) else { continue }
+            (figures.files, figures.bytes) = (figures.files &+ usage.files, figures.bytes &+ usage.bytes)
+        }
+        figures.removals = tree.subvolumes.values.count { $0.state == .removing }
+        figures.waits =
+            waits(longerThan: 1000) + stalledMoves.prefix(20)
+            + absent.sorted().prefix(20).compactMap { sessions[$0].map { "all wait for \($0.name) to reconnect" } }
+        return figures
+    }
+
+    /// The oldest revocations, with the paths and the clients that wait.
+    private func waits(longerThan milliseconds: UInt64) -> [String] {
+        let late = capabilities.revoking.filter { now - $0.revokedSince >= milliseconds }
+        return late.sorted { ($0.revokedSince, $0.inode) < ($1.revokedSince, $1.inode) }.prefix(20).map { capability in
+            let wanting = capabilities[capability.inode].filter {
+                !$0.meant.isSuperset(of: $0.wanted.intersection([.read, .write]))
+            }
+            let others = ((waiting[capability.inode] ?? []).compactMap(\.session) + wanting.map(\.session)).filter {
+                $0 !== capability.session
+            }
+            let names = Set(others.map(\.name)).sorted().prefix(5).joined(separator: ", ")
+            let path = String(((try? describe(capability.inode)) ?? "inode \(capability.inode)").suffix(400))
+            return "\(capability.session.name) has not released \(path) for \((now - capability.revokedSince) / 1000) s"
+                + (names.isEmpty ? "" : "; waiting: \(names)")
+        }
+    }
+}

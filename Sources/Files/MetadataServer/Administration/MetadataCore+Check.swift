@@ -1,0 +1,53 @@
+import FileFormat
+import Glibc
+import Reports
+
+extension MetadataCore {
+    /// A command waits so long for the check. It then reports the progress, and is sent again.
+    private static let checkWait: UInt64 = 15_000
+
+    func check(_ id: UInt64, _ options: Check.Options) {
+        if let running = commands.check, running.options != options, !running.isFinished {
+            return finish(id, nil, FileError(EBUSY, "another check is running: try again later"))
+        }
+        let check = commands.check.flatMap { $0.options == options ? $0 : nil } ?? beginCheck(options)
+        check.commands.insert(id)
+        if check.isFinished { return deliver(check) }
+        after(milliseconds: Self.checkWait) { [self] in
+            if check.commands.remove(id) != nil {
+                finish(id, nil, FileError(EINPROGRESS, "\(check.findings.inodes) inodes are checked"))
+            }
+        }
+    }
+
+    private func beginCheck(_ options: Check.Options) -> Check {
+        let check = Check(self, options)
+        commands.check = check
+        check.run { [self] in
+            damage =
+                check.left == 0 ? [] : ["`fs check` has found \(check.left) problem(s)"]
+            if !check.commands.isEmpty { return deliver(check) }
+            // The command is between two of its requests, or has been interrupted.
+            after(milliseconds: 5000) { [self] in if commands.check === check { commands.check = nil } }
+        }
+        return check
+    }
+
+    private func deliver(_ check: Check) {
+        let advice =
+            if check.options.listsData {
+                "--repair corrects rows, and `rados rm` removes objects"
+            } else if check.options.repairs {
+                "run it again, since files that were in use are not repaired"
+            } else { "run it with --repair" }
+        let error =
+            check.left == 0
+            ? nil : FileError(EUCLEAN, "the check has left \(check.left) problem(s): \(advice)")
+        for id in check.commands.sorted() { finish(id, check.report, error) }
+        (check.commands, commands.check) = ([], nil)
+    }
+}
+
+extension Check {
+    fileprivate var left: Int { findings.found - findings.repaired }
+}

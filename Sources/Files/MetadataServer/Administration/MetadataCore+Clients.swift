@@ -1,0 +1,105 @@
+import FileFormat
+import FileStore
+import Glibc
+import Reports
+import Wire
+
+/// A client's session at one rank.
+struct ClientSummary: Report {
+    var id: UInt64
+    var rank: Int
+    var entity: String
+    var address: String
+    var state: String
+    var capabilities: Int
+    var requests: Int
+    var metadata: [String: String]
+}
+
+/// `fs client ls` and `fs client evict`. A client has a session with each rank that it has used.
+extension MetadataCore {
+    var clientSummaries: [ClientSummary] {
+        sessionsInOrder.map { session in
+            let state =
+                if session.afterEviction != nil { "killing" } else if absent.contains(session.id) {
+                    "reconnecting"
+                } else {
+                    silence(of: session) >= sessionTimeout ? "stale" : "open"
+                }
+            return ClientSummary(
+                id: session.id, rank: rank, entity: session.record.entity, address: session.record.address,
+                state: state,
+                capabilities: session.inodes.count, requests: session.requests.count, metadata: session.record.metadata)
+        }
+    }
+
+    /// The sessions of all ranks that have a server, by rank.
+    private func gatherClients(then done: @escaping ([ClientSummary], FileError?) -> Void) {
+        var (all, failure) = (clientSummaries, FileError?.none)
+        let ranks = otherRanks.filter { !failedRanks.contains($0) }
+        runConcurrently(ranks, limit: ranks.count) { [self] rank, answered in
+            call(rank: rank, RankCall.clients.rawValue) { result in
+                switch result.decoded([ClientSummary].self) {
+                case .success(let summaries): all += summaries
+                case .failure(let error): failure = error
+                }
+                answered(0)
+            }
+        } then: { _ in
+            done(all.sorted { $0.rank < $1.rank }, failure)
+        }
+    }
+
+    func listClients(then answer: @escaping Answer) {
+        gatherClients { all, error in
+            guard error == nil else { return answer(nil, error) }
+            let clients = Dictionary(grouping: all, by: \.id).sorted { $0.key < $1.key }.map(\.value)
+            answer(Self.report(clients.map { $0.dropFirst().reduce($0[0]) { $0.adding($1) } }), nil)
+        }
+    }
+
+    private static func report(_ clients: [ClientSummary]) -> CephReport {
+        let fields = clients.map { each -> JSONFields in
+            [
+                "id": each.id, "entity": each.entity, "state": each.state, "num_caps": each.capabilities,
+                "inst": "client.\(each.id) \(each.address)", "requests_in_flight": each.requests,
+                "client_metadata": JSONFields(each.metadata.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }),
+            ]
+        }
+        let rows = clients.map { each in
+            [
+                "\(each.id)", each.entity, each.metadata["hostname"] ?? "", each.metadata["root"] ?? "", each.state,
+                "\(each.capabilities)",
+            ].map(Text.clean)
+        }
+        let titles: [(String, Alignment)] = [
+            ("ID", .left), ("KEY", .left), ("HOST", .left), ("ROOT", .left), ("STATE", .left), ("CAPS", .right),
+        ]
+        return CephReport(fields, text: Layout.table(titles, rows).split(separator: "\n").joined(separator: "\n"))
+    }
+
+    /// One rank blocklists the client. The others then end their sessions by themselves.
+    func evictClient(_ text: String, then answer: @escaping Answer) {
+        let id = UInt64(text.trimmingPrefix("client.").trimmingPrefix("id="))
+        if let session = id.flatMap({ sessions[$0] }) {
+            return evict(session, "an administrator has asked for that") { answer(nil, nil) }
+        }
+        gatherClients { [self] all, error in
+            guard let found = all.first(where: { $0.id == id }) else {
+                return answer(
+                    nil, error ?? FileError(ENOENT, "there is no client '\(Text.short(text))': see `fs client ls`"))
+            }
+            call(rank: found.rank, "fs client evict", ["id": text]) { answer(nil, $0.error) }
+        }
+    }
+}
+
+extension ClientSummary {
+    /// Two sessions of one client together.
+    fileprivate func adding(_ other: ClientSummary) -> ClientSummary {
+        var sum = self
+        (sum.capabilities, sum.requests) = (capabilities + other.capabilities, requests + other.requests)
+        if state == "open" { sum.state = other.state }
+        return sum
+    }
+}

@@ -1,0 +1,199 @@
+import FileFormat
+import FileStore
+import Glibc
+import Reports
+import Wire
+
+/// What a server keeps in memory about moves. All but `transfers` is only used at rank 0.
+struct PlacingState {
+    /// The subvolumes for which this rank is executing a stage.
+    var transfers: Set<UInt32> = []
+    /// The subvolumes whose moves wait for a call, and the operations that wait for each move.
+    var driven: Set<UInt32> = []
+    var waiting: [UInt32: [Operation]] = [:]
+    /// How many commands for each subvolume are at its rank. It does not move meanwhile.
+    var commands: [UInt32: Int] = [:]
+    /// Why the last move of a subvolume was refused, or why it is stuck, and since when.
+    var obstacles: [UInt32: (error: FileError, time: UInt64)] = [:]
+    /// When each rank was last asked for its subvolumes.
+    var surveys: [Int: UInt64] = [:]
+    /// No durable row names a rank from this one on.
+    var usedRanks = FileSystemRecord.rankLimit
+}
+
+/// Rank 0 decides which rank has each subvolume, and drives the moves. No transaction spans two ranks: the `Placement`
+/// records the stage, and each stage is one call that can be repeated.
+extension MetadataCore {
+    /// How many subvolumes leave unwanted ranks at a time, and the milliseconds until a refused one is tried again.
+    private static let (drainLimit, drainInterval): (Int, UInt64) = (4, 5000)
+
+    /// The ranks that may get subvolumes.
+    var usableRanks: [Int] {
+        (0..<min(otherRanks.upperBound, fileSystem?.wantedRanks ?? 1)).filter { $0 == 0 || !failedRanks.contains($0) }
+    }
+
+    /// The usable rank with the fewest subvolumes. The root counts as one.
+    var emptiestRank: Int {
+        var counts = [0: tree.subvolumes.count]
+        for each in tree.placements.values { counts[each.move?.to ?? each.rank, default: 0] += 1 }
+        return usableRanks.min { counts[$0] ?? 0 < counts[$1] ?? 0 } ?? 0
+    }
+
+    /// Begins to move a subvolume that is not moving, as a part of the current transaction.
+    func beginMove(of id: UInt32, to destination: Int) throws {
+        var placement = try tree.placements[id] ?? newPlacement(of: id)
+        (placement.move, placement.lastMove) = (.init(from: placement.rank, to: destination), placement.lastMove + 1)
+        try tree.setPlacement(of: id, to: placement)
+        (placing.usedRanks, placing.obstacles[id]) = (max(placing.usedRanks, destination + 1), nil)
+        nextTurn.append { [self] in continueMove(of: id) }
+    }
+
+    private func newPlacement(of id: UInt32) throws -> Placement {
+        let root = InodeNumber(range: id, index: 1)
+        return Placement(
+            try tree.subvolume(of: root), parent: try tree.existingInode(root).parent,
+            path: try tree.path(of: root) ?? [])
+    }
+
+    /// Sends a new subvolume to another rank, before any client can use it here.
+    func dispatch(new id: UInt32, to destination: Int) throws -> SubvolumeCommand.Outcome {
+        guard destination != 0, var subvolume = tree.subvolumes[id] else { return .done(nil) }
+        try beginMove(of: id, to: destination)
+        subvolume.lastMove += 1
+        try tree.setAside(subvolume)
+        return .moving(id, to: destination)
+    }
+
+    /// Throws `Blocked` while a subvolume is moving. The operation runs again after each stage.
+    func awaitMove(of id: UInt32, _ operation: Operation) throws {
+        guard tree.placements[id]?.move != nil else { return }
+        placing.waiting[id, default: []].append(operation)
+        throw Operation.Blocked()
+    }
+
+    func continueMove(of id: UInt32) {
+        guard let placement = tree.placements[id], let move = placement.move, placing.driven.insert(id).inserted
+        else { return }
+        let callee = move.stage == .import ? move.to : move.from
+        call(rank: callee, move.stage.rawValue, ["placement": String(placement.json())]) { [self] result in
+            placing.obstacles[id] = result.error.map { ($0, now) }
+            guard let next = placement.advanced(by: result) else {
+                return after(milliseconds: 1000) { [self] in
+                    placing.driven.remove(id)
+                    continueMove(of: id)
+                }
+            }
+            perform { [self] operation in
+                try tree.setPlacement(of: id, to: next.move == nil && next.rank == 0 ? nil : next)
+                if case .success(let summary) = result.decoded(ExportSummary.self) {
+                    try follow(next, to: summary.state, by: operation)
+                }
+            } then: { [self] _ in
+                placing.driven.remove(id)
+                for operation in placing.waiting.removeValue(forKey: id) ?? [] { enqueue(operation) }
+                continueMove(of: id)
+            }
+        }
+    }
+
+    /// Call it once a second.
+    func watchPlacements() {
+        let used = 1 + (tree.placements.values.map(\.highestRank).max() ?? 0)
+        store.whenDurable { [self] in
+            placing.usedRanks = max(used, 1 + (tree.placements.values.map(\.highestRank).max() ?? 0))
+        }
+        drainRanks()
+        // A command may have removed a subvolume although its answer was lost.
+        for (rank, placements) in Dictionary(grouping: tree.placements.values, by: \.rank).sorted(by: {
+            $0.key < $1.key
+        }) {
+            let interval: UInt64 = placements.contains { $0.state == .removing } ? 3000 : 60_000
+            if placing.surveys[rank].map({ now - $0 >= interval }) ?? true, !failedRanks.contains(rank) { survey(rank) }
+        }
+    }
+
+    /// The subvolumes at ranks above `max_mds`.
+    private var strays: [Placement] {
+        tree.placements.values.filter { $0.rank >= fileSystem?.wantedRanks ?? 1 }.sorted { $0.id < $1.id }
+    }
+
+    private func drainRanks() {
+        func isDue(_ id: UInt32) -> Bool {
+            tree.placements[id].map { $0.move == nil && $0.state != .removing && !failedRanks.contains($0.rank) }
+                == true
+                && placing.commands[id] == nil
+                && placing.obstacles[id].map { now - $0.time >= Self.drainInterval } ?? true
+        }
+        let due = strays.map(\.id).filter(isDue).sorted {
+            placing.obstacles[$0]?.time ?? 0 < placing.obstacles[$1]?.time ?? 0
+        }
+        for id in due.prefix(max(0, Self.drainLimit - placing.driven.count)) {
+            perform { [self] _ in if isDue(id) { try beginMove(of: id, to: emptiestRank) } }
+        }
+    }
+
+    /// For `fs status`: the moves that are stuck, and the subvolumes that keep an unwanted rank alive.
+    var stalledMoves: [String] {
+        placing.obstacles.sorted { $0.key < $1.key }.compactMap { id, obstacle in
+            guard let placement = tree.placements[id],
+                placement.move != nil || placement.rank >= fileSystem?.wantedRanks ?? 1
+            else { return nil }
+            return
+                "subvolume '\(placement.name)' waits to leave rank \(placement.move?.from ?? placement.rank): \(obstacle.error)"
+        }
+    }
+
+    /// Asks a rank which of its subvolumes were removed, and drops their names and placements.
+    func survey(_ rank: Int, then done: @escaping () -> Void = {}) {
+        placing.surveys[rank] = now
+        let settled = tree.placements.values.filter { $0.rank == rank && $0.move == nil }.sorted { $0.id < $1.id }
+        call(rank: rank, RankCall.subvolumes.rawValue) { [self] result in
+            guard let summaries = try? result.decoded([SubvolumeSummary].self).get() else { return done() }
+            let states = Dictionary(summaries.map { ($0.id, $0.state) }) { $1 }
+            runConcurrently(settled.filter { states[$0.id] != $0.state }, limit: 16) { [self] asked, followed in
+                perform { [self] in
+                    try follow(asked, to: states[asked.id], by: $0)
+                } then: { _ in
+                    followed(0)
+                }
+            } then: { _ in
+                done()
+            }
+        }
+    }
+
+    /// A state of nil stands for a subvolume that is gone.
+    private func follow(_ asked: Placement, to state: Placement.State?, by operation: Operation) throws {
+        guard var placement = tree.placements[asked.id], placement.lastMove == asked.lastMove,
+            placement.state.rawValue < state?.rawValue ?? .max
+        else { return }
+        if placement.state == .named, let name = placement.path.last {
+            let parent = InodeNumber(placement.parent)
+            try require(.entries(of: parent), for: operation)
+            try clearEntry(Bytes(name), in: parent, isDirectory: true, at: environment.wallNanoseconds, by: operation)
+        }
+        placement.state = state ?? .removing
+        try tree.setPlacement(of: placement.id, to: state == nil ? nil : placement)
+        placing.obstacles[placement.id] = nil
+    }
+}
+
+extension Placement {
+    /// The placement after the call for its stage. Nil if the call must be repeated.
+    fileprivate func advanced(by result: MetadataBeacon.CommandResult) -> Placement? {
+        var next = self
+        switch (move?.stage, result.errno) {
+        case (.export, 0):
+            guard let summary = try? result.decoded(ExportSummary.self).get() else { return nil }
+            next.ranges = summary.ranges
+            next.move?.parts = summary.parts
+            next.move?.stage = .import
+        case (.import, 0):
+            next.rank = move?.to ?? rank
+            next.move?.stage = .release
+        case (.export, EBUSY), (.export, ENOENT), (.release, 0): next.move = nil
+        default: return nil
+        }
+        return next
+    }
+}

@@ -1,0 +1,54 @@
+import FileFormat
+import Glibc
+import Reports
+import Wire
+
+/// What rank 0 asks of a rank, apart from administrators' commands. A call may arrive twice, or after later ones.
+enum RankCall: String {
+    /// The stages of a move. Their argument is the `Placement`.
+    case export, `import`, release
+    /// The `Subvolume` that the arguments of a command name.
+    case record
+    /// A `SubvolumeSummary` of each subvolume.
+    case subvolumes
+    /// A `ClientSummary` of each session.
+    case clients
+}
+
+struct SubvolumeSummary: Report {
+    var id: UInt32
+    var state: Placement.State
+}
+
+/// The answer to `RankCall.export`.
+struct ExportSummary: Report {
+    var ranges: [UInt32]
+    var state: Placement.State
+    var parts: Int
+}
+
+extension CephReport {
+    init(encoding value: some Report) { self.init(JSONText(json: String(value.json()))) }
+}
+
+extension MetadataBeacon.CommandResult {
+    var error: FileError? { errno == 0 ? nil : FileError(errno, message) }
+
+    func decoded<Value: Report>(_: Value.Type) -> Result<Value, FileError> {
+        if let value = try? Value(json: Bytes(report?.json ?? "")) { return .success(value) }
+        return .failure(error ?? FileError(EIO, "the answer of another rank cannot be read"))
+    }
+}
+
+extension MetadataCore {
+    /// Calls a rank once all changes so far are durable.
+    func call(
+        rank: Int, _ words: String, _ arguments: [String: String] = [:],
+        then done: @escaping (MetadataBeacon.CommandResult) -> Void
+    ) {
+        store.whenDurable { [self] in environment.call(rank: rank, words, arguments, then: done) }
+    }
+
+    /// The ranks other than 0 that clients see.
+    var otherRanks: Range<Int> { 1..<(rank == 0 ? fileSystem?.openRanks ?? 1 : 1) }
+}
