@@ -23,6 +23,7 @@ same "$(ls /one/$mail/.snap)" monday
 ls -l /two/volumes/_nogroup
 refused dd if=/dev/zero of=/one/$mail/large bs=1M count=60 conv=fsync
 grep quota /errors
+rm /one/$mail/large
 rmdir /one/$mail/.snap/monday
 
 echo text >/one/readable
@@ -40,9 +41,11 @@ until [ -e /two/stop ]; do
   number=$((number + 1))
   echo $number >>/one/log
   same "$(tail -n 1 /two/log)" $number
-  echo $number >/two/new
-  mv /two/new /two/last
-  same "$(cat /one/last)" $number
+  for directory in . $mail; do
+    echo $number >/two/$directory/new
+    mv /two/$directory/new /two/$directory/last
+    same "$(cat /one/$directory/last)" $number
+  done
 done
 same "$(wc -l </one/log)" $number
 rm -r /two/tree

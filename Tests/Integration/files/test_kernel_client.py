@@ -13,13 +13,17 @@ from harness.processes import wait_until
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(1800)]
 
 
-def test_two_mounts_agree_while_servers_are_killed(hosts, workspace):
+@pytest.mark.parametrize("ranks", [1, 2])
+def test_two_mounts_agree_while_servers_are_killed(hosts, workspace, ranks):
     system = GuestSystem(workspace, os.environ.get("KERNEL", ""))
     hosts.start()
     first = hosts[0]
     nacre, fs = first.nacre, first.nacre.extended("fs")
     monitor = fs("volume", "create", "files").split("mount -t ceph ")[1].split(":/ ")[0]
+    fs("set", "files", "max_mds", ranks)
+    wait_until("all ranks are active", lambda: nacre("mds", "stat").count("up:active") == ranks)
     fs("subvolume", "create", "files", "mail", "--size", "20M")
+    assert fs.json("subvolume", "info", "files", "mail")["rank"] == ranks - 1
     settings = [f"MONITOR={monitor}"]
     for user, grants in ("all", ["/", "rws"]), ("mixed", ["/", "r", "/tree", "rw"]):
         fs("authorize", "files", f"client.{user}", *grants, "-o", f"{user}.keyring")
@@ -28,12 +32,12 @@ def test_two_mounts_agree_while_servers_are_killed(hosts, workspace):
     guest = system.boot(first.run, "guest", Path(__file__).with_name("kernel_client.sh").read_text())
     guest.wait_for("writes")
 
-    def active():
-        server = fs.json("status")["mdsmap"][0]
+    def active(rank=0):
+        server = fs.json("status")["mdsmap"][rank]
         return server["state"] == "active" and server["requests"] > 200 and server["name"]
 
-    for _ in range(3):
-        name = wait_until("a server works", active)
+    for count in range(4):
+        name = wait_until("a server works", lambda rank=count % ranks: active(rank))
         host = next(host for host in hosts if host.name == name)
         host.process.kill()
         host.up()

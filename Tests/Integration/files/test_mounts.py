@@ -4,11 +4,14 @@ import errno
 import fcntl
 import os
 import random
+import sys
 
 import pytest
+from harness.cluster import Cluster
 from harness.commands import Command
 from harness.disks import MIB, assert_same, random_bytes
 from harness.files import FileSystem
+from harness.osd_disks import mount_new_disk
 from harness.processes import wait_until
 from harness.single_host import SingleHost
 from harness.workspace import TOP
@@ -78,8 +81,20 @@ def test_caches_of_libcephfs_stay_right(files):
     (one / "v/.snap/s").mkdir()
     assert os.listdir(one / "v/.snap/s") == ["file"]
     (one / "v/.snap/s").rmdir()
-    with open(one / "v/file"):
-        assert "has a file of 'v' open" in files.fs.error("subvolume", "rm", "files", "v", status=errno.EBUSY)
+
+
+def test_open_file_outlives_its_subvolume(files):
+    path, _ = files.mount()
+    files.fs("subvolume", "create", "files", "v", "--path", "/v")
+    with open(path / "v/file", "wb+", buffering=0) as file:
+        file.write(b"before")
+        files.fs("subvolume", "rm", "files", "v")
+        assert not os.listdir(path)
+        file.write(b" and after")
+        os.fsync(file.fileno())
+        assert os.pread(file.fileno(), 16, 0) == b"before and after"
+    Command(files.workspace)("umount", path)
+    wait_until("the objects are removed", lambda: not files.objects())
 
 
 def test_random_writes_and_truncations_of_two_clients_equal_a_model(files, pytestconfig):
@@ -154,6 +169,33 @@ def test_delivered_mail_survives_the_loss_of_all_daemons_and_clients(files):
     files.check()
 
 
+CLIENT = """
+import cephfs, signal, sys
+client = cephfs.LibCephFS(conffile="/dev/null", conf={"mon_host": sys.argv[1], "keyring": "all.keyring"}, auth_id="all")
+client.mount()
+client.mkdir(sys.argv[2], 0o755)
+print("created")
+if sys.argv[3:]:
+    signal.pause()
+"""
+
+
+def test_nobody_waits_for_the_client_on_a_lost_host(hosts):
+    hosts.start()
+    fs = hosts[0].nacre.extended("fs")
+    fs("volume", "create", "files")
+    fs("authorize", "files", "client.all", "/", "rw", "-o", "all.keyring")
+    fs("set", "files", "session_timeout", 3600)
+    lost = next(host for host in hosts if host.name == fs.json("status")["mdsmap"][0]["name"])
+    other = next(host for host in hosts if host is not lost)
+    client = (sys.executable, "-u", "-c", CLIENT, f"v2:{other.address}:6789")
+    lost.run.spawn("client", *client, "/before", "stay").wait_for_output("created")
+    lost.disconnect()
+    wait_until("a standby takes over", lambda: "evicts" in "".join(host.process.output for host in hosts))
+    assert other.run(*client, "/after") == "created\n"
+    lost.reconnect()
+
+
 def test_evicted_client_cannot_write_and_its_synced_data_stays(files):
     (one, process), (two, _) = files.mount(), files.mount()
     files.fs("set", "files", "session_timeout", 5)
@@ -191,6 +233,20 @@ def test_full_pool_refuses_new_files_and_allows_removals(files):
     wait_until("the objects are purged", lambda: not files.objects())
 
 
+def test_full_osds_refuse_writes_and_allow_removals(workspace, pytestconfig):
+    cluster = Cluster(workspace, pytestconfig.getoption("monitors"), pytestconfig.getoption("encrypted"))
+    for number in cluster.osds:
+        mount_new_disk(workspace, cluster.path / f"osd.{number}", "1G")
+    cluster.start()
+    files, run = FileSystem(cluster, workspace), Command(workspace)
+    path, _ = files.mount()
+    assert "No space" in run.refused("dd", "if=/dev/zero", f"of={path}/large", "bs=1M", "count=4096", "conv=fsync")
+    assert "pool 'cephfs.files.data' is full (no space)" in cluster.nacre("health", "detail")
+    (path / "large").unlink()
+    write = ("dd", "if=/dev/zero", f"of={path}/next", "bs=1M", "count=64", "conv=fsync")
+    wait_until("there is space again", lambda: run.succeeds(*write))
+
+
 def test_one_command_creates_a_file_system_on_a_host(workspace):
     host = SingleHost(workspace)
     host.up()
@@ -199,7 +255,7 @@ def test_one_command_creates_a_file_system_on_a_host(workspace):
     with files.library() as client:
         client.mkdir("/kept", 0o755)
     assert "belongs to file system 'files'" in host.nacre.error("osd", "pool", "rename", "cephfs.files.data", "other")
-    assert "one active server" in files.fs.error("set", "files", "max_mds", 2)
+    assert "32" in files.fs.error("set", "files", "max_mds", 33, status=errno.EINVAL)
     assert "does not exist" in files.fs.error("subvolume", "ls", "absent", status=errno.ENOENT)
     assert "cannot name" in files.fs.error("volume", "create", "a b", status=errno.EINVAL)
     assert files.clients.ceph.json("fs", "ls")[0]["data_pools"] == ["cephfs.files.data"]

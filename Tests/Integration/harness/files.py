@@ -26,21 +26,21 @@ class FileSystem:
         if servers:
             self.active()
 
-    def active(self, other_than=None):
-        """Waits for an active server, and returns the name of its daemon."""
+    def active(self, other_than=None, rank=0):
+        """Waits for the server of a rank, and returns the name of its daemon."""
 
         def find():
             servers = self.fs.json("status", self.name)["mdsmap"]
-            names = [f"mds.{server['name']}" for server in servers if server["state"] == "active"]
+            names = [f"mds.{each['name']}" for each in servers if each["state"] == "active" and each["rank"] == rank]
             return next((name for name in names if name != other_than), None)
 
         return wait_until("a server is active", find)
 
-    def fail_over(self):
-        """Kills the active server, and starts it again as a standby."""
-        name = self.active()
+    def fail_over(self, rank=0):
+        """Kills the server of a rank, and starts it again as a standby."""
+        name = self.active(rank=rank)
         self.cluster.kill(name)
-        self.active(other_than=name)
+        self.active(other_than=name, rank=rank)
         self.cluster.start_again(name)
 
     def authorize(self, user, *grants):
@@ -91,4 +91,4 @@ class FileSystem:
         return self.workspace.spawn(name, sys.executable, "-u", "-c", script, *arguments)
 
     def check(self):
-        assert self.fs.json("check", self.name)["found"] == 0
+        assert self.fs.json("check", self.name, "--data")["found"] == 0

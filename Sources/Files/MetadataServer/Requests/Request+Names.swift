@@ -204,8 +204,8 @@ extension Request {
             )
             throw FileError(EPERM)
         }
-        // The values of a snapshot, which only commands can set.
-        guard message.data.isEmpty else { throw FileError(EOPNOTSUPP) }
+        // The number of values for the snapshot. Only commands can set any.
+        guard message.data.number(at: 6, bytes: 4) == 0 else { throw FileError(EOPNOTSUPP) }
         let given = try name(in: message.path)
         switch message.operation {
         case .makeSnapshot: place.snapshot = try core.takeSnapshot(given, of: subvolume, by: operation)

@@ -1,0 +1,70 @@
+"""Several active metadata servers."""
+
+import errno
+import os
+import stat
+
+import pytest
+from harness.commands import Command
+from harness.processes import wait_until
+from harness.workspace import TOP
+
+
+@pytest.fixture
+def ranks(files):
+    """Two ranks and a standby. The subvolume `/mail` belongs to rank 1."""
+    files.cluster.start_daemon("mds.c", "mds", "--name", "c")
+    files.fs("set", "files", "max_mds", 2)
+    files.active(rank=1)
+    files.fs("subvolume", "create", "files", "mail", "--path", "/mail", "--mode", 750, "--size", "20M")
+    assert rank_of(files, "mail") == 1
+    return files
+
+
+def rank_of(files, name):
+    return files.fs.json("subvolume", "info", "files", name)["rank"]
+
+
+def test_mounts_cross_ranks_and_survive_their_takeovers(ranks, workspace):
+    (one, _), (two, _), run = ranks.mount(), ranks.mount(), Command(workspace)
+    assert stat.S_IMODE((one / "mail").stat().st_mode) == 0o750
+    run("cp", "-a", TOP / "docs", one)
+    run("mv", two / "docs", two / "mail")
+    (one / "mail/.snap/monday").mkdir()
+    inner, _ = ranks.mount("/mail/docs")
+    with open(one / "mail/open", "w") as file:
+        file.write("kept")
+        for rank in 1, 0:
+            ranks.fail_over(rank)
+    for path in inner, one / "mail/docs", two / "mail/.snap/monday/docs":
+        run("diff", "-r", TOP / "docs", path)
+    assert (two / "mail/open").read_text() == "kept" and os.listdir(one) == ["mail"]
+    assert "quota" in run.refused("dd", "if=/dev/zero", f"of={one}/mail/large", "bs=1M", "count=100")
+    assert len(ranks.fs.json("client", "ls", "files")) == 3
+    assert "0=" in ranks.cluster.nacre("mds", "stat") and "1=" in ranks.cluster.nacre("mds", "stat")
+    ranks.check()
+
+
+def test_rank_is_removed_and_added_while_a_client_stays(ranks, workspace):
+    (stays, _), (leaves, _), run = ranks.mount(), ranks.mount("/mail"), Command(workspace)
+    run("cp", "-a", TOP / "docs", leaves)
+    assert os.listdir(stays) == ["mail"]
+    assert "unmount it" in ranks.fs.error("subvolume", "pin", "files", "mail", "export", 0, status=errno.EBUSY)
+    run("umount", stays)
+    stays, _ = ranks.mount()
+    ranks.fs("set", "files", "max_mds", 1)
+    wait_until("the client is named", lambda: "'mail' waits to leave rank 1" in ranks.fs("status"))
+    run("umount", leaves)
+    wait_until("the rank is gone", lambda: "2 up:standby" in ranks.cluster.nacre("mds", "stat"))
+    run("diff", "-r", TOP / "docs", stays / "mail/docs")
+
+    ranks.fs("set", "files", "max_mds", 2)
+    ranks.active(rank=1)
+    ranks.fs("subvolume", "create", "files", "web", "--path", "/web", "--namespace-isolated")
+    assert rank_of(ranks, "web") == 1 and "not isolated" not in ranks.authorize("web", "/web", "rw")
+    web, _ = ranks.mount("/web", "web")
+    (web / "page").write_text("text")
+    assert (stays / "web/page").read_text() == "text"
+    ranks.check()
+    ranks.fs("subvolume", "rm", "files", "web")
+    assert os.listdir(stays) == ["mail"]
