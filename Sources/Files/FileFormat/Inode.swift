@@ -103,54 +103,57 @@ package struct Inode: Equatable, Sendable {
 
     package init(from reader: inout ByteReader) throws(WireError) {
         self = try reader.versioned("inode", supported: 1) { r, _ throws(WireError) in
-            var inode = Inode(mode: try r.readU32(), uid: try r.readU32(), gid: try r.readU32(), time: 0)
-            (inode.links, inode.device, inode.size) = (try r.readU32(), try r.readU32(), try r.readU64())
-            (inode.modified, inode.accessed) = (try r.readU64(), try r.readU64())
-            (inode.changed, inode.born) = (try r.readU64(), try r.readU64())
-            (inode.version, inode.changeCount, inode.timeWarp) = (try r.readU64(), try r.readU64(), try r.readU32())
-            (inode.truncateSequence, inode.truncateSize) = (try r.readU32(), try r.readU64())
-            (inode.files, inode.subdirectories) = (try r.readU64(), try r.readU64())
-            (inode.reach, inode.needsCut) = (try r.readU64(), try r.readBool())
-            inode.writers = try r.readArray(atMost: 1 << 16) { r throws(WireError) in try r.readU64() }
-            (inode.parent, inode.name) = (InodeNumber(try r.readU64()), try r.readBytes(atMost: FileLimits.name))
-            inode.linkTarget = try r.readBytes(atMost: FileLimits.linkTarget)
-            inode.attributes.encoded = try r.readBytes(atMost: FileLimits.attributes)
-            inode.attributesVersion = try r.readU64()
+            var inode = Inode(mode: try r.readVarint(), uid: try r.readVarint(), gid: try r.readVarint(), time: try r.readU64())
+            (inode.modified, inode.accessed) = (try r.readOffset(from: inode.born), try r.readOffset(from: inode.born))
+            inode.changed = try r.readOffset(from: inode.born)
+            (inode.links, inode.device, inode.size) = (try r.readVarint(), try r.readVarint(), try r.readVarint())
+            (inode.version, inode.changeCount, inode.timeWarp) = (try r.readVarint(), try r.readVarint(), try r.readVarint())
+            (inode.truncateSequence, inode.truncateSize) = (try r.readVarint(), try r.readOffset(from: .max))
+            (inode.files, inode.subdirectories) = (try r.readVarint(), try r.readVarint())
+            (inode.reach, inode.needsCut) = (try r.readVarint(), try r.readBool())
+            for _ in 0..<(try r.readVarint() as UInt16) { inode.writers.append(try r.readU64()) }
+            (inode.parent, inode.name) = (InodeNumber(try r.readVarint()), try r.readCounted(atMost: FileLimits.name))
+            inode.linkTarget = try r.readCounted(atMost: FileLimits.linkTarget)
+            inode.attributes.encoded = try r.readCounted(atMost: FileLimits.attributes)
+            inode.attributesVersion = try r.readVarint()
             return inode
         }
     }
 
+    /// The size of this form decides how many files a server's cache holds.
     package func encode(into writer: inout ByteWriter) {
         writer.versioned(1) { w in
-            w.writeU32(mode)
-            w.writeU32(uid)
-            w.writeU32(gid)
-            w.writeU32(links)
-            w.writeU32(device)
-            w.writeU64(size)
-            w.writeU64(modified)
-            w.writeU64(accessed)
-            w.writeU64(changed)
+            w.writeVarint(mode)
+            w.writeVarint(uid)
+            w.writeVarint(gid)
             w.writeU64(born)
-            w.writeU64(version)
-            w.writeU64(changeCount)
-            w.writeU32(timeWarp)
-            w.writeU32(truncateSequence)
-            w.writeU64(truncateSize)
-            w.writeU64(files)
-            w.writeU64(subdirectories)
-            w.writeU64(reach)
+            w.writeOffset(modified, from: born)
+            w.writeOffset(accessed, from: born)
+            w.writeOffset(changed, from: born)
+            w.writeVarint(links)
+            w.writeVarint(device)
+            w.writeVarint(size)
+            w.writeVarint(version)
+            w.writeVarint(changeCount)
+            w.writeVarint(timeWarp)
+            w.writeVarint(truncateSequence)
+            w.writeOffset(truncateSize, from: .max)
+            w.writeVarint(files)
+            w.writeVarint(subdirectories)
+            w.writeVarint(reach)
             w.writeBool(needsCut)
-            w.writeArray(writers) { $0.writeU64($1) }
-            w.writeU64(parent.rawValue)
-            w.writeBytes(name)
-            w.writeBytes(linkTarget)
-            w.writeBytes(attributes.encoded)
-            w.writeU64(attributesVersion)
+            w.writeVarint(UInt(writers.count))
+            for token in writers { w.writeU64(token) }
+            w.writeVarint(parent.rawValue)
+            w.writeCounted(name)
+            w.writeCounted(linkTarget)
+            w.writeCounted(attributes.encoded)
+            w.writeVarint(attributesVersion)
         }
     }
 
-    package var encodedSize: Int { 163 + 8 * writers.count + name.count + linkTarget.count + attributes.encoded.count }
+    /// Enough for nearly every inode.
+    package var encodedSize: Int { 100 + 8 * writers.count + name.count + linkTarget.count + attributes.encoded.count }
 }
 
 /// The extended attributes of an inode, in the form in which clients take them.

@@ -129,6 +129,7 @@ extension RowStore {
                 let steps = Self.steps(toUpdate: leaf)
                 if !steps.isEmpty { plan.writes.append((leaf, steps)) }
                 leaf.changed = [:]
+                leaf.rows.compact()
                 rebuilt.append(leaf)
             }
         }
@@ -146,7 +147,7 @@ extension RowStore {
                 size = 0
             }
             parts[parts.count - 1].append(row)
-            size += Leaf.size(of: row)
+            size += PackedRows.size(of: row)
         }
         return parts.enumerated().map { index, part in
             let leaf = Leaf(id: table.nextLeaf, lower: index == 0 ? lower : part[0].key.compacted())
@@ -159,13 +160,13 @@ extension RowStore {
 
     /// An interrupted checkpoint may have left an object with this id.
     private static func steps(toCreate leaf: Leaf) -> [ObjectOperation] {
-        [.create(exclusive: false), .clearOmap] + (leaf.rows.isEmpty ? [] : [.setOmap(entries: leaf.rows)])
+        [.create(exclusive: false), .clearOmap] + (leaf.rows.isEmpty ? [] : [.setOmap(entries: Array(leaf.rows))])
     }
 
     private static func steps(toUpdate leaf: Leaf) -> [ObjectOperation] {
         var (rows, removed) = ([KeyValue](), [Bytes]())
         for (key, existed) in leaf.changed.sorted(by: { $0.key < $1.key }) {
-            if let value = leaf[key] { rows.append(KeyValue(key, value)) } else if existed { removed.append(key) }
+            if let value = leaf.rows.value(of: key) { rows.append(KeyValue(key, value)) } else if existed { removed.append(key) }
         }
         return (removed.isEmpty ? [] : [.removeOmap(keys: removed)]) + (rows.isEmpty ? [] : [.setOmap(entries: rows)])
     }

@@ -54,7 +54,7 @@ package final class RowStore {
 
     // MARK: Reading
 
-    package func value(of key: Bytes) throws -> Bytes? { try loaded(index(of: key))[key] }
+    package func value(of key: Bytes) throws -> Bytes? { try loaded(index(of: key)).rows.value(of: key) }
 
     /// The rows from `start` on that begin with `prefix`. Returns fewer than `limit` at the end, and also if the next
     /// leaf is not in memory. Only an empty result shows that there are no more.
@@ -62,7 +62,7 @@ package final class RowStore {
         var (found, index) = ([KeyValue](), index(of: start))
         var leaf = try loaded(index)
         while true {
-            for row in leaf.rows[leaf.position(of: start)...] {
+            for row in leaf.rows[leaf.rows.search(start).index...] {
                 guard found.count < limit, row.key.starts(with: prefix) else { return found }
                 found.append(row)
             }
@@ -167,7 +167,7 @@ package final class RowStore {
     func replace(_ key: Bytes, with value: Bytes?, in leaf: Leaf) -> Bytes? {
         cachedBytes -= leaf.size
         defer { cachedBytes += leaf.size }
-        return leaf.replace(key, with: value)
+        return leaf.rows.replace(key, with: value)
     }
 
     /// Runs `body`. If it throws, all its changes are undone. Otherwise they all go into the same batch.
@@ -182,7 +182,7 @@ package final class RowStore {
             let result = try body()
             for (leaf, key, former) in undo {
                 noteChange(of: key, in: leaf, existed: former != nil)
-                log.add(key, leaf[key])
+                log.add(key, leaf.rows.value(of: key))
             }
             return result
         } catch {

@@ -1,0 +1,25 @@
+import Conditions
+import FileFormat
+import Testing
+import Wire
+
+@Suite struct FormatTests {
+    @Test func inodeKeepsNumbersOfEverySize() throws {
+        var random = Seeded("inodes")
+        func number<Value: FixedWidthInteger>() -> Value {
+            let shifted = Value(truncatingIfNeeded: random.next()) >> Int.random(in: 0...Value.bitWidth, using: &random)
+            return Bool.random(using: &random) ? shifted : ~shifted
+        }
+        for _ in 0..<500 {
+            var inode = Inode(mode: number(), uid: number(), gid: number(), time: number())
+            (inode.modified, inode.accessed, inode.changed, inode.size) = (number(), number(), number(), number())
+            (inode.links, inode.device, inode.version, inode.changeCount) = (number(), number(), number(), number())
+            (inode.timeWarp, inode.truncateSequence, inode.truncateSize) = (number(), number(), number())
+            (inode.files, inode.subdirectories, inode.reach) = (number(), number(), number())
+            (inode.writers, inode.parent, inode.attributesVersion) = ([number(), number()], InodeNumber(number()), number())
+            (inode.name, inode.linkTarget) = (Bytes(repeating: 1, count: 255), Bytes("target"))
+            var reader = ByteReader(.encoding { inode.encode(into: &$0) })
+            #expect(try Inode(from: &reader) == inode)
+        }
+    }
+}
