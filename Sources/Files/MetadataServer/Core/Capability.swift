@@ -134,10 +134,10 @@ struct Sharing {
         }
     }
 
-    /// A directory's writers are the clients that have changed it within a second.
+    /// A directory's writers are the clients that have changed it within a tenth of a second.
     private func writes(_ capability: Capability) -> Bool {
         guard inode.isDirectory else { return capability.mayWrite && capability.wanted.overlaps(.writing) }
-        return capability.lastChange.map { now - $0 < 1000 } ?? false
+        return capability.lastChange.map { now - $0 < 100 } ?? false
     }
 
     /// One user who writes gets everything. Readers cache. Several users with a writer among them cache nothing.

@@ -212,8 +212,10 @@ extension MetadataCore {
             // Only a reply has the extended attributes.
             let rights = kept.union(grantable(capability, offered: [], view, sharing).subtracting(.cacheAttributes))
             let limit = try writeLimit(for: capability, with: rights, &view)
+            // A client drops an inode when it learns that no link is left.
+            let news = view.inode.links == 0 ? capability.wanted.union(.cacheLinks) : capability.wanted
             guard
-                rights.subtracting(kept).overlaps(capability.wanted.union(.cacheLinks))
+                rights.subtracting(kept).overlaps(news)
                     || capability.session === informed
                     || limit != capability.limit && rights.contains(.write)
             else { continue }
