@@ -235,7 +235,7 @@ package final class FileTree {
     /// fail for an inode that has just been read.
     package func setWriters(of number: InodeNumber, _ inode: inout Inode, to writers: [UInt64], reach: UInt64) throws {
         let key = RowKey.inode(number), generation = try store.value(of: key).map(Self.generation) ?? 0
-        (inode.writers, inode.reach, inode.version) = (writers, reach, inode.version &+ 2)
+        (inode.writers, inode.reach) = (writers, reach)
         let value = Bytes.encoding(capacity: 8 + inode.encodedSize) { w in
             w.writeU64(generation)
             inode.encode(into: &w)

@@ -66,6 +66,7 @@ extension RowStore {
             (table.firstLog..<log.number).map(logObject) + plan.retired.map { object(of: $0) }
         table.firstLog = log.number
         (log.offset, log.bytes, changedLeafBytes) = (0, 0, 0)
+        log.awaited = log.sent
         whenDurable { [self] in
             runConcurrently(plan.writes, limit: Self.concurrency) { [self] write, done in
                 environment.perform([.tryWhenFull] + write.steps, onMetadata: object(of: write.leaf)) {

@@ -15,6 +15,8 @@ struct LogState {
     /// How many batches were sent, and how many are durable. They differ by at most one.
     var sent: UInt64 = 0
     var durable: UInt64 = 0
+    /// The last batch that actions wait for. It may be the next one.
+    var awaited: UInt64 = 0
     var lastSendTime: UInt64 = 0
 
     mutating func add(_ key: Bytes, _ value: Bytes?) {
@@ -43,18 +45,21 @@ package struct Lease {
 extension RowStore {
     /// The log is written to the leaves after so long without a change.
     private static let idleMilliseconds: UInt64 = 5000
+    /// Changes that nothing waits for get a batch of their own after so long without one.
+    private static let unawaitedMilliseconds: UInt64 = 100
 
     /// Writes the next batch if the last one is durable, and runs the actions that are due. Call it after each event.
     package func commit() {
         // A transaction that was undone leaves its actions without a batch.
-        while hasLease, let first = held.first,
-            first.batch <= log.durable || log.sent == log.durable && log.pending.isEmpty
-        {
-            held.removeFirst().action()
-        }
-        if log.sent == log.durable, !log.pending.isEmpty { writeBatch() }
-        let isIdle = log.bytes > 0 && environment.nowMilliseconds - log.lastSendTime >= Self.idleMilliseconds
+        while hasLease, let first = held.first, min(first.batch, log.awaited) <= log.durable { held.removeFirst().action() }
+        let pause = environment.nowMilliseconds - log.lastSendTime
+        let isIdle = log.bytes > 0 && pause >= Self.idleMilliseconds
         let isDue = isIdle || log.bytes >= limits.logBytes || changedLeafBytes >= limits.changedLeafBytes
+        if log.sent == log.durable, !log.pending.isEmpty,
+            log.awaited > log.sent || pause >= Self.unawaitedMilliseconds || isDue || isBackedUp
+        {
+            writeBatch()
+        }
         if isDue, !isCheckpointing, log.pending.isEmpty { beginCheckpoint() }
         trimCache()
     }

@@ -31,6 +31,8 @@ package final class RowStore {
     /// The former values of the rows that the current transaction has changed.
     private var undo: [(leaf: Leaf, key: Bytes, value: Bytes?)] = []
     private var isInTransaction = false
+    /// True within `unawaited`, and once the current transaction has changed a row outside it.
+    private var (isUnawaited, hasAwaitedChange) = (false, false)
     /// The actions that wait for a batch, in order.
     var held: Deque<(batch: UInt64, action: () -> Void)> = []
     var lease = Lease()
@@ -162,6 +164,14 @@ package final class RowStore {
         precondition(isInTransaction, "a row changes outside a transaction")
         let leaf = try loaded(index(of: key))
         undo.append((leaf, key, replace(key, with: value, in: leaf)))
+        if !isUnawaited { hasAwaitedChange = true }
+    }
+
+    /// Nothing waits for the changes in `body`, and they may wait for a later batch. It must be harmless to lose them.
+    package func unawaited(_ body: () throws -> Void) rethrows {
+        isUnawaited = true
+        defer { isUnawaited = false }
+        try body()
     }
 
     func replace(_ key: Bytes, with value: Bytes?, in leaf: Leaf) -> Bytes? {
@@ -175,7 +185,7 @@ package final class RowStore {
         precondition(!isInTransaction, "a transaction within another")
         isInTransaction = true
         defer {
-            isInTransaction = false
+            (isInTransaction, hasAwaitedChange) = (false, false)
             undo.removeAll(keepingCapacity: true)
         }
         do {
@@ -184,6 +194,7 @@ package final class RowStore {
                 noteChange(of: key, in: leaf, existed: former != nil)
                 log.add(key, leaf.rows.value(of: key))
             }
+            if hasAwaitedChange { log.awaited = log.sent + 1 }
             return result
         } catch {
             for (leaf, key, former) in undo.reversed() { _ = replace(key, with: former, in: leaf) }
@@ -199,7 +210,7 @@ package final class RowStore {
     /// Calls `action` once all changes so far are durable, and after all earlier actions. So nobody sees a state that a
     /// crash could undo. That includes the changes of the current transaction.
     package func whenDurable(_ action: @escaping () -> Void) {
-        held.append((log.pending.isEmpty && undo.isEmpty ? log.sent : log.sent + 1, action))
+        held.append((hasAwaitedChange ? log.sent + 1 : log.awaited, action))
     }
 
     /// True while changes must wait. This bounds the time and the memory that a successor needs for the log.

@@ -98,6 +98,7 @@ extension MetadataCore {
             2 * used < inode.reach
             ? inode.reach : max(inode.reach, Self.wholeObjects(min(2 * used + 1, used + Self.limitStep)))
         if reach != inode.reach || !isListed {
+            view.inode.version &+= 2
             try tree.setWriters(
                 of: view.number, &view.inode, to: isListed ? inode.writers : inode.writers + [token], reach: reach)
         }
@@ -226,7 +227,8 @@ extension MetadataCore {
         beginWork(on: view)
     }
 
-    /// A client that has given up the right to write has reported the size.
+    /// A client that has given up the right to write has reported the size. If this change is lost, a successor only
+    /// looks for data that is not there.
     private func forgetFormerWriters(_ view: inout InodeView, _ holders: [Capability]) throws {
         let writers = view.inode.writers.filter { token in
             guard let session = tokens[token] else { return closedTokens[token] == nil }
@@ -234,9 +236,8 @@ extension MetadataCore {
         }
         guard writers.count < view.inode.writers.count else { return }
         let inode = view.inode, isExact = writers.isEmpty && !inode.needsCut
-        try tree.setWriters(
-            of: view.number, &view.inode, to: writers,
-            reach: isExact ? min(inode.reach, Self.wholeObjects(inode.size)) : inode.reach)
+        let reach = isExact ? min(inode.reach, Self.wholeObjects(inode.size)) : inode.reach
+        try store.unawaited { try tree.setWriters(of: view.number, &view.inode, to: writers, reach: reach) }
     }
 
     // MARK: Messages of clients

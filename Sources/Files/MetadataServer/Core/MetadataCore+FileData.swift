@@ -88,8 +88,10 @@ extension MetadataCore {
     private func purge(_ view: InodeView) {
         removeObjects(of: view.number, view.inode, from: 0, in: view.subvolume) { [self] errno in
             finishWork(on: view.number, errno: errno) { [self] in
-                try tree.set(view.number, to: nil)
-                try store.set(RowKey.work(view.number), to: nil)
+                try store.unawaited {
+                    try tree.set(view.number, to: nil)
+                    try store.set(RowKey.work(view.number), to: nil)
+                }
             }
         }
     }
