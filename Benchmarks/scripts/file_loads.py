@@ -2,7 +2,8 @@
 
 rates ONE TWO FILES PID: prints a metric and a value on each line. ONE and TWO are the same new directory in two mounts.
 The last load kills the metadata server PID.
-fill CONF FILES: creates empty files through libcephfs, and lists the largest directory.
+fill CONF DIRECTORY FILES: creates empty files through libcephfs.
+list CONF DIRECTORY: lists a directory through libcephfs.
 """
 
 import io
@@ -95,23 +96,22 @@ def mount(conf: str) -> Any:
     return client
 
 
-def fill(conf: str, count: int) -> None:
+def fill(conf: str, directory: str, count: int) -> None:
     client, start = mount(conf), time.monotonic()
 
     def fill_part(first: int) -> None:
-        directory = "/large" if first < 1_000_000 else f"/d{first}"
-        if directory != "/large":
-            client.mkdir(directory, 0o755)
-        for number in range(first, first + 1000):
+        for number in range(first, min(first + 1000, count)):
             client.close(client.open(f"{directory}/file{number}", os.O_RDONLY | os.O_CREAT, 0o644))
 
-    client.mkdir("/large", 0o755)
     with ThreadPoolExecutor(64) as threads:
         list(threads.map(fill_part, range(0, count, 1000)))
-    print(f"{count} files were created in {time.monotonic() - start:.0f} s", flush=True)
+    print(f"{count} files were created in {time.monotonic() - start:.0f} s")
     client.shutdown()
+
+
+def list_files(conf: str, path: str) -> None:
     client, start = mount(conf), time.monotonic()
-    directory, listed = client.opendir("/large"), -2
+    directory, listed = client.opendir(path), -2
     while client.readdir(directory):
         listed += 1
     print(f"{listed} files of one directory were listed in {time.monotonic() - start:.1f} s")
@@ -122,5 +122,7 @@ def fill(conf: str, count: int) -> None:
 if __name__ == "__main__":
     if sys.argv[1] == "rates":
         rates(Path(sys.argv[2]), Path(sys.argv[3]), int(sys.argv[4]), int(sys.argv[5]))
+    elif sys.argv[1] == "fill":
+        fill(sys.argv[2], sys.argv[3], int(sys.argv[4]))
     else:
-        fill(sys.argv[2], int(sys.argv[3]))
+        list_files(sys.argv[2], sys.argv[3])

@@ -103,11 +103,14 @@ package struct Inode: Equatable, Sendable {
 
     package init(from reader: inout ByteReader) throws(WireError) {
         self = try reader.versioned("inode", supported: 1) { r, _ throws(WireError) in
-            var inode = Inode(mode: try r.readVarint(), uid: try r.readVarint(), gid: try r.readVarint(), time: try r.readU64())
+            var inode = Inode(
+                mode: try r.readVarint(), uid: try r.readVarint(), gid: try r.readVarint(), time: try r.readU64())
             (inode.modified, inode.accessed) = (try r.readOffset(from: inode.born), try r.readOffset(from: inode.born))
             inode.changed = try r.readOffset(from: inode.born)
             (inode.links, inode.device, inode.size) = (try r.readVarint(), try r.readVarint(), try r.readVarint())
-            (inode.version, inode.changeCount, inode.timeWarp) = (try r.readVarint(), try r.readVarint(), try r.readVarint())
+            (inode.version, inode.changeCount, inode.timeWarp) = (
+                try r.readVarint(), try r.readVarint(), try r.readVarint()
+            )
             (inode.truncateSequence, inode.truncateSize) = (try r.readVarint(), try r.readOffset(from: .max))
             (inode.files, inode.subdirectories) = (try r.readVarint(), try r.readVarint())
             (inode.reach, inode.needsCut) = (try r.readVarint(), try r.readBool())

@@ -93,7 +93,9 @@ struct PackedRows: RandomAccessCollection {
         return slot
     }
 
-    private func copy(_ range: Range<Int>) -> Bytes { buffer.withUnsafeBytes { Bytes(copying: .init(rebasing: $0[range])) } }
+    private func copy(_ range: Range<Int>) -> Bytes {
+        buffer.withUnsafeBytes { Bytes(copying: .init(rebasing: $0[range])) }
+    }
 
     private static func compare(_ one: UnsafeRawBufferPointer, _ other: UnsafeRawBufferPointer) -> Int {
         guard let left = one.baseAddress, let right = other.baseAddress else { return one.count - other.count }

@@ -167,7 +167,11 @@ extension RowStore {
     private static func steps(toUpdate leaf: Leaf) -> [ObjectOperation] {
         var (rows, removed) = ([KeyValue](), [Bytes]())
         for (key, existed) in leaf.changed.sorted(by: { $0.key < $1.key }) {
-            if let value = leaf.rows.value(of: key) { rows.append(KeyValue(key, value)) } else if existed { removed.append(key) }
+            if let value = leaf.rows.value(of: key) {
+                rows.append(KeyValue(key, value))
+            } else if existed {
+                removed.append(key)
+            }
         }
         return (removed.isEmpty ? [] : [.removeOmap(keys: removed)]) + (rows.isEmpty ? [] : [.setOmap(entries: rows)])
     }

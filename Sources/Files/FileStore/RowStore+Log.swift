@@ -51,7 +51,9 @@ extension RowStore {
     /// Writes the next batch if the last one is durable, and runs the actions that are due. Call it after each event.
     package func commit() {
         // A transaction that was undone leaves its actions without a batch.
-        while hasLease, let first = held.first, min(first.batch, log.awaited) <= log.durable { held.removeFirst().action() }
+        while hasLease, let first = held.first, min(first.batch, log.awaited) <= log.durable {
+            held.removeFirst().action()
+        }
         let pause = environment.nowMilliseconds - log.lastSendTime
         let isIdle = log.bytes > 0 && pause >= Self.idleMilliseconds
         let isDue = isIdle || log.bytes >= limits.logBytes || changedLeafBytes >= limits.changedLeafBytes

@@ -90,6 +90,13 @@ import Wire
         }
     }()
 
+    /// The first bytes dial the nonce 0.
+    @Test func metadataServerRefusesAClientOfItsPredecessorAtTheHello() throws {
+        var (same, successor) = (Peer(to: .metadata), Peer(to: .metadata, nonce: 256))
+        #expect(try same.feed(Bytes(Self.first)).isEmpty)
+        #expect((try? successor.feed(Bytes(Self.first))) == nil)
+    }
+
     @Test func localClientIsAdmitted() throws {
         var peer = Peer(to: .monitor)
         // The monitor does not know yet whether the client dialed the manager.

@@ -16,7 +16,9 @@ import Wire
             (inode.links, inode.device, inode.version, inode.changeCount) = (number(), number(), number(), number())
             (inode.timeWarp, inode.truncateSequence, inode.truncateSize) = (number(), number(), number())
             (inode.files, inode.subdirectories, inode.reach) = (number(), number(), number())
-            (inode.writers, inode.parent, inode.attributesVersion) = ([number(), number()], InodeNumber(number()), number())
+            (inode.writers, inode.parent, inode.attributesVersion) = (
+                [number(), number()], InodeNumber(number()), number()
+            )
             (inode.name, inode.linkTarget) = (Bytes(repeating: 1, count: 255), Bytes("target"))
             var reader = ByteReader(.encoding { inode.encode(into: &$0) })
             #expect(try Inode(from: &reader) == inode)

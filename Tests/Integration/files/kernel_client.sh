@@ -42,9 +42,9 @@ until [ -e /two/stop ]; do
   echo $number >>/one/log
   same "$(tail -n 1 /two/log)" $number
   for directory in . $mail; do
-    echo $number >/two/$directory/new
-    mv /two/$directory/new /two/$directory/last
-    same "$(cat /one/$directory/last)" $number
+    echo $number >/two/"$directory"/new
+    mv /two/"$directory"/new /two/"$directory"/last
+    same "$(cat /one/"$directory"/last)" $number
   done
 done
 same "$(wc -l </one/log)" $number

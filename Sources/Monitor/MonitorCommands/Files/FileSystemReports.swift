@@ -86,12 +86,8 @@ enum FileSystemReports {
         var (rows, waits) = ([[String]](), [String]())
         for each in shown {
             for (number, rank) in each.ranks.enumerated() {
-                let beacon = view.metadataServers.beacon(of: rank)
-                let figures = beacon?.statistics ?? MetadataBeacon.Statistics()
-                let name = rank.server?.name ?? ""
-                let state =
-                    beacon?.state == .active && number >= each.wantedRanks
-                    ? "stopping" : beacon?.state.rawValue ?? "failed"
+                let figures = view.metadataServers.beacon(of: rank)?.statistics ?? MetadataBeacon.Statistics()
+                let (name, state) = (rank.server?.name ?? "", view.state(ofRank: number, of: each) ?? "failed")
                 servers.append([
                     "name": name, "rank": number, "state": state, "caps": figures.capabilities, "inos": figures.files,
                     "requests": figures.requests, "waits": figures.waits,
@@ -252,12 +248,21 @@ extension FileSystemRecord {
 }
 
 extension ClusterView {
+    /// Nil if the rank has no server now.
+    fileprivate func state(ofRank number: Int, of fileSystem: FileSystemRecord) -> String? {
+        let rank = fileSystem.ranks[number]
+        guard let state = metadataServers.beacon(of: rank)?.state else { return nil }
+        guard rank.isFormatted else { return "creating" }
+        return state == .active && number >= fileSystem.wantedRanks ? "stopping" : state.rawValue
+    }
+
     /// The ranks that have a server now.
     fileprivate func liveRanks(of fileSystem: FileSystemRecord) -> [(
         rank: Int, server: FileSystemRecord.Server, state: String
     )] {
         fileSystem.ranks.enumerated().compactMap { number, rank in
-            metadataServers.beacon(of: rank).map { (number, $0.server, $0.state.rawValue) }
+            guard let server = rank.server, let state = state(ofRank: number, of: fileSystem) else { return nil }
+            return (number, server, state)
         }
     }
 }
