@@ -48,6 +48,12 @@ SUITES = {
     "ceph-python": Suite("[Ceph](https://github.com/ceph/ceph)'s tests for Python", r"((?:rados|rbd)\.\S+) +(.*)"),
     "rbd-workunits": Suite("[Ceph](https://github.com/ceph/ceph)'s scripts for `rbd`", r"(?:case|line) (.*\S)  +(.*)"),
     "pjdfstest": Suite("[pjdfstest](https://github.com/pjd/pjdfstest)", r"(\S+\.t) +(.*)", "file-suites"),
+    "cephfs-python": Suite(
+        "[Ceph](https://github.com/ceph/ceph)'s tests of libcephfs", r"(test_\S+) +(.*)", "file-suites python"
+    ),
+    "go-cephfs": Suite(
+        "[go-ceph](https://github.com/ceph/go-ceph)'s tests of files", r"(\w+\.Test\S+) +(.*)", "file-suites go-ceph"
+    ),
 }
 
 
