@@ -1,0 +1,40 @@
+"""The kernel's client is mounted by `mount.ceph`, with the options that Proxmox gives it."""
+
+import os
+
+import pytest
+from harness.guest import GuestSystem
+
+pytestmark = [pytest.mark.soak, pytest.mark.timeout(1800)]
+
+SCRIPT = """
+set -eu
+ip route add default via 10.0.2.2
+mkdir -p /storage
+options=name=proxmox,secretfile=/storage.secret,fs=files,ms_mode=prefer-crc
+attach() {{
+  timeout 100 /usr/sbin/mount.ceph "{monitor}:$1" /storage -o "$options$2"
+  # Proxmox knows by this line that the storage is mounted.
+  grep ":$1 /storage ceph " /proc/mounts
+}}
+attach / ""
+mkdir -p /storage/site/dump
+echo backup >/storage/site/dump/vzdump
+df /storage
+umount /storage
+attach /site ,conf=/storage.conf
+grep backup /storage/dump/vzdump
+umount /storage
+"""
+
+
+def test_options_of_proxmox(hosts, workspace):
+    system = GuestSystem(workspace, os.environ.get("KERNEL", ""))
+    system.add_program("../sbin/mount.ceph")
+    hosts.start()
+    nacre = hosts[0].nacre
+    monitor = nacre("fs", "volume", "create", "files").split("mount -t ceph ")[1].split(":/ ")[0]
+    nacre("fs", "authorize", "files", "client.proxmox", "/", "rw")
+    (system.files / "storage.secret").write_text(nacre("auth", "get-key", "client.proxmox") + "\n")
+    (system.files / "storage.conf").write_text(nacre("config", "generate-minimal-conf") + "\n")
+    system.boot(hosts[0].run, "guest", SCRIPT.format(monitor=monitor)).finish()
