@@ -17,7 +17,8 @@ package struct FileSystemRecord: Report, Hashable, Sendable {
 
     /// The place of one active server. It has its own log, sessions and subvolumes.
     package struct Rank: Codable, Hashable, Sendable {
-        /// The server that is or was active, and the epoch in which it took over.
+        /// Its server, and the epoch in which that took over. Rank 0 keeps a failed one until it has a successor. Other
+        /// ranks then have none, so that clients ask the live ones.
         package var server: Server?
         package var since: UInt32 = 0
         /// True once a server has been active. From then on, missing metadata is damage.

@@ -4,7 +4,7 @@ import Wire
 /// for the server, or after a second, and the server then sends the next beacon.
 package struct MetadataBeacon: Report, Sendable {
     package static let words = ["mds", "beacon"]
-    /// The command with which rank 0 reaches another rank. Its arguments `rank` and `words` say what runs where.
+    /// The command with which one rank reaches another. Its arguments `rank` and `words` say what runs where.
     package static let callWords = ["mds", "call"]
 
     package enum State: String, Codable, Sendable { case standby, replay, reconnect, active, stopping }
@@ -51,7 +51,7 @@ package struct MetadataBeacon: Report, Sendable {
         }
     }
 
-    /// A command that the monitors pass on: an administrator's to rank 0, or a call of rank 0 to any rank.
+    /// A command that the monitors pass on: an administrator's to rank 0, or a call between ranks.
     package struct Command: Codable, Sendable {
         package var id: UInt64
         package var words: String
@@ -80,8 +80,6 @@ package struct MetadataBeacon: Report, Sendable {
         package var fileSystem: FileSystemRecord?
         /// True while one of its pools, or an OSD, is full.
         package var isFull = false
-        /// The ranks that have no server now.
-        package var failedRanks: [Int] = []
         /// The encoded `ServiceKeys` that open clients' tickets; empty until authentication is prepared.
         package var keys: [UInt8] = []
         package var requiresAuth = true

@@ -9,9 +9,18 @@ package struct Placement: Report, Equatable, Sendable {
         case named
         case retained
         case removing
+    }
 
-        package init(_ state: Subvolume.State) {
-            self = state == .retained ? .retained : state == .removing ? .removing : .named
+    /// What changes at the owner.
+    package struct Summary: Report, Equatable, Sendable {
+        package var state: State
+        /// Linux takes the quotas even from a stub.
+        package var quotaBytes: UInt64
+        package var quotaFiles: UInt64
+
+        package init(_ subvolume: Subvolume) {
+            state = subvolume.state == .retained ? .retained : subvolume.state == .removing ? .removing : .named
+            (quotaBytes, quotaFiles) = (subvolume.quotaBytes, subvolume.quotaFiles)
         }
     }
 
@@ -34,7 +43,7 @@ package struct Placement: Report, Equatable, Sendable {
     package var namespace: Name
     /// As of its last move.
     package var ranges: [UInt32]
-    package var state: State
+    package var summary: Summary
     /// The directory with the name of its root, and the names down to the root.
     package var parent: UInt64
     package var path: [[UInt8]]
@@ -46,10 +55,11 @@ package struct Placement: Report, Equatable, Sendable {
     /// For a subvolume of rank 0.
     package init(_ subvolume: Subvolume, parent: InodeNumber, path: [Bytes]) {
         (id, group, name, namespace) = (subvolume.id, subvolume.group, subvolume.name, subvolume.namespace)
-        (ranges, state, lastMove) = (subvolume.ranges, State(subvolume.state), subvolume.lastMove)
+        (ranges, summary, lastMove) = (subvolume.ranges, Summary(subvolume), subvolume.lastMove)
         (self.parent, self.path) = (parent.rawValue, path.map(\.array))
     }
 
+    package var state: State { summary.state }
     package var root: InodeNumber { InodeNumber(range: id, index: 1) }
 
     /// The highest rank that has or gets rows of it.

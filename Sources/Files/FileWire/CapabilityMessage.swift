@@ -89,7 +89,7 @@ extension InodeView {
             w.writeU32(inode.uid)
             w.writeU32(inode.gid)
             w.writeU32(inode.mode)
-            w.writeU32(inode.links)
+            w.writeU32(links)
             // Extended attributes travel only in replies.
             w.writeZeros(4 + 8)
             w.writeU64(inode.size)

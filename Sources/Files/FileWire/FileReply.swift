@@ -38,10 +38,11 @@ package struct InodeView {
     /// The root of a subvolume of another rank. Version 0 keeps a client from replacing the fields that it has, and
     /// without a capability it asks that rank before it uses any.
     package init(stubOf placement: Placement, dataPool: PoolID) {
-        var inode = Inode(mode: S_IFDIR | 0o755, uid: 0, gid: 0, time: 0)
+        var inode = Inode(mode: S_IFDIR | 0o700, uid: 0, gid: 0, time: 0)
         (inode.version, inode.attributesVersion) = (0, 0)
         var subvolume = Subvolume(id: placement.id, group: placement.group, name: placement.name, created: 0)
         subvolume.namespace = placement.namespace
+        (subvolume.quotaBytes, subvolume.quotaFiles) = (placement.summary.quotaBytes, placement.summary.quotaFiles)
         self.init(placement.root, inode, in: subvolume, dataPool: dataPool)
         grant.isAuthoritative = false
     }
@@ -52,6 +53,8 @@ package struct InodeView {
 
     /// Other directories inherit the layout.
     private var hasLayout: Bool { inode.isRegular || isRoot }
+
+    var links: UInt32 { subvolume.isRemoved ? 0 : inode.links }
 
     var namespace: Name { hasLayout ? subvolume.namespace : "" }
 
@@ -90,7 +93,7 @@ package struct InodeView {
             w.writeU32(inode.mode)
             w.writeU32(inode.uid)
             w.writeU32(inode.gid)
-            w.writeU32(inode.links)
+            w.writeU32(links)
             w.writeU64(inode.files)
             w.writeU64(inode.subdirectories)
             w.writeU64(usage?.bytes ?? inode.usedBytes)

@@ -92,8 +92,9 @@ import Wire
 
     /// The first bytes dial the nonce 0.
     @Test func metadataServerRefusesAClientOfItsPredecessorAtTheHello() throws {
-        var (same, successor) = (Peer(to: .metadata), Peer(to: .metadata, nonce: 256))
+        var same = Peer(to: .metadata)
         #expect(try same.feed(Bytes(Self.first)).isEmpty)
+        var successor = Peer(to: .metadata, nonce: 256)
         #expect((try? successor.feed(Bytes(Self.first))) == nil)
     }
 

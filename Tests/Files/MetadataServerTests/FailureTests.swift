@@ -35,6 +35,16 @@ import Wire
         #expect(world.blocklist == [writer.address])
     }
 
+    @Test func clientWithoutASocketIsEvictedAfterFiveMinutes() {
+        let (gone, silent) = (world.addClient(), world.addClient())
+        gone.dieAfterBurst()
+        silent.isAlive = false
+        world.run(seconds: 290)
+        #expect(world.blocklist.isEmpty)
+        world.run(seconds: 30)
+        #expect(world.blocklist == [gone.address])
+    }
+
     @Test func successorWaitsUntilAMissingClientHasStoppedTrustingItsCache() throws {
         let (missing, other) = (world.addClient(), world.addClient()), start = world.now
         missing.isAlive = false
@@ -63,6 +73,8 @@ import Wire
         world.run(seconds: 20)
         #expect(try client.call(.lookup, "v").errno == ENOENT)
         #expect(client.files[inode]?.grant.rights.contains(.write) == true && world.data.count == 1)
+        #expect(try client.call(.getattr, "", base: inode).size == 1)
+        #expect(world.beacon.statistics.waits.contains { $0.hasSuffix("client.\(client.id) to close its files") })
         client.forgetAll()
         world.run { world.data.isEmpty }
     }

@@ -37,9 +37,10 @@ import Wire
     @Test func newSubvolumeGoesToTheRankWithTheFewest() throws {
         for name in ["a", "b", "c"] { try world.command("fs subvolume create", ["sub_name": name]) }
         #expect(try ["a", "b", "c"].map(rank) == [0, 1, 0])
-        world.core.failedRanks = [1]
+        world.record.ranks[1].server = nil
+        world.publish()
         try world.command("fs subvolume create", ["sub_name": "d"])
-        #expect(try rank(of: "d") == 0 && pin(to: 1) == EINVAL)
+        #expect(try rank(of: "d") == 0 && pin(to: 0) == EAGAIN)
         #expect(try world.command("fs subvolume ls").report?.json.count { $0 == "{" } == 5)
     }
 
@@ -68,6 +69,18 @@ import Wire
         #expect(try client.list("home/mail").isEmpty && client.list("home/mail//s") == ["file": 1])
         #expect(try client.call(.rename, "other", "home").errno == 0)
         #expect(try world.command("fs subvolume getpath", mail).report?.text == "/other/mail")
+    }
+
+    @Test func moveWaitsForSpaceAndEvictsASilentClient() throws {
+        try write("home/mail/file")
+        client.isAlive = false
+        world.run(seconds: 40)
+        #expect(try pin(to: 0) == EBUSY)
+        world.run(seconds: 5)
+        world.servers[1].core.isFull = true
+        #expect(try pin(to: 0) == EBUSY && world.blocklist == [client.address])
+        world.servers[1].core.isFull = false
+        #expect(try pin(to: 0) == 0)
     }
 
     @Test func cloneIsCopiedAtTheRankOfItsSource() throws {

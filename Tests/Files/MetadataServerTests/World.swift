@@ -78,6 +78,7 @@ final class World {
         servers.replaceSubrange(rank..<min(rank + 1, servers.count), with: [Server(self, rank: rank)])
         prepare()
         record.ranks[rank].since += 1
+        record.ranks[rank].server = .init(instance: nextNumber(), name: "a", address: "")
         servers[rank].core.serve(record, as: rank)
         for client in clients where client.isAlive { client.reconnect(to: rank) }
         for each in commands where each.rank == rank { deliver(each.command, to: rank) }

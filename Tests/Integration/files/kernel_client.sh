@@ -23,7 +23,13 @@ same "$(ls /one/$mail/.snap)" monday
 ls -l /two/volumes/_nogroup
 refused dd if=/dev/zero of=/one/$mail/large bs=1M count=60 conv=fsync
 grep quota /errors
+: >/one/$mail/large
+# With several ranks, this listing has a stub of the subvolume's root.
+(cd /one/$mail && touch /two/volumes/_nogroup/other && ls .. && refused truncate -s 1G large)
+grep quota /errors
 rm /one/$mail/large
+echo 2 >/proc/sys/vm/drop_caches
+ls /one/volumes/_nogroup
 rmdir /one/$mail/.snap/monday
 
 echo text >/one/readable

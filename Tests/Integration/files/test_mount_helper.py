@@ -13,7 +13,7 @@ ip route add default via 10.0.2.2
 mkdir -p /storage
 options=name=proxmox,secretfile=/storage.secret,fs=files,ms_mode=prefer-crc
 attach() {{
-  timeout 100 /usr/sbin/mount.ceph "{monitor}:$1" /storage -o "$options$2"
+  timeout 100 /usr/bin/mount.ceph "{monitor}:$1" /storage -o "$options$2"
   # Proxmox knows by this line that the storage is mounted.
   grep ":$1 /storage ceph " /proc/mounts
 }}
@@ -30,7 +30,7 @@ umount /storage
 
 def test_options_of_proxmox(hosts, workspace):
     system = GuestSystem(workspace, os.environ.get("KERNEL", ""))
-    system.add_program("../sbin/mount.ceph")
+    system.add_program("/usr/sbin/mount.ceph")
     hosts.start()
     nacre = hosts[0].nacre
     monitor = nacre("fs", "volume", "create", "files").split("mount -t ceph ")[1].split(":/ ")[0]

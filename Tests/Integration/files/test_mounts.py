@@ -71,6 +71,12 @@ def test_caches_of_libcephfs_stay_right(files):
         os.rename(here / "new", here / "link")
         os.link(there / "new", here / "second")
 
+    with files.library() as client:
+        client.mkdir("/own", 0o755)
+        client.mkdir("/own/same", 0o755)
+        client.rename("/own/same", "/own/same")
+        assert client.stat("/own/same").is_dir()
+
     (one / "timed").mkdir()
     os.utime(one / "timed", (1, 1))
     (one / "timed/new").touch()
@@ -93,7 +99,8 @@ def test_open_file_outlives_its_subvolume(files):
         file.write(b" and after")
         os.fsync(file.fileno())
         assert os.pread(file.fileno(), 16, 0) == b"before and after"
-    Command(files.workspace)("umount", path)
+        file.truncate(6)
+        assert (os.fstat(file.fileno()).st_size, os.fstat(file.fileno()).st_nlink) == (6, 0)
     wait_until("the objects are removed", lambda: not files.objects())
 
 

@@ -68,3 +68,19 @@ def test_rank_is_removed_and_added_while_a_client_stays(ranks, workspace):
     ranks.check()
     ranks.fs("subvolume", "rm", "files", "web")
     assert os.listdir(stays) == ["mail"]
+
+
+def test_other_ranks_serve_while_one_has_no_server(ranks):
+    path, _ = ranks.mount()
+    (path / "mail/file").write_text("kept")
+    standby = next(each["name"] for each in ranks.fs.json("status")["mdsmap"] if each["state"] == "standby")
+    lost = ranks.active(rank=1)
+    ranks.cluster.stop(f"mds.{standby}")
+    ranks.cluster.kill(lost)
+    wait_until("health names the rank", lambda: "rank 1 of 'files'" in ranks.cluster.nacre("health", "detail"))
+    assert "has no server" in ranks.fs.error("subvolume", "info", "files", "mail", status=errno.EAGAIN)
+    for number in range(6):
+        with ranks.library() as client:
+            client.mkdir(f"/{number}", 0o755)
+    ranks.cluster.start_again(lost)
+    assert (path / "mail/file").read_text() == "kept"

@@ -30,10 +30,11 @@ class GuestSystem:
         self.files.mkdir()
 
     def add_program(self, name):
-        """Adds a program of this host, with its libraries."""
-        program = f"/usr/bin/{name}"
-        for path in (program, *re.findall(r"/\S+", Command(self.workspace, "ldd")(program))):
-            target = self.files / path.lstrip("/")
+        """Adds a program of this host, with its libraries. `name` may be a full path. The copy is in /usr/bin."""
+        program = Path("/usr/bin") / name
+        libraries = re.findall(r"/\S+", Command(self.workspace, "ldd")(program))
+        for path, copy in ((program, f"usr/bin/{program.name}"), *((each, each.lstrip("/")) for each in libraries)):
+            target = self.files / copy
             target.parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(path, target)
 

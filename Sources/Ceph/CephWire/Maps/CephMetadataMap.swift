@@ -22,8 +22,8 @@ package struct CephMetadataMap {
     package var (metadataPool, dataPool) = (PoolID(-1), PoolID(-1))
     /// In seconds.
     package var sessionTimeout: UInt32 = 60
-    /// By rank. Without any, clients refuse to mount.
-    package var servers: [Server] = []
+    /// By rank; nil for one that has failed. Without any, clients refuse to mount.
+    package var servers: [Server?] = []
 
     private enum State: Int32 {
         case reconnect = 10
@@ -39,7 +39,7 @@ package struct CephMetadataMap {
     /// The messages for a client that has the version `known`. A client keeps its session only if it sees a new server
     /// in the state `reconnect` first.
     package func messages(after known: UInt64, of cluster: UniqueID) -> [CephMessage] {
-        let first = servers.map { known > 0 && 2 * UInt64($0.since) > known ? State.reconnect : .active }
+        let first = servers.map { known > 0 && 2 * UInt64($0?.since ?? 0) > known ? State.reconnect : .active }
         let last = message(version, servers.map { _ in .active }, cluster)
         return first.contains(.reconnect) ? [message(version - 1, first, cluster), last] : [last]
     }
@@ -55,6 +55,7 @@ package struct CephMetadataMap {
     }
 
     private func encode(_ shown: UInt32, _ states: [State], into w: inout ByteWriter) {
+        let live = servers.enumerated().compactMap { rank, server in server.map { (rank: rank, server: $0) } }
         w.writeU32(shown)
         // The flag that allows snapshots; the last failure; the rank of the root.
         w.writeU32(2)
@@ -63,9 +64,9 @@ package struct CephMetadataMap {
         w.writeU32(300)
         w.writeU64(Self.fileSizeLimit)
         w.writeU32(UInt32(max(1, servers.count)))
-        w.writeArray(servers.indices) { w, rank in
-            w.writeU64(servers[rank].instance)
-            w.versioned(9, compatible: 4) { Self.encode(servers[rank], rank, states[rank], into: &$0) }
+        w.writeArray(live) { w, each in
+            w.writeU64(each.server.instance)
+            w.versioned(9, compatible: 4) { Self.encode(each.server, each.rank, states[each.rank], into: &$0) }
         }
         w.writeArray(servers.prefix(1)) { w, _ in w.writeI64(dataPool.rawValue) }
         w.writeI64(-1)
@@ -76,12 +77,13 @@ package struct CephMetadataMap {
         w.writeZeros(8 + 8 + 4)
         w.writeArray(servers.indices) { $0.writeI32(Int32($1)) }
         w.writeU32(0)
-        w.writeArray(servers.indices) { w, rank in
-            w.writeI32(Int32(rank))
-            w.writeU64(servers[rank].instance)
+        w.writeArray(live) { w, each in
+            w.writeI32(Int32(each.rank))
+            w.writeU64(each.server.instance)
         }
-        // Failed and stopped ranks, and the epoch of the last failure.
-        w.writeZeros(4 + 4 + 4)
+        w.writeArray(servers.indices.filter { servers[$0] == nil }) { $0.writeI32(Int32($1)) }
+        // Stopped ranks, and the epoch of the last failure.
+        w.writeZeros(4 + 4)
         for flag in [true, true, false, !servers.isEmpty] { w.writeBool(flag) }
         w.writeName(name)
         w.writeU32(0)

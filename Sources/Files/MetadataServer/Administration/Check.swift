@@ -59,6 +59,8 @@ final class Check {
     /// The repairs for the current page.
     private var due: [Repair] = []
     private(set) var findings = Findings()
+    /// The problems that are left in the rows of this rank.
+    private(set) var damagedRows = 0
     private(set) var isFinished = false
     /// The commands that wait for the result.
     var commands: Set<UInt64> = []
@@ -80,6 +82,7 @@ final class Check {
     /// Checks the subvolumes of this rank, and their objects. Rank 0 then has the other ranks do the same.
     func run(then done: @escaping () -> Void) {
         run(tree.subvolumes.keys.sorted()[...]) { [self] in
+            damagedRows = findings.found - findings.repaired
             checkObjects(from: options.listsData ? ListingPosition(0) : nil) { [self] in
                 checkRanks(core.otherRanks) { [self] in
                     isFinished = true

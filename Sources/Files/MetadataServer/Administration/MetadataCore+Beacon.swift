@@ -45,7 +45,7 @@ extension MetadataCore {
         }
         figures.removals = tree.subvolumes.values.count { $0.state == .removing }
         figures.waits =
-            waits(longerThan: 1000) + stalledMoves.prefix(20)
+            waits(longerThan: 1000) + (stalledMoves + delayedRemovals.values.sorted()).prefix(20)
             + absent.sorted().prefix(20).compactMap { sessions[$0].map { "all wait for \($0.name) to reconnect" } }
         return figures
     }

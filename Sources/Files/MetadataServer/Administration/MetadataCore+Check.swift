@@ -25,7 +25,7 @@ extension MetadataCore {
         commands.check = check
         check.run { [self] in
             damage =
-                check.left == 0 ? [] : ["`fs check` has found \(check.left) problem(s)"]
+                check.damagedRows == 0 ? [] : ["`fs check` has found \(check.damagedRows) problem(s) at rank \(rank)"]
             if !check.commands.isEmpty { return deliver(check) }
             // The command is between two of its requests, or has been interrupted.
             after(milliseconds: 5000) { [self] in if commands.check === check { commands.check = nil } }
@@ -35,7 +35,7 @@ extension MetadataCore {
 
     private func deliver(_ check: Check) {
         let advice =
-            if check.options.listsData {
+            if !failedRanks.isEmpty { "start a server for each rank" } else if check.options.listsData {
                 "--repair corrects rows, and `rados rm` removes objects"
             } else if check.options.repairs {
                 "run it again, since files that were in use are not repaired"

@@ -41,8 +41,9 @@ extension MetadataCore {
         case ("fs client evict", _): evictClient(arguments["id"] ?? "", then: answer)
         case (_, .clients): answer(CephReport(encoding: clientSummaries), nil)
         case (_, .subvolumes):
-            let summaries = tree.subvolumes.values.map { SubvolumeSummary(id: $0.id, state: .init($0.state)) }
-            answer(CephReport(encoding: summaries), nil)
+            let summaries = tree.subvolumes.values.map { (Int($0.id), Placement.Summary($0)) }
+            answer(CephReport(encoding: SubvolumeSummaries(all: Dictionary(uniqueKeysWithValues: summaries))), nil)
+        case (_, .survey): survey(Int(arguments["sender"] ?? "") ?? 0) { answer(nil, nil) }
         case (_, let stage?) where stage != .record:
             guard let placement = try? Placement(json: Bytes(arguments["placement"] ?? "")) else {
                 return answer(nil, FileError(EINVAL, "the placement cannot be read"))
@@ -78,7 +79,9 @@ extension MetadataCore {
                 }
             case .elsewhere(let placement):
                 pass(words, arguments, to: placement) { [self] result in
-                    guard words.hasSuffix(" rm") else { return answer(result.report, result.error) }
+                    guard SubvolumeCommand.summaryChanges.contains(words) else {
+                        return answer(result.report, result.error)
+                    }
                     survey(placement.rank) { answer(result.report, result.error) }
                 }
             }

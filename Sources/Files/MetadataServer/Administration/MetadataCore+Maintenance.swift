@@ -110,13 +110,11 @@ extension MetadataCore {
     /// Removes all files and rows of a subvolume, and then its record.
     private func delete(_ subvolume: Subvolume, then done: @escaping Completion) {
         // Open files stay usable. Clients drop the others, since they have heard that those have no links.
-        let isInUse = capabilities.contains {
-            tree.subvolumeID(of: $0.inode) == subvolume.id
-                && $0.has.union($0.wanted).overlaps([.cacheData, .read, .write, .buffer])
+        let user = capabilities.holder { $0.usesData && tree.subvolumeID(of: $0.inode) == subvolume.id }
+        delayedRemovals[subvolume.id] = user.map {
+            "the removal of subvolume '\(subvolume.name)' waits for \($0.name) to close its files"
         }
-        guard !isInUse else {
-            return after(milliseconds: 1000) { done(nil) }
-        }
+        guard user == nil else { return after(milliseconds: 1000) { done(nil) } }
         scan(subvolume.ranges.map(RowKey.rows(ofRange:))[...]) { [self] rows, next in
             runConcurrently(files(in: rows), limit: 4) { [self] file, removed in
                 removeObjects(of: file.number, file.inode, from: 0, in: subvolume, then: removed)

@@ -23,13 +23,22 @@ struct SubvolumeCommand {
 
     static let (volumes, defaultGroup): (Name, Name) = ("volumes", "_nogroup")
     static let cloneWords = "fs subvolume snapshot clone"
+    /// The commands that can change a `Placement.Summary`.
+    static let summaryChanges = ["create", "resize", "rm", "snapshot rm"].map { "fs subvolume " + $0 }
 
     var tree: FileTree { core.tree }
 
     func execute(_ words: String) throws -> Outcome {
         let key = arguments["clone_name"] == nil ? "sub_name" : "clone_name"
         let placement = arguments[key] == nil ? nil : findPlacement(try name(key), in: try groupName)
-        if let placement { try core.awaitMove(of: placement.id, operation) }
+        if let placement {
+            guard !core.failedRanks.contains(placement.rank) else {
+                throw FileError(
+                    EAGAIN,
+                    "subvolume '\(placement.name)' belongs to rank \(placement.rank), which has no server: start one")
+            }
+            try core.awaitMove(of: placement.id, operation)
+        }
         if words == "fs subvolume pin" { return try pin(placement) }
         if let placement, source == nil { return .elsewhere(placement) }
         switch words {
@@ -253,7 +262,9 @@ struct SubvolumeCommand {
         if group != Self.defaultGroup { parent = try self.group(group).number }
         if let path = arguments["path"] {
             let names = path.split(separator: "/"), found = try walk(names.dropLast())
-            guard let last = names.last, last.utf8.count <= FileLimits.name, last != ".snap", found.isWhole else {
+            let isNested = tree.subvolumeID(of: found.number) != 0
+            guard let last = names.last, last.utf8.count <= FileLimits.name, last != ".snap", found.isWhole || isNested
+            else {
                 throw FileError(ENOENT, "'\(Text.short(path))' is not a new name in an existing directory")
             }
             (parent, entry) = (found.number, Bytes(String(last)))

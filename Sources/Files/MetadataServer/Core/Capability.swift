@@ -37,6 +37,9 @@ final class Capability {
 
     func matches(_ other: UInt64) -> Bool { id >> Self.serialShift == other >> Self.serialShift }
 
+    /// True if the inode is a file that the client may have open.
+    var usesData: Bool { has.union(wanted).overlaps([.cacheData, .read, .write, .buffer]) }
+
     /// Notes a message with these bits, and returns its content.
     func tell(_ rights: Rights) -> Grant {
         sequence &+= 1
@@ -79,13 +82,14 @@ struct CapabilityTable {
     /// Those whose clients still have bits that they were told to give up.
     var revoking: some Collection<Capability> { revocations.values }
 
-    func contains(where isWanted: (Capability) -> Bool) -> Bool {
-        holders.values.contains { $0.contains(where: isWanted) }
-    }
-
-    /// The one of the lowest inode.
-    func first(where isWanted: (Capability) -> Bool) -> Capability? {
-        inodes(where: isWanted).first.flatMap { self[$0].first(where: isWanted) }
+    /// The client with the lowest id that has such a capability.
+    func holder(where isWanted: (Capability) -> Bool) -> Session? {
+        var found: Session?
+        for capability in holders.values.joined()
+        where capability.session.id < found?.id ?? .max && isWanted(capability) {
+            found = capability.session
+        }
+        return found
     }
 
     func inodes(where isWanted: (Capability) -> Bool) -> [InodeNumber] {

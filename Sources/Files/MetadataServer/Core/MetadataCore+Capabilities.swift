@@ -171,7 +171,6 @@ extension MetadataCore {
 
     private func tell(_ capability: Capability, _ operation: CapabilityOperation, _ rights: Rights, _ view: InodeView) {
         var view = view
-        if view.subvolume.isRemoved { view.inode.links = 0 }
         view.grant = capability.tell(rights)
         capability.session.barrier = barrier
         send(view.message(operation, barrier: barrier), over: capability.session.link)

@@ -34,8 +34,9 @@ final class Session {
 }
 
 extension MetadataCore {
-    /// A client that nobody waits for is evicted after so long a silence.
-    private static let idleTimeout: UInt64 = 86_400_000
+    /// A client that nobody waits for is evicted after so long a silence. If its socket is closed, it has probably ended,
+    /// and would hold up the next takeover.
+    private static let (idleTimeout, disconnectedTimeout): (UInt64, UInt64) = (86_400_000, 300_000)
 
     /// The session that uses this link, unless it is being evicted.
     func session(of link: Link) -> Session? {
@@ -175,6 +176,10 @@ extension MetadataCore {
     /// For how long a client has sent nothing although it could.
     func silence(of session: Session) -> UInt64 { session.link.map { $0.isPaused ? 0 : now - $0.heard } ?? 0 }
 
+    private func idleTimeout(of session: Session) -> UInt64 {
+        session.link?.connection == nil ? max(sessionTimeout, Self.disconnectedTimeout) : Self.idleTimeout
+    }
+
     /// Call it once a second.
     func watchSessions() {
         closedTokens = closedTokens.filter { $0.value > now }
@@ -184,7 +189,8 @@ extension MetadataCore {
         for session in sessionsInOrder where session.afterEviction == nil {
             if absent.contains(session.id) {
                 if now >= reconnectDeadline { evict(session, "it has not reconnected") }
-            } else if silence(of: session) >= (awaited.contains(session.id) ? sessionTimeout : Self.idleTimeout) {
+            } else if silence(of: session) >= (awaited.contains(session.id) ? sessionTimeout : idleTimeout(of: session))
+            {
                 evict(session, "it has been silent for \(silence(of: session) / 1000) s")
             } else if session.inodes.count > recallThreshold {
                 var recall = SessionMessage(.recall)

@@ -24,8 +24,6 @@ package final class MetadataCore {
     package internal(set) var fileSystem: FileSystemRecord?
     /// While true, nothing is created.
     package var isFull = false
-    /// The ranks that have no server. They get no subvolumes.
-    package var failedRanks: [Int] = []
 
     /// By the clients' global IDs.
     var links: [UInt64: Link] = [:]
@@ -48,6 +46,8 @@ package final class MetadataCore {
     var fileWork = FileWork()
     /// The subvolumes that a background job works on.
     var busySubvolumes: Set<UInt32> = []
+    /// Why the files of a removed subvolume are still there.
+    var delayedRemovals: [UInt32: String] = [:]
     var commands = CommandState()
     var placing = PlacingState()
     /// The descriptions of rows that could not be read.

@@ -29,7 +29,7 @@ extension MetadataCore {
 
     /// The ranks that may get subvolumes.
     var usableRanks: [Int] {
-        (0..<min(otherRanks.upperBound, fileSystem?.wantedRanks ?? 1)).filter { $0 == 0 || !failedRanks.contains($0) }
+        (0..<min(otherRanks.upperBound, fileSystem?.wantedRanks ?? 1)).filter { !failedRanks.contains($0) }
     }
 
     /// The usable rank with the fewest subvolumes. The root counts as one.
@@ -85,8 +85,8 @@ extension MetadataCore {
             }
             perform { [self] operation in
                 try tree.setPlacement(of: id, to: next.move == nil && next.rank == 0 ? nil : next)
-                if case .success(let summary) = result.decoded(ExportSummary.self) {
-                    try follow(next, to: summary.state, by: operation)
+                if case .success(let exported) = result.decoded(ExportResult.self) {
+                    try follow(next, to: exported.summary, by: operation)
                 }
             } then: { [self] _ in
                 placing.driven.remove(id)
@@ -103,7 +103,7 @@ extension MetadataCore {
             placing.usedRanks = max(used, 1 + (tree.placements.values.map(\.highestRank).max() ?? 0))
         }
         drainRanks()
-        // A command may have removed a subvolume although its answer was lost.
+        // A command may have changed a subvolume although its answer was lost.
         for (rank, placements) in Dictionary(grouping: tree.placements.values, by: \.rank).sorted(by: {
             $0.key < $1.key
         }) {
@@ -143,16 +143,16 @@ extension MetadataCore {
         }
     }
 
-    /// Asks a rank which of its subvolumes were removed, and drops their names and placements.
+    /// Asks a rank what has become of its subvolumes, and updates their names and placements.
     func survey(_ rank: Int, then done: @escaping () -> Void = {}) {
         placing.surveys[rank] = now
         let settled = tree.placements.values.filter { $0.rank == rank && $0.move == nil }.sorted { $0.id < $1.id }
         call(rank: rank, RankCall.subvolumes.rawValue) { [self] result in
-            guard let summaries = try? result.decoded([SubvolumeSummary].self).get() else { return done() }
-            let states = Dictionary(summaries.map { ($0.id, $0.state) }) { $1 }
-            runConcurrently(settled.filter { states[$0.id] != $0.state }, limit: 16) { [self] asked, followed in
+            guard let summaries = try? result.decoded(SubvolumeSummaries.self).get().all else { return done() }
+            let changed = settled.filter { summaries[Int($0.id)] != tree.placements[$0.id]?.summary }
+            runConcurrently(changed, limit: 16) { [self] asked, followed in
                 perform { [self] in
-                    try follow(asked, to: states[asked.id], by: $0)
+                    try follow(asked, to: summaries[Int(asked.id)], by: $0)
                 } then: { _ in
                     followed(0)
                 }
@@ -162,19 +162,19 @@ extension MetadataCore {
         }
     }
 
-    /// A state of nil stands for a subvolume that is gone.
-    private func follow(_ asked: Placement, to state: Placement.State?, by operation: Operation) throws {
+    /// A summary of nil stands for a subvolume that is gone.
+    private func follow(_ asked: Placement, to summary: Placement.Summary?, by operation: Operation) throws {
         guard var placement = tree.placements[asked.id], placement.lastMove == asked.lastMove,
-            placement.state.rawValue < state?.rawValue ?? .max
+            placement.state.rawValue <= summary?.state.rawValue ?? .max
         else { return }
-        if placement.state == .named, let name = placement.path.last {
+        if placement.state == .named, summary?.state != .named, let name = placement.path.last {
             let parent = InodeNumber(placement.parent)
             try require(.entries(of: parent), for: operation)
             try clearEntry(Bytes(name), in: parent, isDirectory: true, at: environment.wallNanoseconds, by: operation)
         }
-        placement.state = state ?? .removing
-        try tree.setPlacement(of: placement.id, to: state == nil ? nil : placement)
-        placing.obstacles[placement.id] = nil
+        placement.summary = summary ?? placement.summary
+        try tree.setPlacement(of: placement.id, to: summary == nil ? nil : placement)
+        if summary == nil { placing.obstacles[placement.id] = nil }
     }
 }
 
@@ -184,9 +184,9 @@ extension Placement {
         var next = self
         switch (move?.stage, result.errno) {
         case (.export, 0):
-            guard let summary = try? result.decoded(ExportSummary.self).get() else { return nil }
-            next.ranges = summary.ranges
-            next.move?.parts = summary.parts
+            guard let exported = try? result.decoded(ExportResult.self).get() else { return nil }
+            next.ranges = exported.ranges
+            next.move?.parts = exported.parts
             next.move?.stage = .import
         case (.import, 0):
             next.rank = move?.to ?? rank

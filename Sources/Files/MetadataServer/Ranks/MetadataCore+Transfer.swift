@@ -54,9 +54,14 @@ extension MetadataCore {
 
     private func obstacle(toMoving subvolume: Subvolume) throws -> String? {
         let isInside = { [tree] (number: InodeNumber) in tree.subvolumeID(of: number) == subvolume.id }
-        if let user = capabilities.first(where: { isInside($0.inode) })?.session {
+        if let user = capabilities.holder(where: { isInside($0.inode) }) {
+            guard silence(of: user) < sessionTimeout else {
+                evict(user, "it is silent, and keeps a subvolume from moving")
+                return "\(user.name) is silent, and is being evicted: try again"
+            }
             return "\(user.name) uses it, or has files of it cached: unmount it there"
         }
+        if isFull { return "a pool of the file system is full: free space first" }
         let isCloned = subvolume.snapshots.contains { !pendingClones(of: $0, in: subvolume).isEmpty }
         if isCloned || subvolume.state == .cloning { return "a clone is being copied: try again later" }
         let hasWork = try subvolume.ranges.map(RowKey.work(inRange:)).contains {
@@ -78,7 +83,8 @@ extension MetadataCore {
         }
         func write(_ objects: [(name: String, content: Bytes)], then next: @escaping Completion) {
             runConcurrently(objects, limit: 4) { [self] object, written in
-                environment.perform([.writeFull(data: object.content)], onMetadata: object.name) { errno, _ in
+                environment.perform([.tryWhenFull, .writeFull(data: object.content)], onMetadata: object.name) {
+                    errno, _ in
                     written(errno)
                 }
             } then: {
@@ -97,8 +103,8 @@ extension MetadataCore {
             let usage = RowKey.usage(subvolume.id)
             rows += [(usage, try? store.value(of: usage)), (RowKey.subvolume(subvolume.id), subvolume.json())]
             write([cut()]) { error in
-                let summary = ExportSummary(ranges: subvolume.ranges, state: .init(subvolume.state), parts: parts)
-                done(error == nil ? CephReport(encoding: summary) : nil, error)
+                let result = ExportResult(ranges: subvolume.ranges, summary: .init(subvolume), parts: parts)
+                done(error == nil ? CephReport(encoding: result) : nil, error)
             }
         }
     }

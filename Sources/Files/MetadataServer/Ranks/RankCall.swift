@@ -3,27 +3,26 @@ import Glibc
 import Reports
 import Wire
 
-/// What rank 0 asks of a rank, apart from administrators' commands. A call may arrive twice, or after later ones.
+/// What ranks ask of each other, apart from administrators' commands. A call may arrive twice, or after later ones.
 enum RankCall: String {
     /// The stages of a move. Their argument is the `Placement`.
     case export, `import`, release
     /// The `Subvolume` that the arguments of a command name.
     case record
-    /// A `SubvolumeSummary` of each subvolume.
+    /// The `Placement.Summary` of each subvolume, by its id.
     case subvolumes
+    /// The only call to rank 0 from another `sender`: a client has changed a quota there.
+    case survey
     /// A `ClientSummary` of each session.
     case clients
 }
 
-struct SubvolumeSummary: Report {
-    var id: UInt32
-    var state: Placement.State
-}
+struct SubvolumeSummaries: Report { var all: [Int: Placement.Summary] }
 
 /// The answer to `RankCall.export`.
-struct ExportSummary: Report {
+struct ExportResult: Report {
     var ranges: [UInt32]
-    var state: Placement.State
+    var summary: Placement.Summary
     var parts: Int
 }
 
@@ -48,6 +47,9 @@ extension MetadataCore {
     ) {
         store.whenDurable { [self] in environment.call(rank: rank, words, arguments, then: done) }
     }
+
+    /// The ranks that have no server.
+    var failedRanks: [Int] { otherRanks.filter { fileSystem?.ranks[$0].server == nil } }
 
     /// The ranks other than 0 that clients see.
     var otherRanks: Range<Int> { 1..<(rank == 0 ? fileSystem?.openRanks ?? 1 : 1) }

@@ -104,6 +104,7 @@ extension Request {
         }
         try change(number)
         tree.changedQuotas.insert(subvolume.id)
+        if core.rank > 0 { core.call(rank: 0, RankCall.survey.rawValue, ["sender": "\(core.rank)"]) { _ in } }
         return Outcome(target: place)
     }
 }

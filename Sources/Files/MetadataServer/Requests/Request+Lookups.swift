@@ -147,10 +147,8 @@ extension Request {
     func encode(_ listing: Listing) throws -> Bytes {
         var entries = listing.entries
         let place = listing.directory
-        for index in entries.indices {
-            let mayAdd =
-                session.inodes.count < core.recallThreshold
-                && isInSameSubvolume(entries[index].view.number, place.target ?? .none)
+        for index in entries.indices where isInSameSubvolume(entries[index].view.number, place.target ?? .none) {
+            let mayAdd = session.inodes.count < core.recallThreshold
             try core.issue(&entries[index].view, to: session, mayWrite: place.access.contains(.write), mayAdd: mayAdd)
         }
         return FileReply.listing(

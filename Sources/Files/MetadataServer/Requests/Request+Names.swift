@@ -144,7 +144,7 @@ extension Request {
         let (source, number, inode) = try find(message.secondPath)
         var place = try resolve(message.path)
         let (from, to) = (try source.writableDirectory(), try place.writableDirectory())
-        guard place.target != number else { return Outcome() }
+        guard place.target != number else { return try withoutTrace() }
         guard isInSameSubvolume(number, from) else { throw FileError(EBUSY) }
         guard isInSameSubvolume(from, to) else { throw FileError(EXDEV) }
         if inode.isDirectory, from != to, let own = try tree.path(of: number),

@@ -89,14 +89,15 @@ extension Request {
         tree.subvolumeID(of: one) == tree.subvolumeID(of: other)
     }
 
-    /// Only the root of an unfinished clone can be seen.
+    /// Only the root of an unfinished clone can be seen, and only the open files of a removed subvolume.
     func checkState(of number: InodeNumber, entering: Bool) throws {
         let subvolume = try tree.subvolume(of: number)
         switch subvolume.state {
         case .complete: return
         case .cloning, .failed:
             if entering || number != subvolume.root || message.code & 0x1000 != 0 { throw FileError(EAGAIN) }
-        case .retained, .removing: throw FileError(ESTALE)
+        case .retained, .removing:
+            guard !entering, core.capabilities[number, session]?.usesData == true else { throw FileError(ESTALE) }
         }
     }
 

@@ -57,8 +57,11 @@ struct Request {
         var reply = bare
         for number in operation.changed { core.capabilities[number, session]?.lastChange = core.now }
         if var entry = reply.entry, let place = outcome.entry {
+            // Linux takes only the target's realm from a reply, and a new capability needs its realm.
+            let hasRealm = reply.target.map { $0.isStub || $0.subvolume.id == entry.directory.subvolume.id } ?? true
             try core.issue(
-                &entry.directory, to: session, mayWrite: place.directoryAccess.contains(.write), offered: .changeSize)
+                &entry.directory, to: session, mayWrite: place.directoryAccess.contains(.write), offered: .changeSize,
+                mayAdd: hasRealm)
             reply.entry = entry
         }
         if var target = reply.target, let place = outcome.target {
@@ -101,13 +104,19 @@ struct Request {
 
     /// A former server has executed the request. Without an inode in the reply, the client looks the name up.
     private func repeated(_ result: InodeNumber) throws -> Outcome {
-        guard message.operation == .create || message.operation == .open else { return Outcome() }
+        guard message.operation == .create || message.operation == .open else { return try withoutTrace() }
         let place: Place
         do { place = try resolve(message.path) } catch is FileError { return Outcome() }
         guard place.target == result else { return Outcome() }
         return Outcome(
             entry: place.entry, target: place, opens: openRights,
             extra: message.operation == .create ? Self.created(result) : .empty)
+    }
+
+    /// libcephfs guesses what such a reply means for its cached names, and may guess wrongly.
+    func withoutTrace() throws -> Outcome {
+        if !session.isLinux, message.operation == .rename { try core.revokeCachedNames(of: session) }
+        return Outcome()
     }
 
     static func created(_ number: InodeNumber) -> Bytes { .encoding(capacity: 8) { $0.writeU64(number.rawValue) } }

@@ -72,7 +72,7 @@ extension MetadataShell {
             if core.state != .standby { fail("its rank has another server, or was removed") }
             return
         }
-        (core.isFull, core.failedRanks) = (reply.isFull, reply.failedRanks)
+        core.isFull = reply.isFull
         guard pools != nil else { return openPools(of: record, as: rank) }
         core.serve(record, as: rank)
         for command in reply.commands { core.execute(command) }

@@ -54,7 +54,6 @@ extension MonitorCore {
         reply.fileSystem = metadataRelay.fileSystems.first { $0.rank(of: instance) != nil }
         if let fileSystem = reply.fileSystem, let beacon {
             reply.isFull = view.isFull(fileSystem)
-            reply.failedRanks = metadataServers.failedRanks(of: fileSystem, now: process.nowMilliseconds)
             let rank = fileSystem.rank(of: instance)
             for (id, each) in metadataRelay.commands.sorted(by: { $0.value.deadline < $1.value.deadline })
             where each.request.fileSystem == fileSystem.name && each.request.rank == rank
@@ -88,10 +87,10 @@ extension MonitorCore {
         guard !fileSystems.isEmpty else { return }
         let hasStandby = !metadataServers.standbys(besides: fileSystems).isEmpty
         func needsChange(_ fileSystem: FileSystemRecord) -> Bool {
-            let lacksServer =
-                fileSystem.ranks.count < fileSystem.wantedRanks
-                || !metadataServers.failedRanks(of: fileSystem, now: now).isEmpty
-            return hasStandby && lacksServer || fileSystem.ranks.contains(where: isNewlyFormatted)
+            let failed = metadataServers.failedRanks(of: fileSystem, now: now)
+            return hasStandby && (fileSystem.ranks.count < fileSystem.wantedRanks || !failed.isEmpty)
+                || failed.contains { $0 > 0 && fileSystem.ranks[$0].server != nil }
+                || fileSystem.ranks.contains(where: isNewlyFormatted)
                 || metadataServers.mayRemoveRank(of: fileSystem)
         }
         if fileSystems.contains(where: needsChange) { want(.metadataServers) }
@@ -107,15 +106,15 @@ extension MonitorCore {
         let former = draft.records.fileSystems
         var fileSystems = former
         var standbys = metadataServers.standbys(besides: former).filter { draft.map.blocklist[$0.instance] == nil }
+        func vacate(_ rank: inout FileSystemRecord.Rank) {
+            guard let failed = rank.server.take() else { return }
+            draft.fence(failed, now: view.clocks.upperBound)
+            rank.silentAddress = metadataServers.silent.contains(failed.instance) ? failed.address : nil
+        }
         func assign(_ number: Int, of fileSystem: inout FileSystemRecord) {
-            var rank = fileSystem.ranks[number]
             let successor = standbys.removeFirst()
-            if let failed = rank.server {
-                draft.fence(failed, now: view.clocks.upperBound)
-                rank.silentAddress = metadataServers.silent.contains(failed.instance) ? failed.address : nil
-            }
-            (rank.server, rank.since) = (successor, draft.epoch.rawValue)
-            fileSystem.ranks[number] = rank
+            fileSystem.ranks[number].server = successor
+            fileSystem.ranks[number].since = draft.epoch.rawValue
             logEvent(
                 "mds.\(successor.name) serves rank \(number) of file system '\(fileSystem.name)' from epoch \(draft.epoch) on",
                 &draft)
@@ -129,8 +128,9 @@ extension MonitorCore {
                 logEvent("file system '\(fileSystem.name)' no longer needs mds.\(idle.name)", &draft)
             }
             for number in metadataServers.failedRanks(of: fileSystems[index], now: process.nowMilliseconds)
-            where !standbys.isEmpty {
-                assign(number, of: &fileSystems[index])
+            where number > 0 || !standbys.isEmpty {
+                vacate(&fileSystems[index].ranks[number])
+                if !standbys.isEmpty { assign(number, of: &fileSystems[index]) }
             }
         }
         for index in fileSystems.indices {

@@ -35,9 +35,9 @@ struct CephFileSystems {
         var map = CephMetadataMap(epoch: record.epoch)
         (map.name, map.sessionTimeout) = (record.name, record.sessionTimeout)
         (map.metadataPool, map.dataPool) = (PoolID(record.metadataPool), PoolID(record.dataPool))
-        for rank in record.ranks.prefix(record.openRanks) {
-            guard let server = rank.server, let address = CephAddress(server.address, .second) else { break }
-            map.servers.append(.init(instance: server.instance, name: server.name, address: address, since: rank.since))
+        map.servers = record.ranks.prefix(record.openRanks).map { rank in
+            guard let server = rank.server, let address = CephAddress(server.address, .second) else { return nil }
+            return .init(instance: server.instance, name: server.name, address: address, since: rank.since)
         }
         return map
     }

@@ -1,0 +1,38 @@
+#!/bin/sh
+# Runs in the guest of test_kernel_suites.py. /settings has MONITOR and KEY.
+set -eu
+# shellcheck source=/dev/null
+. /settings
+export PATH="$PATH:/usr/bin"
+
+ip route add default via 10.0.2.2
+for mount in one two; do
+  mkdir /$mount
+  mount -t ceph "$MONITOR:/" /$mount -o "name=all,secret=$KEY,mds_namespace=files,ms_mode=prefer-crc,noshare"
+done
+
+echo "guest: stresses"
+fsx -q -N 3000 -S 1 -l 10000000 -P / /one/fsx &
+pids=$!
+fsx -q -N 3000 -S 2 -l 10000000 -P / /two/other/fsx2 &
+pids="$pids $!"
+for mount in one two; do
+  fsstress -d /$mount/other/stress -n 1000 -p 2 -s $! -f sync=0 &
+  pids="$pids $!"
+done
+for pid in $pids; do wait "$pid"; done
+echo "guest: has stressed"
+for mount in one two; do (cd /$mount && find . -exec stat -c '%n %i %f %s %h' {} + | sort >/tree.$mount); done
+cmp /tree.one /tree.two
+
+# pjdfstest makes up names with `openssl md5`.
+printf '#!/bin/sh\nmd5sum | cut -c 1-32\n' >/usr/bin/openssl
+chmod +x /usr/bin/openssl
+mkdir /one/other/pjdfstest
+cd /one/other/pjdfstest
+for file in /usr/bin/tests/*/*.t; do
+  sh "$file" 2>&1 </dev/null | sed "s|^|${file#*/tests/}: |"
+done >/results
+grep ': not ok' /results | grep -v '# TODO' | sed 's/^/guest: /'
+echo "guest: $(grep -c ': ok' /results) cases"
+if dmesg | grep -E 'WARNING|BUG|corrupt| ceph: .*(bad|error|fail)'; then exit 1; fi
