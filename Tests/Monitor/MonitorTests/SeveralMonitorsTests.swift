@@ -82,9 +82,14 @@ import Wire
         #expect(try await ask([again.endpoint, c.endpoint], "pool get", ["pool": "third"]).errno == 0)
         #expect(try await ask([again.endpoint, c.endpoint], "pool create", ["pool": "fourth"]).errno == 0)
 
-        // And back to one.
-        let removal = try await ask([again.endpoint, c.endpoint], "mon rm", ["names": "b c"])
-        #expect(removal.errno == 0, "\(removal.message)")
+        // And back to one. That is refused while the leader has not heard from `a` lately. If the leader changes before
+        // it has replied, the command is sent again, and finds the votes gone.
+        try await ask([again.endpoint, c.endpoint], "mon rm", ["names": "b c"]) { reply in
+            try #require([0, EBUSY, ENOENT].contains(reply.errno), "\(reply.message)")
+            return reply.errno != EBUSY
+        }
+        let remaining = try QuorumReport(json: try await ask([again.endpoint], "mon dump").output)
+        #expect(remaining.mons.map(\.name) == ["a"])
         await c.daemon.stop()
         #expect(try await ask([again.endpoint], "pool create", ["pool": "fifth"]).errno == 0)
         await again.daemon.stop()
