@@ -45,6 +45,15 @@ import Wire
         #expect(world.blocklist == [gone.address])
     }
 
+    @Test func linuxSeesTheFirstWriteToAFileThatItHasReadEmpty() throws {
+        let (reader, writer) = (world.addClient(isLinux: true), world.addClient(isLinux: true))
+        for client in [reader, writer] { try client.call(.create, "file", arguments: [0: 0x42]) }
+        world.run(seconds: 10)
+        #expect(try world.result { reader.read("file", then: $0) }.isEmpty)
+        _ = try write(writer, at: 0, to: "file")
+        #expect(try world.result { reader.read("file", then: $0) } == [7])
+    }
+
     @Test func successorWaitsUntilAMissingClientHasStoppedTrustingItsCache() throws {
         let (missing, other) = (world.addClient(), world.addClient()), start = world.now
         missing.isAlive = false

@@ -38,6 +38,8 @@ final class ModelClient {
     unowned let world: World
     let id: UInt64
     let capability: String
+    /// Such a client takes a file for empty while its cached size is 0.
+    let isLinux: Bool
     var files: [InodeNumber: File] = [:]
     var (isOpen, isRefused, isAlive) = (false, false, true)
     /// While true, it renews its session but answers no revocation.
@@ -55,7 +57,8 @@ final class ModelClient {
     /// The ranks whose sessions are open.
     private var sessions: Set<Int> = []
 
-    init(_ world: World, capability: String, root: String) {
+    init(_ world: World, capability: String, root: String, isLinux: Bool) {
+        self.isLinux = isLinux
         (self.world, self.capability, self.root, id) = (world, capability, root, world.nextNumber())
         openSession(with: 0)
     }
@@ -70,8 +73,8 @@ final class ModelClient {
         open.version = 2
         open.front = .encoding { w in
             w.writeRaw(open.front)
-            w.writeU32(1)
-            for text in ["root", root] { w.writeString(text) }
+            w.writeU32(2)
+            for text in ["root", root, isLinux ? "kernel_version" : "ceph_version", "1"] { w.writeString(text) }
         }
         send(open, to: rank)
     }
@@ -428,7 +431,9 @@ final class ModelClient {
     func read(_ path: String, then done: @escaping ([UInt8]) -> Void) {
         open(path, flags: 0, until: .read) { [self] number, file in
             let content = content(of: number, file)
-            guard !file.grant.rights.contains(.cacheSize) else { return done(content.resized(to: Int(file.size))) }
+            guard !file.grant.rights.contains(.cacheSize), !isLinux || file.size > 0 else {
+                return done(content.resized(to: Int(file.size)))
+            }
             request(.getattr, "", base: number, arguments: [0: Rights.cacheSize.rawValue]) {
                 done(content.resized(to: Int($0.size)))
             }

@@ -21,7 +21,7 @@ import Wire
 
         init(_ random: Seeded, ranks: Int = 1) throws {
             (world, subvolumes) = (World(random, ranks: ranks), ranks > 1 ? ["a", "b"] : [])
-            for _ in 0..<3 { _ = world.addClient() }
+            for isLinux in [false, true, true] { _ = world.addClient(isLinux: isLinux) }
             for name in subvolumes {
                 #expect(try world.command("fs subvolume create", ["sub_name": name, "path": "/\(name)"]).errno == 0)
             }

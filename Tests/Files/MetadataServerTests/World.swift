@@ -111,8 +111,8 @@ final class World {
         }
     }
 
-    func addClient(_ capability: String = "allow *", root: String = "/") -> ModelClient {
-        let client = ModelClient(self, capability: capability, root: root)
+    func addClient(_ capability: String = "allow *", root: String = "/", isLinux: Bool = false) -> ModelClient {
+        let client = ModelClient(self, capability: capability, root: root, isLinux: isLinux)
         clients.append(client)
         run { client.isOpen || client.isRefused }
         return client

@@ -32,6 +32,12 @@ echo 2 >/proc/sys/vm/drop_caches
 ls /one/volumes/_nogroup
 rmdir /one/$mail/.snap/monday
 
+for number in 1 2 3; do
+  echo old >/one/rewritten
+  echo $number >/two/rewritten
+  same "$(dd if=/one/rewritten 2>/dev/null)" $number
+done
+
 echo text >/one/readable
 attach /mixed mixed "$MIXED"
 same "$(cat /mixed/readable)" text

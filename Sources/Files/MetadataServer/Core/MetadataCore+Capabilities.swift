@@ -66,6 +66,10 @@ extension MetadataCore {
 
     // MARK: Deciding
 
+    private func sharing(of view: InodeView, among holders: [Capability]) -> Sharing {
+        Sharing(of: view.inode, among: holders, turn: turns[view.number], now: now)
+    }
+
     /// The bits that a client may keep.
     private func allowed(_ capability: Capability, _ view: InodeView, _ sharing: Sharing) -> Rights {
         guard view.subvolume.state == .complete || view.subvolume.isRemoved && view.inode.isRegular else { return .pin }
@@ -136,7 +140,7 @@ extension MetadataCore {
         }
         capability.wanted.formUnion(opens)
         let holders = capabilities[view.number]
-        var added = grantable(capability, offered: offered, view, Sharing(of: view.inode, among: holders, now: now))
+        var added = grantable(capability, offered: offered, view, sharing(of: view, among: holders))
         // A reply cannot carry the barrier, so a capability message must give the first access to data.
         if view.inode.isRegular, session.barrier < barrier { added.subtract(Rights.content.subtracting(.cacheSize)) }
         let rights = capability.meant.union(added).union(forced)
@@ -201,7 +205,7 @@ extension MetadataCore {
         var view = try view(of: number)
         let holders = capabilities[number]
         try forgetFormerWriters(&view, holders)
-        var sharing = Sharing(of: view.inode, among: holders, now: now)
+        var sharing = sharing(of: view, among: holders)
         for capability in holders {
             let kept = capability.meant.intersection(allowed(capability, view, sharing))
             guard kept == capability.meant else {
@@ -223,7 +227,21 @@ extension MetadataCore {
             sharing.noteGranted(rights.subtracting(capability.has))
             tell(capability, .grant, rights, view)
         }
+        if sharing.needsTurns || !turns.isEmpty { advanceTurns(on: number, sharing) }
         beginWork(on: view)
+    }
+
+    private func advanceTurns(on number: InodeNumber, _ sharing: Sharing) {
+        guard turns[number]?.isRunning != true else { return }
+        guard sharing.needsTurns else { return turns[number] = nil }
+        var turn = turns[number] ?? Turn(isForWriters: sharing.isWritersTurn)
+        turn.isRunning = capabilities[number].allSatisfy { $0.has == $0.meant }
+        turns[number] = turn
+        guard turn.isRunning else { return }
+        after(milliseconds: turn.milliseconds) { [self] in
+            turns[number] = capabilities[number].isEmpty ? nil : turn.next
+            review(number)
+        }
     }
 
     /// A client that has given up the right to write has reported the size. If this change is lost, a successor only

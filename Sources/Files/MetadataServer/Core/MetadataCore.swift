@@ -39,6 +39,7 @@ package final class MetadataCore {
     var barrier: UInt32 = 0
 
     var capabilities = CapabilityTable()
+    var turns: [InodeNumber: Turn] = [:]
     var locks = LockTable()
     /// The operations that wait for the capabilities of each inode.
     var waiting: [InodeNumber: [Operation]] = [:]
