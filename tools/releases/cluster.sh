@@ -22,6 +22,12 @@ start_up() {
   await_ready up 90
 }
 
+# start_mds: a second metadata server.
+start_mds() {
+  spawn mds "$NACRE" mds --name second --mon "$mon_addr"
+  await_ready mds
+}
+
 # n ARGUMENT...: a command to it.
 n() { bounded 60 "$NACRE" "$@" -m "$mon_addr"; }
 
