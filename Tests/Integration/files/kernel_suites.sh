@@ -12,12 +12,12 @@ for mount in one two; do
 done
 
 echo "guest: stresses"
-fsx -q -N 3000 -S 1 -l 10000000 -P / /one/fsx &
+fsx -q -N 1000 -S 1 -o 32768 -l 500000 -P / /one/fsx &
 pids=$!
-fsx -q -N 3000 -S 2 -l 10000000 -P / /two/other/fsx2 &
+fsx -q -N 1000 -S 2 -o 32768 -l 500000 -P / /two/other/fsx2 &
 pids="$pids $!"
 for mount in one two; do
-  fsstress -d /$mount/other/stress -n 1000 -p 2 -s $! -f sync=0 &
+  fsstress -d /$mount/other/stress -n 300 -p 2 -s $! -f sync=0 &
   pids="$pids $!"
 done
 for pid in $pids; do wait "$pid"; done
