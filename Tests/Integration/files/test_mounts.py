@@ -75,7 +75,7 @@ def test_caches_of_libcephfs_stay_right(files):
         client.mkdir("/own", 0o755)
         client.mkdir("/own/same", 0o755)
         client.rename("/own/same", "/own/same")
-        assert client.stat("/own/same").is_dir()
+        assert client.stat("/own/same").st_mode == 0o40755
 
     (one / "timed").mkdir()
     os.utime(one / "timed", (1, 1))

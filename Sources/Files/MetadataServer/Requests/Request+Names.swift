@@ -144,7 +144,10 @@ extension Request {
         let (source, number, inode) = try find(message.secondPath)
         var place = try resolve(message.path)
         let (from, to) = (try source.writableDirectory(), try place.writableDirectory())
-        guard place.target != number else { return try withoutTrace() }
+        guard place.target != number else {
+            try keepNamesOfReplacedFile()
+            return Outcome(entry: place, target: place)
+        }
         guard isInSameSubvolume(number, from) else { throw FileError(EBUSY) }
         guard isInSameSubvolume(from, to) else { throw FileError(EXDEV) }
         if inode.isDirectory, from != to, let own = try tree.path(of: number),
@@ -162,8 +165,7 @@ extension Request {
         try core.require(
             .entries(of: from), .entries(of: to), .links(of: number), .links(of: place.target ?? number), for: operation
         )
-        // libcephfs takes all names of a replaced file for removed, in any directory.
-        if hasOtherNames, !session.isLinux { try core.revokeCachedNames(of: session) }
+        if hasOtherNames { try keepNamesOfReplacedFile() }
         if let replaced = place.target {
             try core.removeEntry(place.name, in: to, of: replaced, at: message.time, by: operation)
         }
@@ -172,6 +174,9 @@ extension Request {
         place.target = number
         return Outcome(entry: place, target: place)
     }
+
+    /// After a rename, libcephfs takes all names of the former target for removed, in any directory.
+    private func keepNamesOfReplacedFile() throws { if !session.isLinux { try core.revokeCachedNames(of: session) } }
 
     /// Other ranks check keys against the paths that their subvolumes had when they got them.
     private func checkNoPlacement(below directory: InodeNumber) throws {

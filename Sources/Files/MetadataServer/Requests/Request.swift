@@ -104,19 +104,13 @@ struct Request {
 
     /// A former server has executed the request. Without an inode in the reply, the client looks the name up.
     private func repeated(_ result: InodeNumber) throws -> Outcome {
-        guard message.operation == .create || message.operation == .open else { return try withoutTrace() }
+        guard message.operation == .create || message.operation == .open else { return Outcome() }
         let place: Place
         do { place = try resolve(message.path) } catch is FileError { return Outcome() }
         guard place.target == result else { return Outcome() }
         return Outcome(
             entry: place.entry, target: place, opens: openRights,
             extra: message.operation == .create ? Self.created(result) : .empty)
-    }
-
-    /// libcephfs guesses what such a reply means for its cached names, and may guess wrongly.
-    func withoutTrace() throws -> Outcome {
-        if !session.isLinux, message.operation == .rename { try core.revokeCachedNames(of: session) }
-        return Outcome()
     }
 
     static func created(_ number: InodeNumber) -> Bytes { .encoding(capacity: 8) { $0.writeU64(number.rawValue) } }
