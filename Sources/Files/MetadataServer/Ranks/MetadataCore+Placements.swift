@@ -148,7 +148,10 @@ extension MetadataCore {
         placing.surveys[rank] = now
         let settled = tree.placements.values.filter { $0.rank == rank && $0.move == nil }.sorted { $0.id < $1.id }
         call(rank: rank, RankCall.subvolumes.rawValue) { [self] result in
-            guard let summaries = try? result.decoded(SubvolumeSummaries.self).get().all else { return done() }
+            guard let summaries = try? result.decoded(SubvolumeSummaries.self).get().all else {
+                placing.surveys[rank] = nil
+                return done()
+            }
             let changed = settled.filter { summaries[Int($0.id)] != tree.placements[$0.id]?.summary }
             runConcurrently(changed, limit: 16) { [self] asked, followed in
                 perform { [self] in
