@@ -133,7 +133,7 @@ final class ModelClient {
         connect(to: rank, resumes: false)
         if sessions.contains(rank) { sendRequests(to: rank) }
         for (_, flush) in flushes.sorted(by: { $0.key < $1.key }) where flush.rank == rank {
-            send(flush.message, to: rank)
+            send(refreshed(flush.message), to: rank)
         }
         let data = Bytes.encoding { w in
             w.writeArray(files.filter { $0.value.rank == rank }.sorted { $0.key < $1.key }) { w, file in
@@ -152,6 +152,18 @@ final class ModelClient {
         send(
             CephMessage(.reconnect, version: id.isMultiple(of: 2) ? 3 : 5, front: .empty, data: Payload(data)), to: rank
         )
+    }
+
+    /// Like real clients, it repeats a flush with the bits that it has now, and with the sequences of a new session.
+    private func refreshed(_ flush: CephMessage) -> CephMessage {
+        guard let grant = (try? CapabilityUpdate(flush)).flatMap({ files[$0.inode] })?.grant else { return flush }
+        var (message, front) = (flush, flush.front.array)
+        let fields = Bytes.encoding { w in
+            for value in [0, 0, grant.rights.rawValue, grant.wanted.rawValue] { w.writeU32(value) }
+        }
+        front.replaceSubrange(28..<44, with: fields.array)
+        message.front = Bytes(front)
+        return message
     }
 
     private func sendRequests(to rank: Int) {

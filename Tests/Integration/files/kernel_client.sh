@@ -62,4 +62,5 @@ done
 same "$(wc -l </one/log)" $number
 rm -r /two/tree
 umount /one /two /mixed
-if dmesg | grep -E 'WARNING|BUG|corrupt| ceph: .*(bad|error|fail)'; then exit 1; fi
+# The usage of a quota may cross the release of its inode.
+if dmesg | grep -v 'failed to find inode' | grep -E 'WARNING|BUG|corrupt| ceph: .*(bad|error|fail)'; then exit 1; fi

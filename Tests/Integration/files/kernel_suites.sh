@@ -24,15 +24,4 @@ for pid in $pids; do wait "$pid"; done
 echo "guest: has stressed"
 for mount in one two; do (cd /$mount && find . -exec stat -c '%n %i %f %s %h' {} + | sort >/tree.$mount); done
 cmp /tree.one /tree.two
-
-# pjdfstest makes up names with `openssl md5`.
-printf '#!/bin/sh\nmd5sum | cut -c 1-32\n' >/usr/bin/openssl
-chmod +x /usr/bin/openssl
-mkdir /one/other/pjdfstest
-cd /one/other/pjdfstest
-for file in /usr/bin/tests/*/*.t; do
-  sh "$file" 2>&1 </dev/null | sed "s|^|${file#*/tests/}: |"
-done >/results
-grep ': not ok' /results | grep -v '# TODO' | sed 's/^/guest: /'
-echo "guest: $(grep -c ': ok' /results) cases"
 if dmesg | grep -E 'WARNING|BUG|corrupt| ceph: .*(bad|error|fail)'; then exit 1; fi

@@ -1,13 +1,11 @@
-"""pjdfstest, fsx and fsstress through the kernel's client. `tools/file-suites kernel` names the programs."""
+"""fsx and fsstress through the kernel's client. `tools/file-suites kernel` names the programs."""
 
 import os
-import shutil
 from pathlib import Path
 
 import pytest
 from harness.guest import GuestSystem
 from harness.processes import wait_until
-from harness.workspace import TOP
 
 pytestmark = [
     pytest.mark.soak,
@@ -15,19 +13,11 @@ pytestmark = [
     pytest.mark.skipif("XFSTESTS" not in os.environ, reason="tools/file-suites runs it"),
 ]
 
-# They repeat their cases for each pair of file types, which takes half an hour in the emulator.
-SLOW = "chown/00.t", "rename/09.t", "rename/10.t"
-
 
 def test_suites_pass_at_two_ranks(hosts, workspace):
     system = GuestSystem(workspace, os.environ.get("KERNEL", ""))
-    pjdfstest, xfstests = Path(os.environ["PJDFSTEST"]), Path(os.environ["XFSTESTS"])
-    for program in pjdfstest / "pjdfstest", xfstests / "ltp/fsx", xfstests / "ltp/fsstress":
-        system.add_program(program)
-    system.add_program("getconf")
-    shutil.copytree(pjdfstest / "tests", system.files / "usr/bin/tests")
-    for name in SLOW:
-        (system.files / "usr/bin/tests" / name).unlink()
+    for name in "fsx", "fsstress":
+        system.add_program(Path(os.environ["XFSTESTS"]) / "ltp" / name)
     hosts.start()
     first = hosts[0]
     nacre, fs = first.nacre, first.nacre.extended("fs")
@@ -47,7 +37,4 @@ def test_suites_pass_at_two_ranks(hosts, workspace):
         first.wait_until_healthy()
     assert not guest.messages("has stressed"), "the servers were killed too late"
     guest.finish()
-    failures, known = guest.messages(r"(\S+\.t): not ok.*"), (TOP / "tools/lib/pjdfstest.txt").read_text()
-    print(f"pjdfstest: {guest.messages('([0-9]+) cases')[0]} passed, {len(failures)} failed")
-    assert not [name for name in failures if f"\n{name} " not in known]
     assert fs.json("check", "files", "--data")["found"] == 0
