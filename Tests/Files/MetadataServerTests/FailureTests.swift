@@ -54,6 +54,26 @@ import Wire
         #expect(try world.result { reader.read("file", then: $0) } == [7])
     }
 
+    @Test func flushThatArrivesAfterATruncationDoesNotRestoreTheSize() throws {
+        let client = world.addClient(isLinux: true), inode = try write(client, at: 9, to: "file")
+        var late: CephMessage?
+        client.tamper = { message in
+            guard message.kind == CephMessage.Kind.capability.rawValue, message.tid != 0 else { return }
+            // The client gives up its bits, but the flush is held back.
+            late = message
+            var front = message.front.array
+            front.replaceSubrange(44..<48, with: [0, 0, 0, 0])
+            message.front = Bytes(front)
+        }
+        #expect(try client.call(.setattr, "file", arguments: [28: 4, 44: 0x20]).errno == 0)
+        let flush = try #require(late)
+        client.tamper = { $0 = flush }
+        client.report(inode)
+        client.tamper = nil
+        world.run(seconds: 1)
+        #expect(try world.addClient().call(.getattr, "file").size == 4)
+    }
+
     @Test func successorWaitsUntilAMissingClientHasStoppedTrustingItsCache() throws {
         let (missing, other) = (world.addClient(), world.addClient()), start = world.now
         missing.isAlive = false

@@ -25,6 +25,8 @@ final class Capability {
     var isWriter = false
     /// When the client last changed the entries of this directory.
     var lastChange: UInt64?
+    /// The sequence of the last message before the file's size was set.
+    private var resizeSequence: UInt32?
     /// When the revocation began, if one is in progress.
     var revokedSince: UInt64 = 0
 
@@ -43,6 +45,7 @@ final class Capability {
     /// Notes a message with these bits, and returns its content.
     func tell(_ rights: Rights) -> Grant {
         sequence &+= 1
+        if sequence &- (resizeSequence ?? sequence) > 1 << 30 { resizeSequence = nil }
         (meant, has) = (rights, has.union(rights))
         unconfirmed.removeAll { rights.isSuperset(of: $0.rights) }
         unconfirmed.append((sequence, rights))
@@ -58,6 +61,12 @@ final class Capability {
         has.formIntersection(unconfirmed.reduce(rights) { $0.union($1.rights) })
         meant.formIntersection(has)
     }
+
+    func noteResize() { resizeSequence = sequence }
+
+    /// True for a report that the client made before the size was set. Linux sends its reports after it has dropped its
+    /// lock, so a flush can arrive later than the report that gives up the bits.
+    func predatesResize(_ seen: UInt32) -> Bool { resizeSequence.map { !Self.isLater(seen, than: $0) } ?? false }
 
     /// Sequences wrap around.
     static func isLater(_ one: UInt32, than other: UInt32) -> Bool { Int32(bitPattern: one &- other) > 0 }

@@ -305,7 +305,8 @@ extension MetadataCore {
 
     private func flush(_ update: CapabilityUpdate, of session: Session) throws {
         guard try completion(.flush, of: session, tid: update.tid) == nil else { return }
-        let (theirs, dirty) = (update.fields, update.dirty)
+        let isOutdated = capabilities[update.inode, session]?.predatesResize(update.grant.sequence) == true
+        let (theirs, dirty) = (update.fields, update.dirty.subtracting(isOutdated ? .content : []))
         try tree.update(update.inode) { inode in
             (inode.changed, inode.changeCount) = (
                 max(inode.changed, theirs.changed), max(inode.changeCount, theirs.changeCount)

@@ -58,6 +58,7 @@ extension Request {
             if !fields.isDisjoint(with: [.modified, .accessed]) { inode.timeWarp &+= 1 }
             if fields.contains(.born) { inode.born = message.timeArgument(at: 48) }
         }
+        if fields.contains(.size) { for holder in core.capabilities[number] { holder.noteResize() } }
         return Outcome(target: place)
     }
 

@@ -33,6 +33,7 @@ extension Request {
                 inode.resize(to: 0)
                 inode.modified = message.time
             }
+            for holder in core.capabilities[number] { holder.noteResize() }
         } else {
             try refresh(place, mask: message.argument(UInt32.self, at: 24))
         }
