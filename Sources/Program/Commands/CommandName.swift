@@ -70,7 +70,7 @@ package struct CommandName {
         "--full", "--no-read-only", "--remove", "--skip-damaged", "--verbose",
         "--encrypt", "--no-encrypt", "--services", "--start-services", "--wipe",
         "--namespace-isolated", "--namespace_isolated", "--no-mds", "--no-shrink", "--no_shrink", "--repair",
-        "--retain-snapshots", "--retain_snapshots",
+        "--data-objects", "--retain-snapshots", "--retain_snapshots",
         "--thick-provision", "--tls-verify-peer", "--version", "--wait", "--whole-object", "--yes-i-really-mean-it",
         "--yes-i-really-really-mean-it", "-R", "-a", "-h", "-l",
     ]

@@ -37,4 +37,4 @@ def test_suites_pass_at_two_ranks(hosts, workspace):
         first.wait_until_healthy()
     assert not guest.messages("has stressed"), "the servers were killed too late"
     guest.finish()
-    assert fs.json("check", "files", "--data")["found"] == 0
+    assert fs.json("check", "files", "--data-objects")["found"] == 0

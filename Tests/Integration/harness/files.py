@@ -91,4 +91,4 @@ class FileSystem:
         return self.workspace.spawn(name, sys.executable, "-u", "-c", script, *arguments)
 
     def check(self):
-        assert self.fs.json("check", self.name, "--data")["found"] == 0
+        assert self.fs.json("check", self.name, "--data-objects")["found"] == 0

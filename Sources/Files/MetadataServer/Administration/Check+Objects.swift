@@ -4,7 +4,7 @@ import Glibc
 import Protocol
 import Wire
 
-/// `fs check --data`. A file's row is durable before its first object, and outlives its last one. So an object has no
+/// `fs check --data-objects`. A file's row is durable before its first object, and outlives its last one. So an object has no
 /// file if it still exists after the row was found missing.
 extension Check {
     /// A position of nil ends it.

@@ -16,7 +16,8 @@ enum SubvolumeCommands {
         @Argument(help: FileSystemArgument.help) var volName: String
         @Flag(help: "Correct counts, remove names without a file, and link files without a name into lost+found.")
         var repair = false
-        @Flag(help: "Also list the data pool, and report objects without a file.") var data = false
+        @Flag(name: .customLong("data-objects"), help: "Also list the data pool, and report objects without a file.")
+        var data = false
     }
 
     struct ListClients: RelayedCommand {
