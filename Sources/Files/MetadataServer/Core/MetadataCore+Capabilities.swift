@@ -217,9 +217,9 @@ extension MetadataCore {
             let rights = kept.union(grantable(capability, offered: [], view, sharing).subtracting(.cacheAttributes))
             let limit = try writeLimit(for: capability, with: rights, &view)
             // A client drops an inode when it learns that no link is left.
-            let news = view.inode.links == 0 ? capability.wanted.union(.cacheLinks) : capability.wanted
+            let needed = view.inode.links == 0 ? capability.wanted.union(.cacheLinks) : capability.wanted
             guard
-                rights.subtracting(kept).overlaps(news)
+                rights.subtracting(kept).overlaps(needed)
                     || capability.session === informed
                     || limit != capability.limit && rights.contains(.write)
             else { continue }
