@@ -16,17 +16,18 @@ package struct MetadataServerTracker {
     package private(set) var servers: [UInt64: Server] = [:]
     /// Until this time, a server that this leader has not heard of may be alive.
     private var graceEnd: UInt64
-    /// The instances that have failed within the grace period.
-    private var failed: Set<UInt64> = []
-    /// The last instances that fell silent without closing their connections.
-    package private(set) var silent: [UInt64] = []
+    /// The last instances that have stopped or closed their connections.
+    private var ended: [UInt64] = []
 
     package init(now: UInt64) { graceEnd = now + Self.silenceTimeout }
 
     package mutating func record(_ beacon: MetadataBeacon, from session: SessionID, now: UInt64) {
         let instance = beacon.server.instance
-        guard beacon.state != .stopping else { return forget(instance, now: now) }
-        guard servers[instance] != nil || servers.count < MonitorBounds.services else { return }
+        guard beacon.state != .stopping else { return recordEnd(of: instance) }
+        if servers[instance] == nil {
+            guard servers.count < MonitorBounds.services else { return }
+            ended.removeAll { $0 == instance }
+        }
         servers[instance] = Server(beacon: beacon, session: session, heard: now)
     }
 
@@ -41,17 +42,21 @@ package struct MetadataServerTracker {
         for (instance, server) in servers {
             if wasHeldUp {
                 servers[instance]?.heard = now
-            } else if now - server.heard >= Self.silenceTimeout || now - (server.lost ?? now) >= Self.breakTimeout {
-                if server.lost == nil { silent = silent.suffix(MonitorBounds.services) + [instance] }
-                forget(instance, now: now)
+            } else if now - (server.lost ?? now) >= Self.breakTimeout {
+                recordEnd(of: instance)
+            } else if now - server.heard >= Self.silenceTimeout {
+                servers[instance] = nil
             }
         }
     }
 
-    private mutating func forget(_ instance: UInt64, now: UInt64) {
+    private mutating func recordEnd(of instance: UInt64) {
         servers[instance] = nil
-        if now < graceEnd { failed.insert(instance) }
+        ended = ended.suffix(MonitorBounds.services) + [instance]
     }
+
+    /// False for a server that fell silent, or that this leader has never heard of. Its host may be lost.
+    package func hasEnded(_ instance: UInt64) -> Bool { ended.contains(instance) }
 
     /// The last beacon of a rank's server; nil if it has none that is alive.
     package func beacon(of rank: FileSystemRecord.Rank) -> MetadataBeacon? {
@@ -68,7 +73,7 @@ package struct MetadataServerTracker {
     package func failedRanks(of fileSystem: FileSystemRecord, now: UInt64) -> [Int] {
         fileSystem.ranks.indices.filter { rank in
             guard let instance = fileSystem.ranks[rank].server?.instance else { return true }
-            return servers[instance] == nil && (now >= graceEnd || failed.contains(instance))
+            return servers[instance] == nil && (now >= graceEnd || hasEnded(instance))
         }
     }
 

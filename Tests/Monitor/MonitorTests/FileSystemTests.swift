@@ -84,6 +84,6 @@ import Wire
         #expect(active == 1 && world.map.blocklist.isEmpty)
         world.advance(1000)
         #expect(active == 2 && world.map.blocklist[1] != nil)
-        #expect((record?.ranks[0].silentAddress == nil) == leaderIsNew)
+        #expect(record?.ranks[0].silentAddress != nil)
     }
 }

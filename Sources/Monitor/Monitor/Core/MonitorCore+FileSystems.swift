@@ -109,7 +109,7 @@ extension MonitorCore {
         func vacate(_ rank: inout FileSystemRecord.Rank) {
             guard let failed = rank.server.take() else { return }
             draft.fence(failed, now: view.clocks.upperBound)
-            rank.silentAddress = metadataServers.silent.contains(failed.instance) ? failed.address : nil
+            rank.silentAddress = metadataServers.hasEnded(failed.instance) ? nil : failed.address
         }
         func assign(_ number: Int, of fileSystem: inout FileSystemRecord) {
             let successor = standbys.removeFirst()
