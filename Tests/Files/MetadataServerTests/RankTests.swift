@@ -1,5 +1,6 @@
 import Conditions
 import FileFormat
+import FileStore
 import FileWire
 import Glibc
 import Testing
@@ -69,6 +70,27 @@ import Wire
         #expect(try client.list("home/mail").isEmpty && client.list("home/mail//s") == ["file": 1])
         #expect(try client.call(.rename, "other", "home").errno == 0)
         #expect(try world.command("fs subvolume getpath", mail).report?.text == "/other/mail")
+    }
+
+    @Test func subvolumeOutgrowsItsInodeRangeAtAnotherRank() throws {
+        let root = try client.call(.getattr, "home/mail").inode
+        world.restart(1) { tree in
+            try tree.changeUsage(of: try tree.subvolume(of: root)) { $0.nextIndex = InodeNumber.indexes.upperBound - 1 }
+        }
+        let inodes = try ["a", "b"].map { try client.call(.mkdir, "home/mail/\($0)").inode }
+        #expect(inodes.map(\.issuer) == [0, 1])
+        for rank in [1, 0, 1] {
+            client.forgetAll()
+            world.run(seconds: 2)
+            #expect(try pin(to: rank) == 0)
+            // A client without a capability asks any rank.
+            for _ in 0..<8 {
+                #expect(try client.call(.getattr, "", base: inodes[1]).inode == inodes[1])
+                client.forgetAll()
+            }
+        }
+        #expect(try client.call(.rename, "home/mail/a/b", "home/mail/b").errno == 0)
+        #expect(try world.command("fs check").errno == 0)
     }
 
     @Test func moveWaitsForSpaceAndEvictsASilentClient() throws {

@@ -84,6 +84,25 @@ final class World {
         for each in commands where each.rank == rank { deliver(each.command, to: rank) }
     }
 
+    /// Changes the rows of a rank between two of its servers.
+    func restart(_ rank: Int = 0, after change: @escaping (FileTree) throws -> Void) {
+        startServer(rank) {
+            let store = RowStore(environment: servers[rank], limits: StoreLimits())
+            var (isOpen, isDurable) = (false, false)
+            store.open(rank: rank, mayCreate: false) { isOpen = true }
+            run { isOpen }
+            #expect(throws: Never.self) {
+                let tree = try FileTree(store)
+                try tree.transaction { try change(tree) }
+            }
+            store.whenDurable { isDurable = true }
+            run {
+                store.commit()
+                return isDurable
+            }
+        }
+    }
+
     func relay(
         _ words: String, _ arguments: [String: String], to rank: Int,
         then done: @escaping (MetadataBeacon.CommandResult) -> Void
