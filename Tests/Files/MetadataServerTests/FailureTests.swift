@@ -54,6 +54,21 @@ import Wire
         #expect(try world.result { reader.read("file", then: $0) } == [7])
     }
 
+    /// The server is replaced after so many steps, so that one takeover comes between the grant and the revocation.
+    @Test(arguments: 0..<12) func linuxDropsThePagesThatItHasMappedWhileOthersWrote(steps: Int) throws {
+        let (reader, writer) = (world.addClient(isLinux: true), world.addClient())
+        let inode = try write(writer, at: 0, to: "file")
+        #expect(try world.result { reader.read("file", then: $0) } == [7])
+        _ = try write(writer, at: 1, to: "file")
+        #expect(reader.files[inode]?.mapped == [7])
+        writer.close(inode)
+        for _ in 0..<steps { world.step() }
+        world.startServer()
+        world.run(seconds: 2)
+        #expect(try world.result { reader.read("file", then: $0) } == [7, 7])
+        #expect(reader.files[inode]?.grant.rights.contains(.cacheData) == true)
+    }
+
     @Test func flushThatArrivesAfterATruncationDoesNotRestoreTheSize() throws {
         let client = world.addClient(isLinux: true), inode = try write(client, at: 9, to: "file")
         var late: CephMessage?
@@ -72,6 +87,37 @@ import Wire
         client.tamper = nil
         world.run(seconds: 1)
         #expect(try world.addClient().call(.getattr, "file").size == 4)
+    }
+
+    @Test func successorRepeatsAPurgeWhoseEndWasLost() throws {
+        let client = world.addClient(), inode = try write(client, at: 0, to: "file")
+        client.report(inode)
+        try client.call(.unlink, "file")
+        client.forgetAll()
+        world.run { world.data.isEmpty }
+        world.server.isCutOff = true
+        world.run(seconds: 1)
+        // Only a second purge removes this again.
+        world.data[inode.objectName(0)] = .init(data: [7])
+        world.startServer()
+        world.run { world.data.isEmpty }
+        #expect(try world.command("fs check", ["data": "true"]).errno == 0)
+    }
+
+    @Test func fileStaysUsableIfTheEndOfItsWriterWasLost() throws {
+        let (writer, other) = (world.addClient(), world.addClient()), inode = try write(writer, at: 2, to: "file")
+        writer.report(inode)
+        world.run(seconds: 1)
+        world.server.isCutOff = true
+        writer.forgetAll()
+        world.run(seconds: 1)
+        var writers = 0
+        world.restart { writers = try $0.existingInode(inode).writers.count }
+        #expect(writers == 1)
+        #expect(try world.result { other.read("file", then: $0) } == [0, 0, 7])
+        #expect(try world.command("fs client evict", ["id": "\(writer.id)"]).errno == 0)
+        _ = try write(other, at: 0, to: "file")
+        #expect(try world.result { world.addClient().read("file", then: $0) } == [7, 0, 7])
     }
 
     @Test func successorWaitsUntilAMissingClientHasStoppedTrustingItsCache() throws {
@@ -207,25 +253,11 @@ import Wire
         let inodes = try ["orphan", "lost", "miscounted", "garbled"].map { try client.call(.mknod, "d/\($0)").inode }
         for inode in client.files.keys.sorted() { client.forget(inode) }
         world.run(seconds: 1)
-        world.startServer {
-            let store = RowStore(environment: world.server, limits: StoreLimits())
-            var isDurable = false
-            store.open(rank: 0, mayCreate: false) {
-                #expect(throws: Never.self) {
-                    let tree = try FileTree(store)
-                    try tree.transaction {
-                        try tree.set(Bytes("orphan"), in: directory, to: nil)
-                        try tree.set(inodes[1], to: nil)
-                        try tree.update(inodes[2]) { $0.links = 5 }
-                        try store.set(RowKey.inode(inodes[3]), to: Bytes(repeating: 0, count: 20))
-                    }
-                }
-                store.whenDurable { isDurable = true }
-            }
-            world.run {
-                store.commit()
-                return isDurable
-            }
+        world.restart { tree in
+            try tree.set(Bytes("orphan"), in: directory, to: nil)
+            try tree.set(inodes[1], to: nil)
+            try tree.update(inodes[2]) { $0.links = 5 }
+            try tree.store.set(RowKey.inode(inodes[3]), to: Bytes(repeating: 0, count: 20))
         }
         #expect(try client.call(.getattr, "d/garbled").errno == EIO && client.call(.getattr, "d/miscounted").errno == 0)
         #expect(world.beacon.problems.map(\.check) == [.damage])

@@ -15,6 +15,8 @@ final class ModelClient {
         var truncateSequence: UInt32 = 0
         /// The content, while the client may cache or buffer it.
         var cached: [UInt8]?
+        /// What Linux has read through a mapping although it could not cache. Only a revocation of that right drops it.
+        var mapped: [UInt8]?
         var isBuffered = false
         var isDirty = false
     }
@@ -38,7 +40,7 @@ final class ModelClient {
     unowned let world: World
     let id: UInt64
     let capability: String
-    /// Such a client takes a file for empty while its cached size is 0.
+    /// Such a client takes a file for empty while its cached size is 0, and maps each file that it reads.
     let isLinux: Bool
     var files: [InodeNumber: File] = [:]
     var (isOpen, isRefused, isAlive) = (false, false, true)
@@ -343,6 +345,7 @@ final class ModelClient {
         }
         var truncation = ByteReader(message.front[116..<120])
         adopt(update.fields.size, try truncation.readU32(), in: file)
+        if file.grant.rights.subtracting(update.grant.rights).contains(.cacheData) { file.mapped = nil }
         (file.grant.rights, file.grant.sequence, file.grant.limit) = (
             update.grant.rights, update.grant.sequence, update.grant.limit
         )
@@ -423,7 +426,8 @@ final class ModelClient {
     }
 
     private func content(of number: InodeNumber, _ file: File) -> [UInt8] {
-        let content = file.cached ?? world.data[number.objectName(0)]?.data ?? []
+        let mapped = file.grant.rights.overlaps([.cacheData, .buffer]) ? file.mapped : nil
+        let content = file.cached ?? mapped ?? world.data[number.objectName(0)]?.data ?? []
         if file.grant.rights.contains(.cacheData) { file.cached = content }
         return content
     }
@@ -443,6 +447,7 @@ final class ModelClient {
     func read(_ path: String, then done: @escaping ([UInt8]) -> Void) {
         open(path, flags: 0, until: .read) { [self] number, file in
             let content = content(of: number, file)
+            if isLinux, !file.grant.rights.contains(.cacheData), file.mapped == nil { file.mapped = content }
             guard !file.grant.rights.contains(.cacheSize), !isLinux || file.size > 0 else {
                 return done(content.resized(to: Int(file.size)))
             }

@@ -4,7 +4,7 @@ set -eu
 # shellcheck source=/dev/null
 . /settings
 
-attach() { mkdir -p "$1" && mount -t ceph "$MONITOR:/" "$1" -o "name=$2,secret=$3,mds_namespace=files,ms_mode=prefer-crc,noshare"; }
+attach() { mkdir -p "$1" && mount -t ceph "$MONITOR:/" "$1" -o "name=$2,secret=$3,mds_namespace=files,ms_mode=prefer-crc,noshare${4:-}"; }
 same() { [ "$1" = "$2" ] || { echo "guest: '$1' is not '$2'" && exit 1; }; }
 refused() { if timeout 20 "$@" 2>/errors; then echo "guest: $* has succeeded" && exit 1; fi; }
 
@@ -38,14 +38,36 @@ for number in 1 2 3; do
   same "$(dd if=/one/rewritten 2>/dev/null)" $number
 done
 
+# A program is mapped while another mount has it open for writing. Byte 9 of its header is unused.
+attach /three all "$ALL"
+cp /bin/busybox /three/true
+exec 3<>/three/true 4</one/true
+/one/true
+printf x | dd of=/three/true bs=1 seek=9 conv=notrunc,fsync
+exec 3>&-
+umount /three
+same "$(dd if=/one/true bs=1 skip=9 count=1 2>/dev/null)" x
+exec 4<&-
+
 echo text >/one/readable
-attach /mixed mixed "$MIXED"
+attach /mixed mixed "$MIXED" ,recover_session=clean
 same "$(cat /mixed/readable)" text
 refused sh -c 'echo more >>/mixed/readable'
 grep denied /errors
 echo more >>/one/readable
 same "$(xargs </mixed/readable)" "text more"
 echo mixed >/mixed/tree/new
+
+sync /mixed/tree/new
+ls /mixed/$mail
+echo "guest: awaits an eviction"
+until [ -e /two/evicted ]; do sleep 1; done
+same "$(cat /two/tree/new)" mixed
+echo again >/two/$mail/file
+until [ "$(cat /mixed/$mail/file)" = again ]; do sleep 1; done
+echo recovered >/mixed/tree/new
+same "$(cat /one/tree/new)" recovered
+dmesg | grep 'auto reconnect'
 
 echo "guest: writes"
 number=0

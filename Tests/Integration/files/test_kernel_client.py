@@ -30,6 +30,10 @@ def test_two_mounts_agree_while_servers_are_killed(hosts, workspace, ranks):
         settings.append(f"{user.upper()}={nacre('auth', 'get-key', f'client.{user}')}")
     (system.files / "settings").write_text("\n".join(settings) + "\n")
     guest = system.boot(first.run, "guest", Path(__file__).with_name("kernel_client.sh").read_text())
+    guest.wait_for("awaits an eviction")
+    clients = fs.json("client", "ls", "files")
+    fs("client", "evict", "files", next(c["id"] for c in clients if c["client_metadata"]["entity_id"] == "mixed"))
+    fs("subvolume", "create", "files", "evicted", "--path", "/evicted")
     guest.wait_for("writes")
 
     def active(rank=0):

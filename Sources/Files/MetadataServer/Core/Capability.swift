@@ -29,6 +29,22 @@ final class Capability {
     private var resizeSequence: UInt32?
     /// When the revocation began, if one is in progress.
     var revokedSince: UInt64 = 0
+    var pages = Pages.current
+
+    /// Linux fills its page cache for `mmap` even without `Fc`, and trusts those pages once it gets that bit. Only a
+    /// revocation of `Fc` drops them.
+    enum Pages {
+        case current, stale, dropping
+
+        /// The bits that the client must not get meanwhile.
+        var withheld: Rights {
+            switch self {
+            case .current: []
+            case .stale: [.cacheData, .buffer]
+            case .dropping: [.cacheData, .buffer, .read, .write]
+            }
+        }
+    }
 
     init(of session: Session, on inode: InodeNumber, id: UInt64, mayWrite: Bool) {
         (self.session, self.inode, self.id, self.mayWrite) = (session, inode, id, mayWrite)
@@ -49,6 +65,7 @@ final class Capability {
         (meant, has) = (rights, has.union(rights))
         unconfirmed.removeAll { rights.isSuperset(of: $0.rights) }
         unconfirmed.append((sequence, rights))
+        trackPages()
         var grant = Grant()
         (grant.id, grant.sequence, grant.issueSequence) = (id, sequence, replySequence)
         (grant.rights, grant.wanted, grant.limit) = (rights, wanted, limit)
@@ -60,6 +77,12 @@ final class Capability {
         unconfirmed.removeAll { !Self.isLater($0.sequence, than: seen) }
         has.formIntersection(unconfirmed.reduce(rights) { $0.union($1.rights) })
         meant.formIntersection(has)
+        trackPages()
+    }
+
+    private func trackPages() {
+        if pages == .dropping, !has.contains(.cacheData) { pages = .current }
+        if session.isLinux, meant.contains(.read), !meant.contains(.cacheData) { pages = .stale }
     }
 
     func noteResize() { resizeSequence = sequence }
@@ -71,8 +94,12 @@ final class Capability {
     /// Sequences wrap around.
     static func isLater(_ one: UInt32, than other: UInt32) -> Bool { Int32(bitPattern: one &- other) > 0 }
 
-    /// Takes the bits that a client reports to a new server.
-    func restore(_ rights: Rights) { (meant, has) = (rights, rights) }
+    /// Takes the bits that a client reports to a new server. The former one may have been dropping its pages.
+    func restore(_ rights: Rights) {
+        (meant, has) = (rights, rights)
+        guard session.isLinux, !rights.contains([.cacheData, .read]) else { return }
+        pages = rights.contains(.cacheData) ? .dropping : .stale
+    }
 }
 
 /// All capabilities of a server.

@@ -141,6 +141,7 @@ extension MetadataCore {
         capability.wanted.formUnion(opens)
         let holders = capabilities[view.number]
         var added = grantable(capability, offered: offered, view, sharing(of: view, among: holders))
+        added.subtract(capability.pages.withheld)
         // A reply cannot carry the barrier, so a capability message must give the first access to data.
         if view.inode.isRegular, session.barrier < barrier { added.subtract(Rights.content.subtracting(.cacheSize)) }
         let rights = capability.meant.union(added).union(forced)
@@ -208,13 +209,20 @@ extension MetadataCore {
         var sharing = sharing(of: view, among: holders)
         for capability in holders {
             let kept = capability.meant.intersection(allowed(capability, view, sharing))
+                .subtracting(capability.pages.withheld)
             guard kept == capability.meant else {
                 tell(capability, .revoke, kept, view)
                 capabilities.trackRevocation(of: capability, now: now)
                 continue
             }
+            let available = grantable(capability, offered: [], view, sharing)
+            let caching = available.intersection([.cacheData, .buffer])
+            if capability.pages == .stale, caching.contains(.cacheData), caching.overlaps(capability.wanted) {
+                dropPages(of: capability, byRevoking: caching, view)
+                continue
+            }
             // Only a reply has the extended attributes.
-            let rights = kept.union(grantable(capability, offered: [], view, sharing).subtracting(.cacheAttributes))
+            let rights = kept.union(available.subtracting(capability.pages.withheld.union(.cacheAttributes)))
             let limit = try writeLimit(for: capability, with: rights, &view)
             // A client drops an inode when it learns that no link is left.
             let needed = view.inode.links == 0 ? capability.wanted.union(.cacheLinks) : capability.wanted
@@ -229,6 +237,15 @@ extension MetadataCore {
         }
         if sharing.needsTurns || !turns.isEmpty { advanceTurns(on: number, sharing) }
         beginWork(on: view)
+    }
+
+    /// Grants the bits only to revoke them. Without the rights to read and write, the client cannot use its pages in between.
+    private func dropPages(of capability: Capability, byRevoking caching: Rights, _ view: InodeView) {
+        let kept = capability.meant.subtracting(Capability.Pages.dropping.withheld)
+        tell(capability, .grant, kept.union(caching), view)
+        tell(capability, .revoke, kept, view)
+        capability.pages = .dropping
+        capabilities.trackRevocation(of: capability, now: now)
     }
 
     private func advanceTurns(on number: InodeNumber, _ sharing: Sharing) {

@@ -72,5 +72,5 @@ struct Turn {
     /// True once its clients have their bits.
     var isRunning = false
 
-    var next: Turn { Turn(isForWriters: !isForWriters, milliseconds: min(2 * milliseconds, 1000)) }
+    var next: Turn { Turn(isForWriters: !isForWriters, milliseconds: min(2 * milliseconds, 400)) }
 }
