@@ -174,6 +174,12 @@ package struct FileLock: Equatable, Sendable {
         isWholeFile == other.isWholeFile && client == other.client && owner == other.owner
     }
 
+    package func hasOwnerAndRange(of other: FileLock) -> Bool {
+        hasOwner(of: other) && start == other.start && end == other.end
+    }
+
+    package func replaces(_ other: FileLock) -> Bool { hasOwner(of: other) && start < other.end && other.start < end }
+
     package func conflicts(with other: FileLock) -> Bool {
         isWholeFile == other.isWholeFile && !hasOwner(of: other) && start < other.end && other.start < end
             && kind != .unlocked && (kind == .exclusive || other.kind == .exclusive)

@@ -29,6 +29,8 @@ final class Operation {
     fileprivate(set) var loads = 0
     /// The result of its request for a snap id.
     var snap: Result<UInt64, FileError>?
+    /// The lock that it asks for.
+    var lock: (inode: InodeNumber, lock: FileLock)?
     fileprivate var isQueued = false
     fileprivate(set) var isFinished = false
 

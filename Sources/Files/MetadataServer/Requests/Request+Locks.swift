@@ -3,57 +3,6 @@ import FileWire
 import Glibc
 import Wire
 
-/// The locks on files, and the requests that wait for them. Clients report their locks again after a takeover.
-struct LockTable {
-    private var locks: [InodeNumber: [FileLock]] = [:]
-    private var counts: [UInt64: Int] = [:]
-    var waiting: [InodeNumber: [(lock: FileLock, operation: Operation)]] = [:]
-
-    func count(of client: UInt64) -> Int { counts[client] ?? 0 }
-
-    func conflict(with lock: FileLock, on inode: InodeNumber) -> FileLock? {
-        locks[inode]?.first(where: lock.conflicts)
-    }
-
-    /// The clients whose locks others wait for.
-    var awaitedClients: [UInt64] {
-        waiting.flatMap { inode, requests in
-            requests.compactMap { $0.operation.isFinished ? nil : conflict(with: $0.lock, on: inode)?.client }
-        }
-    }
-
-    /// Replaces what the lock's owner has in its range. Adjacent locks of one kind become one.
-    mutating func set(_ given: FileLock, on inode: InodeNumber) {
-        var (lock, kept) = (given, [FileLock]())
-        let former = locks[inode] ?? []
-        for other in former {
-            if !other.hasOwner(of: given) || other.end < given.start || given.end < other.start {
-                kept.append(other)
-            } else if other.kind == given.kind {
-                (lock.start, lock.end) = (min(lock.start, other.start), max(lock.end, other.end))
-            } else {
-                var (before, after) = (other, other)
-                (before.end, after.start) = (min(other.end, given.start), max(other.start, given.end))
-                kept += [before, after].filter { $0.start < $0.end }
-            }
-        }
-        if lock.kind != .unlocked { kept.append(lock) }
-        counts[given.client, default: 0] += kept.count - former.count
-        locks[inode] = kept.isEmpty ? nil : kept
-    }
-
-    /// Returns the files on which the client had locks.
-    mutating func removeAll(of client: UInt64) -> [InodeNumber] {
-        guard counts.removeValue(forKey: client) ?? 0 > 0 else { return [] }
-        let inodes = locks.filter { $0.value.contains { $0.client == client } }.keys.sorted()
-        for inode in inodes {
-            locks[inode]?.removeAll { $0.client == client }
-            if locks[inode]?.isEmpty == true { locks[inode] = nil }
-        }
-        return inodes
-    }
-}
-
 extension MetadataCore {
     func wakeLockRequests(_ inode: InodeNumber) {
         for request in locks.waiting.removeValue(forKey: inode) ?? [] { enqueue(request.operation) }
@@ -83,26 +32,39 @@ extension Request {
     }
 
     func setLock() throws -> Outcome {
-        let (lock, (place, number, _)) = (try requestedLock(), try find(message.path))
+        let (lock, isCancellation) = (try requestedLock(), rule > 2)
+        if !isCancellation { operation.lock = (message.path.base, lock) }
+        let (place, number, _) = try find(message.path)
         // Nothing changes in a snapshot, and its locks must not block the present file.
         guard place.snapshot == nil else { return Outcome() }
-        if rule > 2 {
-            for request in core.locks.waiting[number] ?? []
-            where request.lock.hasOwner(of: lock) && request.lock.start == lock.start {
-                core.finish(request.operation, FileError(EINTR))
-            }
-            core.locks.waiting[number]?.removeAll(where: \.operation.isFinished)
-            return Outcome()
-        }
+        if isCancellation { cancel(lock, on: number) } else { try grant(lock, on: number) }
+        core.wakeLockRequests(number)
+        return Outcome()
+    }
+
+    private func grant(_ lock: FileLock, on number: InodeNumber) throws {
+        let mayWait = message.argument(UInt8.self, at: 34) != 0
+        core.locks.confirmGrants(overlapping: lock, on: number)
         if core.locks.conflict(with: lock, on: number) != nil {
-            guard message.argument(UInt8.self, at: 34) != 0 else { throw FileError(EAGAIN) }
+            guard mayWait else { throw FileError(EAGAIN) }
             core.locks.waiting[number, default: []].append((lock, operation))
             throw Operation.Blocked()
         }
         let isRelease = lock.kind == .unlocked && lock.start == 0 && lock.end == .max
         guard isRelease || core.locks.count(of: session.id) < core.limits.locks else { throw FileError(ENOLCK) }
-        core.locks.set(lock, on: number)
-        core.wakeLockRequests(number)
-        return Outcome()
+        if mayWait, session.isLinux {
+            core.locks.setCancellable(lock, on: number)
+        } else {
+            core.locks.set(lock, on: number)
+        }
+    }
+
+    /// Linux ignores a grant that crosses its cancellation, and would never release that lock.
+    private func cancel(_ lock: FileLock, on number: InodeNumber) {
+        let pending = session.requests.filter { _, other in
+            other.lock.map { $0.inode == number && $0.lock.hasOwnerAndRange(of: lock) } ?? false
+        }
+        if pending.isEmpty { core.locks.undo(lock, on: number) }
+        for (_, other) in pending.sorted(by: { $0.key < $1.key }) { core.finish(other, FileError(EINTR)) }
     }
 }

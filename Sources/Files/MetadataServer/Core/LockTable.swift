@@ -1,0 +1,87 @@
+import FileFormat
+import FileWire
+
+/// The locks on files, and the requests that wait for them. Clients report their locks again after a takeover.
+struct LockTable {
+    private var locks: [InodeNumber: [FileLock]] = [:]
+    private var counts: [UInt64: Int] = [:]
+    var waiting: [InodeNumber: [(lock: FileLock, operation: Operation)]] = [:]
+    /// The last grants that their clients may still cancel, with what their owners had before.
+    private var cancellable: [InodeNumber: [(lock: FileLock, replaced: [FileLock])]] = [:]
+
+    func count(of client: UInt64) -> Int { counts[client] ?? 0 }
+
+    func conflict(with lock: FileLock, on inode: InodeNumber) -> FileLock? {
+        locks[inode]?.first(where: lock.conflicts)
+    }
+
+    /// The clients whose locks others wait for.
+    var awaitedClients: [UInt64] {
+        waiting.flatMap { inode, requests in
+            requests.compactMap { $0.operation.isFinished ? nil : conflict(with: $0.lock, on: inode)?.client }
+        }
+    }
+
+    /// Replaces what the lock's owner has in its range. Adjacent locks of one kind become one.
+    mutating func set(_ given: FileLock, on inode: InodeNumber) {
+        var (lock, kept) = (given, [FileLock]())
+        let former = locks[inode] ?? []
+        for other in former {
+            if !other.hasOwner(of: given) || other.end < given.start || given.end < other.start {
+                kept.append(other)
+            } else if other.kind == given.kind {
+                (lock.start, lock.end) = (min(lock.start, other.start), max(lock.end, other.end))
+            } else {
+                var (before, after) = (other, other)
+                (before.end, after.start) = (min(other.end, given.start), max(other.start, given.end))
+                kept += [before, after].filter { $0.start < $0.end }
+            }
+        }
+        if lock.kind != .unlocked { kept.append(lock) }
+        counts[given.client, default: 0] += kept.count - former.count
+        locks[inode] = kept.isEmpty ? nil : kept
+        confirmGrants(overlapping: given, on: inode)
+    }
+
+    /// Sets a lock so that `undo` can take it back.
+    mutating func setCancellable(_ lock: FileLock, on inode: InodeNumber) {
+        let replaced = locks[inode]?.filter(lock.replaces) ?? []
+        set(lock, on: inode)
+        guard lock.kind != .unlocked else { return }
+        // Adjacent grants become one lock, so there can be more grants than locks.
+        let limit = (locks[inode]?.count ?? 0) + 16
+        cancellable[inode] = (cancellable[inode] ?? []).suffix(limit) + [(lock, replaced)]
+    }
+
+    /// An owner that asks for a range again has received the earlier grants in it.
+    mutating func confirmGrants(overlapping lock: FileLock, on inode: InodeNumber) {
+        cancellable[inode]?.removeAll { lock.replaces($0.lock) }
+        if cancellable[inode]?.isEmpty == true { cancellable[inode] = nil }
+    }
+
+    /// Gives an owner what it had before its grant of this range, unless somebody else has taken that since.
+    mutating func undo(_ range: FileLock, on inode: InodeNumber) {
+        guard let grant = cancellable[inode]?.last(where: { $0.lock.hasOwnerAndRange(of: range) }),
+            grant.replaced.allSatisfy({ conflict(with: $0, on: inode) == nil })
+        else { return }
+        var release = range
+        release.kind = .unlocked
+        set(release, on: inode)
+        for var lock in grant.replaced {
+            (lock.start, lock.end) = (max(lock.start, range.start), min(lock.end, range.end))
+            set(lock, on: inode)
+        }
+    }
+
+    /// Returns the files on which the client had locks.
+    mutating func removeAll(of client: UInt64) -> [InodeNumber] {
+        guard counts.removeValue(forKey: client) ?? 0 > 0 else { return [] }
+        let inodes = locks.filter { $0.value.contains { $0.client == client } }.keys.sorted()
+        for inode in inodes {
+            locks[inode]?.removeAll { $0.client == client }
+            cancellable[inode]?.removeAll { $0.lock.client == client }
+            if locks[inode]?.isEmpty == true { (locks[inode], cancellable[inode]) = (nil, nil) }
+        }
+        return inodes
+    }
+}

@@ -1,0 +1,61 @@
+import Conditions
+import FileFormat
+import FileWire
+import Glibc
+import Testing
+
+@Suite struct LockTests {
+    private let world = World(Seeded(seed: 1))
+    private let (linux, other): (ModelClient, ModelClient)
+    private let file: InodeNumber
+
+    init() throws {
+        (linux, other) = (world.addClient(isLinux: true), world.addClient())
+        file = try other.call(.mknod, "file").inode
+    }
+
+    /// The arguments of an `fcntl` lock on the first ten bytes. Rule 3 cancels a request.
+    private func arguments(_ kind: FileLock.Kind, rule: UInt32 = 1, waits: Bool = false) -> [Int: UInt32] {
+        [0: rule | UInt32(kind.rawValue) << 8, 26: 10, 34: waits ? 1 : 0]
+    }
+
+    private func lock(_ client: ModelClient, _ kind: FileLock.Kind, waits: Bool = false) throws -> Int32 {
+        try client.call(.setLock, "", base: file, arguments: arguments(kind, waits: waits)).errno
+    }
+
+    private func cancel(_ client: ModelClient) throws {
+        #expect(try client.call(.setLock, "", base: file, arguments: arguments(.unlocked, rule: 3)).errno == 0)
+    }
+
+    /// The cancellation arrives before, with or after the release that the request waits for.
+    @Test(arguments: -4..<12) func cancelledRequestLeavesNoLock(steps: Int) throws {
+        var result: Int32?
+        #expect(try lock(other, .exclusive) == 0)
+        linux.request(.setLock, "", base: file, arguments: arguments(.exclusive, waits: true)) { result = $0.errno }
+        world.run(seconds: 1)
+        #expect(result == nil)
+        if steps < -2 { try cancel(linux) }
+        other.request(.setLock, "", base: file, arguments: arguments(.unlocked)) { _ in }
+        for _ in 0..<max(0, steps) { world.step() }
+        if steps >= -2 { try cancel(linux) }
+        world.run { result != nil }
+        #expect(try (result == EINTR || steps >= -2) && lock(other, .exclusive) == 0)
+    }
+
+    @Test func cancelledUpgradeKeepsTheSharedLock() throws {
+        #expect(try lock(linux, .shared, waits: true) == 0 && lock(linux, .exclusive, waits: true) == 0)
+        try cancel(linux)
+        #expect(try lock(other, .exclusive) == EAGAIN && lock(other, .shared) == 0)
+
+        // This time the request still waits.
+        linux.request(.setLock, "", base: file, arguments: arguments(.exclusive, waits: true)) { _ in }
+        try cancel(linux)
+        #expect(try lock(other, .exclusive) == EAGAIN)
+    }
+
+    @Test func libcephfsKeepsAGrantThatCrossesItsCancellation() throws {
+        #expect(try lock(other, .exclusive, waits: true) == 0)
+        try cancel(other)
+        #expect(try lock(linux, .shared) == EAGAIN)
+    }
+}
