@@ -139,6 +139,17 @@ import Wire
         #expect((world.now - start < 5000) == hostIsSilent && world.blocklist == [missing.address])
     }
 
+    @Test func clientWhoseMonitorWasOnTheLostHostHasTimeToFindAnother() throws {
+        let late = world.addClient(), lost = CephAddress(.second, .v4(1), port: 6800, nonce: 1)
+        (late.isAlive, world.silentHosts) = (false, [lost.host])
+        world.record.ranks[0].silentAddress = lost.description
+        world.startServer()
+        world.run(seconds: 50)
+        late.isAlive = true
+        late.reconnect(to: 0)
+        #expect(try late.call(.mkdir, "new").errno == 0 && world.blocklist.isEmpty)
+    }
+
     @Test func openFileOutlivesItsSubvolume() throws {
         let client = world.addClient()
         try world.command("fs subvolume create", ["sub_name": "v", "path": "/v"])

@@ -226,8 +226,13 @@ extension MetadataCore {
         }
     }
 
-    /// The former server has fallen silent. If its whole host has, nobody needs to wait for the clients there.
-    func evictClients(ifSilent address: CephAddress) {
+    /// Clients learn of a takeover from their monitor, and need up to 40 s to notice that it has fallen silent.
+    private static let lostMonitorTimeout: UInt64 = 60_000
+
+    /// The former server has fallen silent. If its whole host has, nobody needs to wait for the clients there, but others
+    /// may have lost their monitor.
+    func succeed(silentServerAt address: CephAddress) {
+        reconnectDeadline = max(reconnectDeadline, now + Self.lostMonitorTimeout)
         func missing() -> [Session] {
             sessionsInOrder.filter { absent.contains($0.id) && CephAddress($0.record.address)?.host == address.host }
         }
