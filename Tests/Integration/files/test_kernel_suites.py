@@ -55,6 +55,8 @@ def test_pjdfstest_passes(hosts, system):
     source = Path(os.environ["PJDFSTEST"])
     system.add_program(source / "pjdfstest")
     system.add_program("getconf")
+    (system.files / "etc").mkdir()
+    (system.files / "etc/passwd").write_text("root:x:0:0::/:\nnobody:x:65534:65534::/:\n")
     shutil.copytree(source / "tests", system.files / "usr/bin/tests")
     script = Path(__file__).with_name("kernel_pjdfstest.sh").read_text()
     # Each case starts several programs. At random addresses, the emulator would translate them each time.
