@@ -25,6 +25,32 @@ def rank_of(files, name):
     return files.fs.json("subvolume", "info", "files", name)["rank"]
 
 
+HOLDER = """
+import fcntl, os, signal, sys
+for path in sys.argv[1:]:
+    fcntl.flock(os.open(path, os.O_RDWR | os.O_CREAT), fcntl.LOCK_EX)
+print("locked")
+signal.pause()
+"""
+
+
+def test_client_keeps_its_locks_if_it_changes_monitors_during_a_takeover(ranks):
+    (path, process), cluster = ranks.mount(), ranks.cluster
+    ranks.fs("set", "files", "session_timeout", 3600)
+    names = "file", "mail/file"
+    ranks.python("holder", HOLDER, *(path / name for name in names)).wait_for_output("locked")
+    process.suspend()
+    for name in cluster.monitors:
+        cluster.restart(f"mon.{name}", kill=True)
+    cluster.kill(ranks.active(rank=1))
+    wait_until("a successor waits", lambda: "reconnect" in ranks.fs.attempt("status").stdout)
+    process.resume()
+    ranks.active(rank=1)
+    other, _ = ranks.mount()
+    for name in names:
+        assert Command(ranks.workspace, "flock", "-n", "-E", 9).attempt(other / name, "true").returncode == 9
+
+
 def test_mounts_cross_ranks_and_survive_their_takeovers(ranks, workspace):
     (one, _), (two, _), run = ranks.mount(), ranks.mount(), Command(workspace)
     assert stat.S_IMODE((one / "mail").stat().st_mode) == 0o750

@@ -20,6 +20,8 @@ public struct CephClient: Sendable {
     public var cookie: UInt64 = 0
     /// If the client resumes a lossless connection, the number of the last message that it has received.
     public var resumesAfter: UInt64?
+    /// True if the client has got its global ID on this connection.
+    package var isNew = false
 
     public init(number: UInt64, address: CephAddress, dialed: CephAddress, authenticatedPeer: AuthenticatedPeer? = nil)
     {

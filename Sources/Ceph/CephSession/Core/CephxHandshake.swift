@@ -37,6 +37,8 @@ struct CephxHandshake {
         var peer: AuthenticatedPeer?
         /// The entity that an unauthenticated client claims to be.
         var claimed = ""
+        /// See `CephClient.isNew`.
+        var isNew = false
     }
 
     var daemon: CephDaemon
@@ -109,7 +111,7 @@ struct CephxHandshake {
         guard let number = claimed == 0 ? monitor?.newNumber() : claimed else {
             throw WireError("a client without a number")
         }
-        return .admitted(Admitted(number: number, answer: .empty, claimed: String(entity)))
+        return .admitted(Admitted(number: number, answer: .empty, claimed: String(entity), isNew: claimed == 0))
     }
 
     /// Handles the client's answer to a challenge.
@@ -121,7 +123,8 @@ struct CephxHandshake {
             }
             return .admitted(
                 Admitted(
-                    number: login.number, answer: answer, key: login.key, connectionSecret: secret, peer: login.peer))
+                    number: login.number, answer: answer, key: login.key, connectionSecret: secret, peer: login.peer,
+                    isNew: login.isNew))
         }
         guard authorizer != nil else { throw WireError("an unexpected authentication reply") }
         switch try authorizer?.answer(to: payload, connectionSecret: secret) {

@@ -32,6 +32,8 @@ struct CephxServer {
     private let entity: Bytes
     /// The client's global ID; 0 for none. Until authentication it is only a claim.
     private(set) var number: UInt64
+    /// False if the client has kept the global ID of an earlier connection.
+    private(set) var isNew = false
     private let challenge: Bytes
     private unowned let gatekeeper: any CephMonitorGatekeeper
 
@@ -71,7 +73,7 @@ struct CephxServer {
         }
         // Assign a new global ID, unless the session is already open or the client proves that it owns the old ID.
         if peer == nil, number == 0 || !gatekeeper.isOwner(admission.peer, of: number, showing: former) {
-            number = gatekeeper.newNumber()
+            (number, isNew) = (gatekeeper.newNumber(), true)
         }
         let session = gatekeeper.sessionKey(admission.secret.cipher), seal = gatekeeper.seal(session)
         (peer, key) = (admission.peer, session)

@@ -249,7 +249,7 @@ public struct Msgr2Connection: ~Copyable {
         var client = CephClient(
             number: admitted?.number ?? 0, address: address, dialed: dialed, authenticatedPeer: admitted?.peer)
         client.entity = admitted?.peer?.entity ?? admitted?.claimed ?? ""
-        (client.source, client.cookie) = (peer.host, cookie)
+        (client.source, client.cookie, client.isNew) = (peer.host, cookie, admitted?.isNew ?? false)
         return client
     }
 

@@ -36,12 +36,16 @@ package struct CephMetadataMap {
     /// The epoch that clients see. Each of ours stands for two of theirs.
     package var version: UInt64 { 2 * UInt64(epoch) + 1 }
 
-    /// The messages for a client that has the version `known`. A client keeps its session only if it sees a new server
-    /// in the state `reconnect` first.
-    package func messages(after known: UInt64, of cluster: UniqueID) -> [CephMessage] {
-        let first = servers.map { known > 0 && 2 * UInt64($0?.since ?? 0) > known ? State.reconnect : .active }
-        let last = message(version, servers.map { _ in .active }, cluster)
-        return first.contains(.reconnect) ? [message(version - 1, first, cluster), last] : [last]
+    /// The messages for a client that has at least the version `known`; nil if it has no map.
+    ///
+    /// A client keeps its session only if it sees a new server in the state `reconnect` first. That map has the version of
+    /// the takeover, so a client that knows the server already drops it. A mount fails if its first map is such a one.
+    package func messages(after known: UInt64?, of cluster: UniqueID) -> [CephMessage] {
+        let starts = servers.map { 2 * UInt64($0?.since ?? 0) }
+        let takeovers = Set(starts.filter { $0 > known ?? .max }).sorted().map { version in
+            message(version, starts.map { $0 >= version ? .reconnect : .active }, cluster)
+        }
+        return takeovers + [message(version, servers.map { _ in .active }, cluster)]
     }
 
     private func message(_ version: UInt64, _ states: [State], _ cluster: UniqueID) -> CephMessage {

@@ -17,8 +17,8 @@ struct CephFileSystems {
         return metadataMap(name).version
     }
 
-    /// The messages for a client that has the version `known` of a map.
-    func messages(of name: String, after known: UInt64) -> [CephMessage] {
+    /// The messages for a client that has at least the version `known` of a map; nil if it has none.
+    func messages(of name: String, after known: UInt64?) -> [CephMessage] {
         switch name {
         case "fsmap": [CephMetadataMap.withoutDaemons(epoch: epoch.rawValue)]
         case "fsmap.user": [CephMetadataMap.list(all.map { ($0.id, $0.name) }, epoch: epoch.rawValue)]

@@ -172,7 +172,9 @@ package struct CephPeers {
         case "monmap": return [.send(monitorMap(for: session), session)]
         case "mgrmap": return managerMap(for: session).map { [.send($0, session)] } ?? []
         default:
-            let known = max(subscription.start, 1) - 1
+            // libcephfs subscribes from version 0 even when it comes from another monitor.
+            let hasNone = subscription.start <= 1 && clients[session]?.client.isNew == true
+            let known = hasNone ? nil : max(subscription.start, 1) - 1
             return fileSystems(for: session).messages(of: name, after: known).map { .send($0, session) }
         }
     }
