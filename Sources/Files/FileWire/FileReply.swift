@@ -234,11 +234,20 @@ extension Subvolume {
 
     /// Tells a client the quota and the usage. Clients enforce quotas themselves.
     package func quotaMessage(_ usage: Usage) -> CephMessage {
+        .quota(of: root, bytes: quotaBytes, files: quotaFiles, usage)
+    }
+}
+
+extension CephMessage {
+    /// A message that changes nothing. But libcephfs answers it by repeating its request to close the session.
+    package static var closeReminder: CephMessage { quota(of: .none, bytes: 0, files: 0, Usage()) }
+
+    fileprivate static func quota(of inode: InodeNumber, bytes: UInt64, files: UInt64, _ usage: Usage) -> CephMessage {
         let front = Bytes.encoding { w in
-            for number in [root.rawValue, 0, usage.bytes, usage.files, 0] { w.writeU64(number) }
+            for number in [inode.rawValue, 0, usage.bytes, usage.files, 0] { w.writeU64(number) }
             w.versioned(1) { w in
-                w.writeU64(quotaBytes)
-                w.writeU64(quotaFiles)
+                w.writeU64(bytes)
+                w.writeU64(files)
             }
         }
         return CephMessage(.quota, front: front)

@@ -203,6 +203,31 @@ def test_nobody_waits_for_the_client_on_a_lost_host(hosts):
     lost.reconnect()
 
 
+UNMOUNT = """
+import cephfs, sys
+conf = {"debug_client": "2", "log_to_stderr": "true", "client_shutdown_timeout": "3600"}
+client = cephfs.LibCephFS(conffile=sys.argv[1], conf=conf)
+client.mount()
+print("has mounted")
+open(sys.argv[2]).read()
+client.shutdown()
+print("has unmounted")
+"""
+
+
+def test_unmount_during_a_takeover_leaves_no_session(files):
+    name, pipe = files.active(), files.workspace / "pipe"
+    os.mkfifo(pipe)
+    client = files.python("client", UNMOUNT, files.clients.conf, pipe)
+    client.wait_for_output("has mounted")
+    files.cluster.daemons[name].suspend()
+    pipe.write_text("")
+    client.wait_for_output("_close_mds_session")
+    files.cluster.kill(name)
+    client.wait_for_output("has unmounted")
+    assert files.fs.json("client", "ls", "files") == []
+
+
 def test_evicted_client_cannot_write_and_its_synced_data_stays(files):
     (one, process), (two, _) = files.mount(), files.mount()
     files.fs("set", "files", "session_timeout", 5)

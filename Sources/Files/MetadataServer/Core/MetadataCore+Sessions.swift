@@ -264,6 +264,8 @@ extension MetadataCore {
             }
         }
         guard !message.hasMore else { return }
+        // Once its session is open again, libcephfs no longer knows that it was closing it.
+        if !session.isLinux { send(.closeReminder, over: link) }
         send(SessionMessage(.open).message, over: link)
         for id in Set(session.inodes.compactMap(tree.subvolumeID)).sorted() {
             if let subvolume = tree.subvolumes[id] { send(subvolume.realmMessage, over: link) }
