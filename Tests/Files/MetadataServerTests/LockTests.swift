@@ -14,17 +14,20 @@ import Testing
         file = try other.call(.mknod, "file").inode
     }
 
-    /// The arguments of an `fcntl` lock on the first ten bytes. Rule 3 cancels a request.
-    private func arguments(_ kind: FileLock.Kind, rule: UInt32 = 1, waits: Bool = false) -> [Int: UInt32] {
-        [0: rule | UInt32(kind.rawValue) << 8, 26: 10, 34: waits ? 1 : 0]
+    /// The arguments of an `fcntl` lock on ten bytes. Rule 3 cancels a request.
+    private func arguments(_ kind: FileLock.Kind, at start: UInt32 = 0, rule: UInt32 = 1, waits: Bool = false) -> [Int:
+        UInt32]
+    {
+        [0: rule | UInt32(kind.rawValue) << 8, 18: start, 26: 10, 34: waits ? 1 : 0]
     }
 
     private func lock(_ client: ModelClient, _ kind: FileLock.Kind, waits: Bool = false) throws -> Int32 {
         try client.call(.setLock, "", base: file, arguments: arguments(kind, waits: waits)).errno
     }
 
-    private func cancel(_ client: ModelClient) throws {
-        #expect(try client.call(.setLock, "", base: file, arguments: arguments(.unlocked, rule: 3)).errno == 0)
+    private func cancel(_ client: ModelClient, at start: UInt32 = 0) throws {
+        #expect(
+            try client.call(.setLock, "", base: file, arguments: arguments(.unlocked, at: start, rule: 3)).errno == 0)
     }
 
     /// The cancellation arrives before, with or after the release that the request waits for.
@@ -40,6 +43,25 @@ import Testing
         if steps >= -2 { try cancel(linux) }
         world.run { result != nil }
         #expect(try (result == EINTR || steps >= -2) && lock(other, .exclusive) == 0)
+    }
+
+    @Test(arguments: [[0, 0], [0, 5], [5, 0]] as [[UInt32]]) func twoThreadsCancelOverlappingGrants(starts: [UInt32])
+        throws
+    {
+        var grants = 0
+        #expect(try lock(other, .exclusive) == 0)
+        for start in starts.sorted() {
+            linux.request(.setLock, "", base: file, arguments: arguments(.exclusive, at: start, waits: true)) { _ in
+                grants += 1
+            }
+        }
+        world.run(seconds: 1)
+        #expect(try lock(other, .unlocked) == 0)
+        world.run { grants == 2 }
+        try cancel(linux, at: starts[0])
+        #expect(try lock(other, .shared) == EAGAIN)
+        try cancel(linux, at: starts[1])
+        #expect(try lock(other, .exclusive) == 0)
     }
 
     @Test func cancelledUpgradeKeepsTheSharedLock() throws {

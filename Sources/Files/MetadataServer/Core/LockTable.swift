@@ -40,7 +40,6 @@ struct LockTable {
         if lock.kind != .unlocked { kept.append(lock) }
         counts[given.client, default: 0] += kept.count - former.count
         locks[inode] = kept.isEmpty ? nil : kept
-        confirmGrants(overlapping: given, on: inode)
     }
 
     /// Sets a lock so that `undo` can take it back.
@@ -53,21 +52,34 @@ struct LockTable {
         cancellable[inode] = (cancellable[inode] ?? []).suffix(limit) + [(lock, replaced)]
     }
 
-    /// An owner that asks for a range again has received the earlier grants in it.
+    /// An owner that asks for a range again has received its last grant there, and so all earlier ones.
     mutating func confirmGrants(overlapping lock: FileLock, on inode: InodeNumber) {
-        cancellable[inode]?.removeAll { lock.replaces($0.lock) }
-        if cancellable[inode]?.isEmpty == true { cancellable[inode] = nil }
+        guard let grants = cancellable[inode], let last = grants.lastIndex(where: { lock.replaces($0.lock) }) else {
+            return
+        }
+        let kept = grants[...last].filter { !$0.lock.hasOwner(of: lock) } + grants[(last + 1)...]
+        cancellable[inode] = kept.isEmpty ? nil : kept
     }
 
-    /// Gives an owner what it had before its grant of this range, unless somebody else has taken that since.
+    /// Gives an owner what it had before its grant of this range, unless somebody else has taken that since. The later
+    /// grants to its other threads stay.
     mutating func undo(_ range: FileLock, on inode: InodeNumber) {
-        guard let grant = cancellable[inode]?.last(where: { $0.lock.hasOwnerAndRange(of: range) }),
-            grant.replaced.allSatisfy({ conflict(with: $0, on: inode) == nil })
+        guard let grants = cancellable[inode],
+            let index = grants.lastIndex(where: { $0.lock.hasOwnerAndRange(of: range) }),
+            grants[index].replaced.allSatisfy({ conflict(with: $0, on: inode) == nil })
         else { return }
+        let own = grants[index...].filter { $0.lock.hasOwner(of: range) }
+        let kept = grants[..<index] + grants[index...].filter { !$0.lock.hasOwner(of: range) }
+        cancellable[inode] = kept.isEmpty ? nil : Array(kept)
+        for grant in own.reversed() { restore(grant.replaced, in: grant.lock, on: inode) }
+        for grant in own.dropFirst() { setCancellable(grant.lock, on: inode) }
+    }
+
+    private mutating func restore(_ former: [FileLock], in range: FileLock, on inode: InodeNumber) {
         var release = range
         release.kind = .unlocked
         set(release, on: inode)
-        for var lock in grant.replaced {
+        for var lock in former {
             (lock.start, lock.end) = (max(lock.start, range.start), min(lock.end, range.end))
             set(lock, on: inode)
         }

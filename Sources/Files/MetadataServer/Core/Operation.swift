@@ -29,8 +29,9 @@ final class Operation {
     fileprivate(set) var loads = 0
     /// The result of its request for a snap id.
     var snap: Result<UInt64, FileError>?
-    /// The lock that it asks for.
+    /// The lock that it asks for, and whether another one was in its way.
     var lock: (inode: InodeNumber, lock: FileLock)?
+    var hasWaitedForLock = false
     fileprivate var isQueued = false
     fileprivate(set) var isFinished = false
 

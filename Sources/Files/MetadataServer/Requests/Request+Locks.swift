@@ -44,10 +44,11 @@ extension Request {
 
     private func grant(_ lock: FileLock, on number: InodeNumber) throws {
         let mayWait = message.argument(UInt8.self, at: 34) != 0
-        core.locks.confirmGrants(overlapping: lock, on: number)
+        if !operation.hasWaitedForLock { core.locks.confirmGrants(overlapping: lock, on: number) }
         if core.locks.conflict(with: lock, on: number) != nil {
             guard mayWait else { throw FileError(EAGAIN) }
             core.locks.waiting[number, default: []].append((lock, operation))
+            operation.hasWaitedForLock = true
             throw Operation.Blocked()
         }
         let isRelease = lock.kind == .unlocked && lock.start == 0 && lock.end == .max
