@@ -2,7 +2,7 @@
 
 rates ONE TWO FILES PID: prints a metric and a value on each line. ONE and TWO are the same new directory in two mounts.
 The last load kills the metadata server PID.
-fill CONF DIRECTORY FILES: creates empty files through libcephfs.
+fill CONF DIRECTORY FILES: creates a directory with empty files through libcephfs.
 list CONF DIRECTORY: lists a directory through libcephfs.
 """
 
@@ -98,6 +98,7 @@ def mount(conf: str) -> Any:
 
 def fill(conf: str, directory: str, count: int) -> None:
     client, start = mount(conf), time.monotonic()
+    client.mkdir(directory, 0o755)
 
     def fill_part(first: int) -> None:
         for number in range(first, min(first + 1000, count)):
