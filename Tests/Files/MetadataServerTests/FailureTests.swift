@@ -89,7 +89,7 @@ import Wire
         #expect(try world.addClient().call(.getattr, "file").size == 4)
     }
 
-    @Test func successorRepeatsAPurgeWhoseEndWasLost() throws {
+    @Test func successorRepeatsAPurgeThatWasNotLogged() throws {
         let client = world.addClient(), inode = try write(client, at: 0, to: "file")
         client.report(inode)
         try client.call(.unlink, "file")
@@ -104,7 +104,7 @@ import Wire
         #expect(try world.command("fs check", ["data": "true"]).errno == 0)
     }
 
-    @Test func fileStaysUsableIfTheEndOfItsWriterWasLost() throws {
+    @Test func successorServesAFileThatStillListsAFormerWriter() throws {
         let (writer, other) = (world.addClient(), world.addClient()), inode = try write(writer, at: 2, to: "file")
         writer.report(inode)
         world.run(seconds: 1)

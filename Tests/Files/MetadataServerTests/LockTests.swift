@@ -30,19 +30,19 @@ import Testing
             try client.call(.setLock, "", base: file, arguments: arguments(.unlocked, at: start, rule: 3)).errno == 0)
     }
 
-    /// The cancellation arrives before, with or after the release that the request waits for.
-    @Test(arguments: -4..<12) func cancelledRequestLeavesNoLock(steps: Int) throws {
+    /// The cancellation follows the holder's release by so many steps. With -1, it comes first.
+    @Test(arguments: -1..<12) func cancelledRequestLeavesNoLock(steps: Int) throws {
         var result: Int32?
         #expect(try lock(other, .exclusive) == 0)
         linux.request(.setLock, "", base: file, arguments: arguments(.exclusive, waits: true)) { result = $0.errno }
         world.run(seconds: 1)
         #expect(result == nil)
-        if steps < -2 { try cancel(linux) }
+        if steps < 0 { try cancel(linux) }
         other.request(.setLock, "", base: file, arguments: arguments(.unlocked)) { _ in }
         for _ in 0..<max(0, steps) { world.step() }
-        if steps >= -2 { try cancel(linux) }
+        if steps >= 0 { try cancel(linux) }
         world.run { result != nil }
-        #expect(try (result == EINTR || steps >= -2) && lock(other, .exclusive) == 0)
+        #expect(try (result == EINTR || steps >= 0) && lock(other, .exclusive) == 0)
     }
 
     @Test(arguments: [[0, 0], [0, 5], [5, 0]] as [[UInt32]]) func twoThreadsCancelOverlappingGrants(starts: [UInt32])

@@ -36,7 +36,7 @@ final class Capability {
     enum Pages {
         case current, stale, dropping
 
-        /// The bits that the client must not get meanwhile.
+        /// The bits that the client must not have in this state.
         var withheld: Rights {
             switch self {
             case .current: []

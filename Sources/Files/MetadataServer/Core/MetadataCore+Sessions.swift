@@ -231,7 +231,7 @@ extension MetadataCore {
 
     /// The former server has fallen silent. If its whole host has, nobody needs to wait for the clients there, but others
     /// may have lost their monitor.
-    func succeed(silentServerAt address: CephAddress) {
+    func takeOver(fromSilentServerAt address: CephAddress) {
         reconnectDeadline = max(reconnectDeadline, now + Self.lostMonitorTimeout)
         func missing() -> [Session] {
             sessionsInOrder.filter { absent.contains($0.id) && CephAddress($0.record.address)?.host == address.host }

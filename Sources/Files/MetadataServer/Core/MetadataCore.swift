@@ -89,7 +89,9 @@ package final class MetadataCore {
                 if rank == 0, tree.subvolumes.isEmpty { try tree.transaction(createRoot) }
                 if rank > 0, !own.isFormatted { try forgetRecordedSessions() }
                 try awaitRecordedSessions()
-                if let address = own.silentAddress.flatMap({ CephAddress($0) }) { succeed(silentServerAt: address) }
+                if let address = own.silentAddress.flatMap({ CephAddress($0) }) {
+                    takeOver(fromSilentServerAt: address)
+                }
             } catch {
                 environment.fail("the records of its sessions or subvolumes are damaged: \(error)")
             }
