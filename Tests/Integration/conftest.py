@@ -28,14 +28,26 @@ def pytest_addoption(parser):
     group.addoption("--steps", type=int, help="the number of steps of random tests")
     group.addoption("--leave-out", default="", help="steps and traits that random tests avoid, with commas")
     group.addoption("--soak", action="store_true", help="also run the tests that are marked `soak`")
+    group.addoption("--group", help="run only the tests that are marked `soak` with this name")
     group.addoption("--real-ceph", help="the configuration file of a real Ceph; tools/against-ceph gives it")
     group.addoption("--openstack", help="the directory with OpenStack's packages; tools/openstack gives it")
 
 
+def soak_group(item):
+    """None for a test of the core."""
+    mark = item.get_closest_marker("soak")
+    return mark.args[0] if mark and not item.get_closest_marker("core") else None
+
+
+def is_selected(config, item):
+    # Tests with one of these marks run only with the option of the same name.
+    if any(item.get_closest_marker(mark) and not config.getoption(mark) for mark in ("real_ceph", "openstack")):
+        return False
+    return config.getoption("soak") or soak_group(item) == config.getoption("group")
+
+
 def pytest_collection_modifyitems(config, items):
-    """Tests with one of these marks run only with the option of the same name."""
-    missing = [mark for mark in ("soak", "real_ceph", "openstack") if not config.getoption(mark)]
-    left_out = [item for item in items if any(item.get_closest_marker(mark) for mark in missing)]
+    left_out = [item for item in items if not is_selected(config, item)]
     config.hook.pytest_deselected(items=left_out)
     items[:] = [item for item in items if item not in left_out]
 

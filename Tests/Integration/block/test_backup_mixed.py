@@ -224,7 +224,7 @@ class Walk:
             self.disks.append(self.restored(self.random.choice(list(self.backups))))
 
 
-@pytest.mark.soak
+@pytest.mark.soak("backups")
 def test_every_backup_equals_the_model(own_images, workspace, pytestconfig):
     seed, steps = pytestconfig.getoption("seed"), pytestconfig.getoption("steps") or STEPS
     print(f"--seed {seed} --steps {steps}")

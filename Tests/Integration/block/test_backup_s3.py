@@ -55,7 +55,7 @@ def check_in_new_cluster(own_images, target, options, contents):
         assert_same(own_images.cluster.content(name), expected)
 
 
-@pytest.mark.parametrize("kind", ["gateway", pytest.param("radosgw", marks=pytest.mark.soak)])
+@pytest.mark.parametrize("kind", ["gateway", pytest.param("radosgw", marks=pytest.mark.soak("backups"))])
 def test_new_cluster_restores_from_a_bucket(request, images, add_target, own_images, workspace, kind):
     server = request.getfixturevalue(kind)
     (workspace / "key").write_text(secrets.token_hex(32))
@@ -70,7 +70,7 @@ def test_new_cluster_restores_from_a_bucket(request, images, add_target, own_ima
     assert_same(without_cluster(workspace)(*export, text=False), contents["third"])
 
 
-@pytest.mark.soak
+@pytest.mark.soak("backups")
 def test_listings_have_pages(gateway, images, add_target, workspace):
     bucket, client = new_bucket(gateway), gateway.client()
     with concurrent.futures.ThreadPoolExecutor(8) as threads:
@@ -125,7 +125,7 @@ def test_bad_servers_and_credentials(gateway, images, add_target, workspace):
     assert all_keys(gateway.client(), bucket) == ["nacre-backups"]
 
 
-@pytest.mark.soak
+@pytest.mark.soak("backups")
 def test_incomplete_listing_and_archived_blocks(gateway, images, add_target, workspace):
     relay = Relay(workspace, gateway.address)
     target = add_target(f"s3://{new_bucket(gateway)}", *s3_options(workspace, relay.url, gateway.key))
@@ -168,7 +168,7 @@ def overwrite_and_delete(client, bucket):
     assert all_keys(client, bucket) == []
 
 
-@pytest.mark.soak
+@pytest.mark.soak("backups")
 def test_versions_survive_overwrites_and_are_collected(radosgw, images, add_target, own_images, workspace):
     bucket, client, options = new_bucket(radosgw), radosgw.client(), s3_options(workspace, radosgw.url, radosgw.key)
     client.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
@@ -185,7 +185,7 @@ def test_versions_survive_overwrites_and_are_collected(radosgw, images, add_targ
     check_in_new_cluster(own_images, target, options, contents)
 
 
-@pytest.mark.soak
+@pytest.mark.soak("backups")
 def test_locked_backups_survive_the_clusters_own_credentials(radosgw, images, add_target, own_images, workspace):
     bucket, client = new_bucket(radosgw, ObjectLockEnabledForBucket=True), radosgw.client()
     lock = {"ObjectLockEnabled": "Enabled", "Rule": {"DefaultRetention": {"Mode": "COMPLIANCE", "Days": 2}}}

@@ -11,7 +11,7 @@ from harness.garbage import send_garbage
 from harness.images import Images
 from harness.workspace import NACRE
 
-pytestmark = pytest.mark.soak
+pytestmark = pytest.mark.soak("clients")
 
 DATA = random_bytes(64 * MIB)
 UNKNOWN_COMMAND = 1

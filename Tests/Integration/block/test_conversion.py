@@ -11,7 +11,10 @@ from harness.disks import MIB, assert_same, random_bytes
 from harness.processes import wait_until
 from harness.workspace import NACRE, SEED
 
-pytestmark = [pytest.mark.soak, pytest.mark.skipif("FORMER" not in os.environ, reason="FORMER names no program")]
+pytestmark = [
+    pytest.mark.soak("from-0.2"),
+    pytest.mark.skipif("FORMER" not in os.environ, reason="FORMER names no program"),
+]
 
 SIZE = 16 * MIB
 # Three stores of release 0.2, and one that this release creates.

@@ -10,7 +10,7 @@ from harness.images import Images, connect
 from harness.workspace import SEED
 from harness.writers import Counter
 
-pytestmark = pytest.mark.soak
+pytestmark = pytest.mark.soak("clients")
 
 
 @pytest.fixture

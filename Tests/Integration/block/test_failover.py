@@ -19,7 +19,7 @@ from harness.images import connect
 from harness.processes import wait_until
 from harness.writers import Loop
 
-pytestmark = pytest.mark.soak
+pytestmark = pytest.mark.soak("failures")
 
 BLOCK, BLOCKS = 4096, 1536
 ZEROS = hash(bytes(BLOCK))

@@ -10,7 +10,7 @@ from harness.guest import GUEST_TIMEOUT, Guest, GuestSystem
 from harness.processes import wait_until
 from harness.qemu import Machine
 
-pytestmark = [pytest.mark.soak, pytest.mark.long, pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.soak("machines"), pytest.mark.timeout(3600)]
 
 # In the initramfs: replays the journal, checks the file system, and makes it the root.
 SWITCH_ROOT = """\

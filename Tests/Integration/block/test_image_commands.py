@@ -12,7 +12,7 @@ from harness.images import connect
 from harness.processes import wait_until
 from harness.writers import Counter
 
-pytestmark = pytest.mark.soak
+pytestmark = pytest.mark.soak("clients")
 
 
 @pytest.fixture

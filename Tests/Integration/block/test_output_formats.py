@@ -6,7 +6,7 @@ from xml.etree import ElementTree
 
 import pytest
 
-pytestmark = pytest.mark.soak
+pytestmark = pytest.mark.soak("clients")
 
 
 @pytest.fixture(scope="module")

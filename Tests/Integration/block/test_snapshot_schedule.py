@@ -5,7 +5,7 @@ import re
 import pytest
 from harness.processes import wait_until
 
-pytestmark = [pytest.mark.soak, pytest.mark.long]
+pytestmark = pytest.mark.soak("clients")
 
 
 @pytest.mark.timeout(1200)

@@ -9,7 +9,7 @@ from harness.commands import Command
 from harness.disks import MIB, QemuSession, assert_same, random_bytes
 from harness.processes import TIMEOUT, wait_until
 
-pytestmark = pytest.mark.soak
+pytestmark = pytest.mark.soak("clients")
 
 SIZE = 12 * MIB
 VOLUME = rbd.RBD_FEATURE_LAYERING

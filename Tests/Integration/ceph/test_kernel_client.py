@@ -16,7 +16,7 @@ from harness.erasure import ErasurePool
 from harness.guest import GuestSystem
 from harness.processes import Process, wait_until
 
-pytestmark = [pytest.mark.soak, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.soak("kernel-clients"), pytest.mark.timeout(1800)]
 
 
 def test_mapped_images_keep_their_data_while_hosts_fail(hosts, workspace):

@@ -12,7 +12,7 @@ from harness.disks import MIB, qemu_io
 from harness.packages import need_packages
 from harness.processes import wait_until
 
-pytestmark = [pytest.mark.soak, pytest.mark.long, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.soak("clients"), pytest.mark.timeout(1800)]
 
 PACKAGES = ("libvirt-daemon", "libvirt-clients", "libvirt-daemon-driver-storage-rbd", "libvirt-daemon-driver-qemu")
 UUID = "6f1d0e8a-3c52-4c0e-9d41-0b2f1c7a5e33"

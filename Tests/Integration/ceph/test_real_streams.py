@@ -6,7 +6,7 @@ import os
 import pytest
 from harness.disks import qemu_io
 
-pytestmark = [pytest.mark.real_ceph, pytest.mark.soak, pytest.mark.long]
+pytestmark = pytest.mark.real_ceph
 
 WITH_SNAPSHOTS = ("--export-format", 2)
 

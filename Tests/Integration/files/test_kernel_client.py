@@ -10,7 +10,7 @@ import pytest
 from harness.guest import GuestSystem
 from harness.processes import wait_until
 
-pytestmark = [pytest.mark.soak, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.soak("kernel-clients"), pytest.mark.timeout(1800)]
 
 
 @pytest.mark.parametrize("ranks", [1, 2])

@@ -1,4 +1,4 @@
-"""Other projects' suites through the kernel's client. `tools/file-suites kernel` names the programs."""
+"""Other projects' suites through the kernel's client. `tools/file-suites` names the programs."""
 
 import os
 import shutil
@@ -9,7 +9,7 @@ from harness.guest import GuestSystem
 from harness.processes import wait_until
 from harness.workspace import TOP
 
-pytestmark = [pytest.mark.soak, pytest.mark.timeout(7200)]
+pytestmark = pytest.mark.timeout(7200)
 
 
 def needs(variable):
@@ -31,6 +31,7 @@ def system(hosts, workspace):
     return system
 
 
+@pytest.mark.soak("kernel-xfstests")
 @needs("XFSTESTS")
 def test_fsx_and_fsstress_pass_while_servers_are_killed(hosts, system):
     for name in "fsx", "fsstress":
@@ -50,6 +51,7 @@ def test_fsx_and_fsstress_pass_while_servers_are_killed(hosts, system):
     assert fs.json("check", "files", "--data-objects")["found"] == 0
 
 
+@pytest.mark.soak("kernel-pjdfstest")
 @needs("PJDFSTEST")
 def test_pjdfstest_passes(hosts, system):
     source = Path(os.environ["PJDFSTEST"])

@@ -5,7 +5,7 @@ import os
 import pytest
 from harness.guest import GuestSystem
 
-pytestmark = [pytest.mark.soak, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.soak("kernel-clients"), pytest.mark.timeout(1800)]
 
 SCRIPT = """
 set -eu

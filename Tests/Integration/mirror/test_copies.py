@@ -113,7 +113,7 @@ def finish_slow_copy(sites, image, data, resume):
     b.check(image, data)
 
 
-@pytest.mark.soak
+@pytest.mark.soak("backups")
 def test_copy_continues_after_the_link_was_cut(sites, pool):
     image, data = start_slow_copy(sites, pool)
     sites.cut_link()
@@ -122,7 +122,7 @@ def test_copy_continues_after_the_link_was_cut(sites, pool):
     finish_slow_copy(sites, image, data, sites.repair)
 
 
-@pytest.mark.soak
+@pytest.mark.soak("backups")
 def test_copy_continues_after_its_service_was_killed(own_sites):
     image, data = start_slow_copy(own_sites, "vms")
     before = own_sites.b.first_copy_percent(image)
@@ -134,7 +134,7 @@ def test_copy_continues_after_its_service_was_killed(own_sites):
     own_sites.b.check(image, data)
 
 
-@pytest.mark.soak
+@pytest.mark.soak("backups")
 def test_first_copy_travels_as_a_file(sites, pool):
     a, b, image, files = sites.a, sites.b, f"{pool}/disk", sites.workspace
     sites.enable(pool)

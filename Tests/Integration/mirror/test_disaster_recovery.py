@@ -80,7 +80,7 @@ def boot(site, workspace):
     return machine, gateway
 
 
-@pytest.mark.soak
+@pytest.mark.soak("backups")
 def test_machine_boots_at_the_second_site_and_returns(workspace, hosts):
     sites = Sites(workspace, hosts)
     a, b, witness, image = sites.a, sites.b, sites.witness, "vms/db"

@@ -208,7 +208,7 @@ def test_force_with_a_witness_ends_the_old_writers_first_and_resync_keeps_their_
     wait_until("the split has ended", lambda: not a.health("MIRROR_SPLIT", busy))
 
 
-@pytest.mark.soak
+@pytest.mark.soak("backups")
 def test_site_that_reaches_no_voter_waits_and_a_new_witness_can_be_enrolled(own_sites, workspace):
     sites, a, image = own_sites, own_sites.a, "vms/disk"
     sites.pair("vms", witness=True)
@@ -235,7 +235,7 @@ def test_site_that_reaches_no_voter_waits_and_a_new_witness_can_be_enrolled(own_
     sites.repair()
 
 
-@pytest.mark.soak
+@pytest.mark.soak("backups")
 def test_without_a_witness_a_site_that_comes_back_waits_for_a_persons_word(own_sites, workspace):
     sites, a, b = own_sites, own_sites.a, own_sites.b
     taken, left = "vms/taken", "vms/left"
@@ -266,7 +266,7 @@ def test_without_a_witness_a_site_that_comes_back_waits_for_a_persons_word(own_s
     a.check(taken, data)
 
 
-@pytest.mark.soak
+@pytest.mark.soak("backups")
 def test_resume_lets_a_site_write_until_the_other_one_answers(own_sites):
     sites, a, image = own_sites, own_sites.a, "vms/disk"
     sites.pair("vms", witness=True)

@@ -333,7 +333,7 @@ class Mix:
             self.compare(disk)
 
 
-@pytest.mark.soak
+@pytest.mark.soak("backups")
 @pytest.mark.timeout(0)  # Each step has its own limit.
 def test_both_sites_agree_with_the_model(own_sites, workspace, pytestconfig):
     seed, steps = pytestconfig.getoption("seed"), pytestconfig.getoption("steps") or STEPS

@@ -12,7 +12,7 @@ from harness.disks import MIB, assert_same, random_bytes
 from harness.processes import wait_until
 from harness.workspace import NACRE, SMALL_JOURNAL
 
-pytestmark = pytest.mark.soak
+pytestmark = pytest.mark.soak("hosts")
 
 MONITOR = "10.77.1.1:6789"
 PUBLIC_NETWORK = ("--public-network", "10.77.1.0/24")

@@ -165,8 +165,7 @@ def test_secrets_of_a_target_reach_only_administrators_and_the_service(own_clust
     assert exported(nacre, workspace, "again", "disk") == data
 
 
-@pytest.mark.soak
-@pytest.mark.long
+@pytest.mark.soak("backups")
 @pytest.mark.timeout(900)
 def test_second_service_takes_over_from_a_killed_one_and_keeps_the_newest(own_cluster, workspace):
     cluster = own_cluster()

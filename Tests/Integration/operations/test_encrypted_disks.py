@@ -10,7 +10,7 @@ from harness.debian import MACHINE_TIMEOUT, Machine, build_package
 from harness.hosts import add_namespace
 from harness.processes import wait_until
 
-pytestmark = [pytest.mark.soak, pytest.mark.long, pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.soak("encrypted-disks"), pytest.mark.timeout(3600)]
 
 TEXT = "a secret that only the cluster may read"
 SMALL = ("--journal-size", "64M")

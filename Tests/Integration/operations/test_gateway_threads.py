@@ -11,7 +11,7 @@ import pytest
 from harness.processes import TIMEOUT, wait_until
 from harness.qemu import BootSectorMachine
 
-pytestmark = pytest.mark.soak
+pytestmark = pytest.mark.soak("failures")
 
 BLOCK = 4096
 

@@ -10,7 +10,7 @@ from harness.disks import MIB, Fio, assert_same, random_bytes
 from harness.processes import wait_until
 from harness.workspace import NACRE, TOP
 
-pytestmark = pytest.mark.soak
+pytestmark = pytest.mark.soak("hosts")
 
 IMAGE = "rbd/vm"
 URI = f"nbd://127.0.0.1/{IMAGE}"
@@ -159,7 +159,7 @@ def apply_documented_rule(host, workspace):
     host.client("sh")("-ec", f'nacre() {{ "$0" "$@"; }}\n{script}', NACRE)
 
 
-@pytest.mark.long
+@pytest.mark.soak("failures")
 def test_either_of_two_hosts_with_data_may_fail_if_a_third_has_a_monitor(hosts, workspace):
     first, second, small = hosts
     first.up("--mon-listen", first.address, "--osds", 2)

@@ -11,7 +11,7 @@ from harness.osd_disks import new_disk
 from harness.processes import TIMEOUT, wait_until
 from harness.workspace import NACRE
 
-pytestmark = pytest.mark.soak
+pytestmark = pytest.mark.soak("hosts")
 
 
 def refused_up(host, *options):

@@ -10,7 +10,7 @@ from harness.commands import Command
 from harness.disks import Fio, qemu_io
 from harness.processes import wait_until
 
-pytestmark = pytest.mark.soak
+pytestmark = pytest.mark.soak("failures")
 
 
 @pytest.fixture
@@ -60,7 +60,6 @@ def cycle_images(rbd, finished, is_done):
             return
 
 
-@pytest.mark.long
 @pytest.mark.timeout(1800)
 def test_clients_see_no_error_while_leaders_are_killed(cluster, workspace, pytestconfig):
     job = ("--ioengine=nbd", f"--uri={cluster.create_image('rbd/steady')}", "--rw=randwrite", "--bs=16k", "--size=64m")
@@ -91,7 +90,6 @@ def test_clients_see_no_error_while_leaders_are_killed(cluster, workspace, pytes
     assert_monitors_agree(cluster)
 
 
-@pytest.mark.long
 def test_change_waits_for_a_new_leader(cluster):
     for verb in ("set", "unset") * 3:
         name = leader(cluster)
@@ -103,7 +101,6 @@ def test_change_waits_for_a_new_leader(cluster):
     assert_monitors_agree(cluster)
 
 
-@pytest.mark.long
 def test_second_monitor_with_the_name_of_a_voter_is_rejected(cluster, workspace):
     address = workspace.address()
     options = ("--name", "b", "--data", "other", "--listen", address, "--join", cluster.env["NACRE_MON"])
@@ -118,7 +115,6 @@ def test_second_monitor_with_the_name_of_a_voter_is_rejected(cluster, workspace)
     wait_until("it is forgotten", lambda: address not in cluster.nacre("mon", "dump", "--format", "json"))
 
 
-@pytest.mark.long
 def test_monitor_with_a_new_disk_votes_again(cluster):
     cluster.kill("mon.b")
     shutil.rmtree(cluster.path / "mon.b")
@@ -128,7 +124,6 @@ def test_monitor_with_a_new_disk_votes_again(cluster):
     assert_monitors_agree(cluster)
 
 
-@pytest.mark.long
 def test_monitor_of_another_cluster_cannot_join(cluster, workspace):
     command = ("mon", "--name", "d", "--data", "foreign", "--listen", workspace.address())
     cluster.start_daemon("mon.d", *command).stop()
@@ -136,7 +131,6 @@ def test_monitor_of_another_cluster_cannot_join(cluster, workspace):
     foreign.wait_for_output(r"mon\.[abc] belongs to cluster \S+, mon\.d to cluster ")
 
 
-@pytest.mark.long
 @pytest.mark.timed
 def test_minority_names_the_missing_monitors_at_once(cluster, within):
     cluster.kill("mon.a", "mon.b")

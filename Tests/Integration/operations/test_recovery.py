@@ -8,7 +8,7 @@ from harness.commands import Command
 from harness.disks import MIB, random_bytes
 from harness.processes import wait_until
 
-pytestmark = pytest.mark.soak
+pytestmark = pytest.mark.soak("failures")
 
 DEGRADED = r"\d/\d+ objects degraded \([0-9.]+ %\)"
 RATES = r"(?m)^ *recovery: [0-9.]+ ?[KMG]?i?B/s, [0-9.]+ objects/s"

@@ -15,7 +15,7 @@ from harness.processes import wait_until
 from harness.workspace import Workspace
 from harness.writers import Machine
 
-pytestmark = [pytest.mark.soak, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.soak("services"), pytest.mark.timeout(900)]
 
 SMALL = ("--journal-size", "64M")
 SERVICES = {"nacre-nbd", "nacre-backup", "nacre-mirror", "nacre-mds"}
@@ -361,7 +361,7 @@ def test_separately_enabled_services_move_under_the_target_without_a_restart(wor
     wait_until("all run", lambda: set(system.processes()) == set(before) - {"nacre-osd@1"} | {"nacre-osd@3"})
 
 
-@pytest.mark.long
+@pytest.mark.soak("from-0.2")
 @pytest.mark.skipif("FORMER" not in os.environ, reason="FORMER must name the program of an earlier release")
 def test_hosts_of_an_earlier_release_move_over_while_clients_write(workspace, hosts, package):
     former = build_package(workspace, Path(os.environ["FORMER"]))

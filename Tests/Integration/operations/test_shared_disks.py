@@ -14,7 +14,7 @@ from harness.processes import TIMEOUT, wait_until
 from harness.workspace import NACRE, SMALL_JOURNAL
 from harness.writers import Writer
 
-pytestmark = pytest.mark.soak
+pytestmark = pytest.mark.soak("services")
 
 DATA = random_bytes(64 * MIB)
 

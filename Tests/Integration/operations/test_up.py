@@ -13,7 +13,7 @@ from harness.osd_disks import mount_new_disk
 from harness.processes import wait_until
 from harness.workspace import SMALL_JOURNAL
 
-pytestmark = pytest.mark.soak
+pytestmark = pytest.mark.soak("hosts")
 
 
 class SingleProcess(Cluster):

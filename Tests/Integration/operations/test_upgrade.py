@@ -115,8 +115,7 @@ def assert_runs_command_in_turn(hosts):
     assert first.nacre("turn", "show") == "no host has the turn\n"
 
 
-@pytest.mark.soak
-@pytest.mark.long
+@pytest.mark.soak("upgrade")
 @pytest.mark.timeout(1200)
 @pytest.mark.skipif("FORMER" not in os.environ, reason="FORMER must name the program of an earlier release")
 def test_hosts_of_an_earlier_release_reach_the_newest_level(hosts):

@@ -58,7 +58,7 @@ def test_rclone_reads_and_removes_old_versions(rclone, s3, bucket, workspace):
     assert [entry["Size"] for entry in all_versions(s3, bucket)[0]] == [3]
 
 
-@pytest.mark.soak
+@pytest.mark.soak("clients")
 @pytest.mark.parametrize(("writer", "reader"), [APIS, APIS[::-1]])
 def test_restic_restores_through_the_other_api_with_a_key_that_only_reads(
     gateway, s3, bucket, workspace, writer, reader

@@ -57,7 +57,7 @@ def test_stalled_clients_keep_nobody_waiting(cluster, gateway, s3, bucket):
     capped.process.stop()
 
 
-@pytest.mark.soak
+@pytest.mark.soak("clients")
 @pytest.mark.parametrize(("size", "rate", "header"), [(3 * MIB, 80_000, "close"), (8 * MIB, 10_000, "keep-alive")])
 def test_a_slow_download_completes(gateway, s3, bucket, size, rate, header):
     data = random_bytes(size)

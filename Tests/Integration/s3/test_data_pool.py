@@ -61,7 +61,7 @@ def test_backup_takes_less_space_and_is_read_while_an_osd_is_down(gateway, works
     gateway.stop()
 
 
-@pytest.mark.soak
+@pytest.mark.soak("clients")
 def test_sweep_removes_only_the_orphans_of_a_killed_gateway(gateway):
     cluster, s3, data = gateway.cluster, gateway.client(), random_bytes(30 * MIB)
     place = {"Bucket": BUCKET, "Key": "k"}

@@ -27,7 +27,7 @@ def raise_level(nacre):
 
 
 # Each level takes the monitors five seconds.
-@pytest.mark.parametrize("rises", [False, pytest.param(True, marks=pytest.mark.soak)])
+@pytest.mark.parametrize("rises", [False, pytest.param(True, marks=pytest.mark.soak("clients"))])
 def test_new_features_wait_for_level_9(workspace, rises):
     cluster = Cluster(workspace, 1, False)
     cluster.start_from(TOP / "Tests/Integration/ceph/earlier_release.tar.zst")
@@ -84,7 +84,7 @@ def test_new_features_wait_for_level_9(workspace, rises):
     cluster.stop()
 
 
-@pytest.mark.soak
+@pytest.mark.soak("clients")
 def test_bucket_of_an_earlier_release_gets_versions(workspace):
     # The sample unpacks to some gigabytes.
     unpack = ("tar", "-xf", RELEASES / "c514d25.tar.zst", "--transform", "s/^cluster/data/")
@@ -110,7 +110,7 @@ def test_bucket_of_an_earlier_release_gets_versions(workspace):
     host.process.stop()
 
 
-@pytest.mark.soak
+@pytest.mark.soak("from-0.2")
 @pytest.mark.skipif("FORMER" not in os.environ, reason="FORMER names no program")
 def test_gateway_of_an_earlier_release_leaves_a_bucket_with_versions_alone(workspace):
     cluster = Cluster(workspace, 1, False)

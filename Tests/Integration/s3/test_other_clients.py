@@ -12,7 +12,7 @@ from harness.processes import wait_until
 from harness.s3 import key_environment
 from harness.workspace import TOP
 
-pytestmark = [pytest.mark.soak, pytest.mark.long, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.soak("clients"), pytest.mark.timeout(1800)]
 
 
 def make_tree(path):
