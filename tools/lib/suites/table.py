@@ -1,0 +1,87 @@
+"""Reads tools/suites, and chooses suites from it."""
+
+from dataclasses import dataclass
+from enum import StrEnum
+from pathlib import Path
+
+TOP = Path(__file__).resolve().parents[3]
+TABLE = TOP / "tools/suites"
+# All other areas use these, so each suite that tests an area also tests them.
+FOUNDATIONS = frozenset({"Base", "Cluster"})
+
+
+class Tier(StrEnum):
+    QUICK = "quick"
+    CORE = "core"
+    SLICE = "slice"
+    SOAK = "soak"
+
+
+class Kind(StrEnum):
+    BUILD = "build"
+    ALONE = "alone"
+    SHARED = "shared"
+    BACKGROUND = "background"
+
+
+@dataclass(frozen=True)
+class Suite:
+    name: str
+    tier: Tier
+    kind: Kind
+    minutes: int
+    areas: frozenset[str]
+    command: str
+
+
+def all_areas() -> frozenset[str]:
+    return frozenset(path.name for path in (TOP / "Sources").iterdir() if path.is_dir())
+
+
+def parse_areas(text: str) -> frozenset[str]:
+    if text in ("*", "-"):
+        return all_areas() if text == "*" else frozenset()
+    areas = frozenset(text.split(","))
+    if unknown := areas - all_areas():
+        raise ValueError(f"Sources has no area {min(unknown)}")
+    return areas | FOUNDATIONS
+
+
+def parse(text: str) -> list[Suite]:
+    suites: list[Suite] = []
+    for number, line in enumerate(text.splitlines(), 1):
+        if not line.strip() or line.startswith("#"):
+            continue
+        try:
+            name, tier, kind, minutes, areas, command = line.split(maxsplit=5)
+            if any(suite.name == name for suite in suites):
+                raise ValueError(f"{name} is defined twice")
+            suites.append(Suite(name, Tier(tier), Kind(kind), int(minutes), parse_areas(areas), command))
+        except ValueError as error:
+            raise ValueError(f"tools/suites, line {number}: {error}") from None
+    return suites
+
+
+def load() -> list[Suite]:
+    return parse(TABLE.read_text())
+
+
+def of_commit(suites: list[Suite], commit: str) -> list[Suite]:
+    """What CI runs for a commit: the core, and one slice."""
+    core = [suite for suite in suites if suite.tier in (Tier.QUICK, Tier.CORE)]
+    slices = [suite for suite in suites if suite.tier == Tier.SLICE]
+    return [*core, slices[int(commit, 16) % len(slices)]] if slices else core
+
+
+def by_names(suites: list[Suite], names: list[str]) -> list[Suite]:
+    """The named suites in the order of the names, or the suites of the named areas in the order of the table."""
+    named = {suite.name: suite for suite in suites}
+    if all(name in named for name in names):
+        return [named[name] for name in dict.fromkeys(names)]
+    areas = {area.lower(): area for area in all_areas()}
+    for name in names:
+        if name not in named and name.lower() not in areas:
+            known = ", ".join(sorted(areas.values()))
+            raise ValueError(f"there is no suite or area {name}: give one of {known}, or see tools/test --soak --list")
+    wanted = {areas[name.lower()] for name in names if name not in named}
+    return [suite for suite in suites if suite.areas & wanted or suite.name in names]
