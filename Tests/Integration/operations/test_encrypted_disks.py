@@ -50,6 +50,19 @@ def has_text(drive):
         return content.find(TEXT.encode()) >= 0
 
 
+@pytest.mark.core
+def test_encrypted_disk_hides_its_data_and_returns_after_a_power_cut(workspace):
+    (machine,) = start_machines(workspace, 1)
+    machine.set_up("--encrypt", "--osds-per-disk", 2, "--osd-disk", machine.device(machine.drives[0]))
+    write_text(machine)
+    machine.sh(f"echo {TEXT} >/root/plain; sync /root/plain")
+    machine.cut_power()
+    # The system disk shows that the search works.
+    assert has_text(machine.system_disk) and not has_text(machine.drives[0])
+    boot(machine)
+    assert_text_is_stored(machine)
+
+
 def test_encrypted_disks_hide_their_data_and_need_their_keys(workspace):
     (machine,) = start_machines(workspace, 5)
     first, second, third, journal, plain = map(machine.device, machine.drives)

@@ -1,14 +1,16 @@
-"""Three hosts get new programs while virtual machines use their disks."""
+"""Hosts get new programs while virtual machines use their disks."""
 
 import os
 import re
 import shutil
+import sys
 from pathlib import Path
 
 import pytest
 from harness.commands import Command
 from harness.processes import wait_until
-from harness.workspace import NACRE
+from harness.single_host import SingleHost
+from harness.workspace import NACRE, TOP
 from harness.writers import Machine
 
 UPGRADE_TIMEOUT = 400
@@ -136,13 +138,42 @@ def test_hosts_of_an_earlier_release_reach_the_newest_level(hosts):
         # The commands of the earlier release must still work.
         wait_until_recovered(host.client(former))
 
-    first.nacre("config", "set", "mon", "mon_level_delay", 1)
-    newest = first.nacre("--version").split()[1].partition("+")[0]
-    wait_until(f"the level is {newest}", lambda: first.nacre.json("osd", "dump")["require_osd_release"] == newest)
+    raise_level(first.nacre)
     first.wait_until_healthy()
     for machine in machines:
         machine.finish()
     assert [snapshot["name"] for snapshot in second.nacre.json("rbd", "snap", "ls", "kept")] == ["before"]
+
+
+@pytest.mark.parametrize("release", ["c514d25", "a725a3d"])
+def test_stored_cluster_of_an_earlier_release_is_upgraded_while_a_client_writes(workspace, release):
+    """The levels from 2 on include the conversion of the stores. The newer sample has all services."""
+    Command(workspace, "tar")("-xf", TOP / f"tools/releases/{release}.tar.zst", "--transform", r"s|^cluster\b|data|")
+    host = SingleHost(workspace, "--capacity", "1G")
+    host.up()
+    nacre = host.nacre
+    assert nacre.json("osd", "dump")["require_osd_release"] != newest_release(nacre)
+    nacre("rbd", "create", "--size", "16M", "busy")
+    machine = Machine(Command(workspace), workspace / "data/nbd.sock", "rbd/busy")
+
+    raise_level(nacre)
+    wait_until("all stores are converted", lambda: "converting" not in nacre.json("versions"))
+    host.process.kill()
+    host.up()
+    machine.finish()
+    compare = (TOP / "tools/releases/images.py", "compare", f"nbd://{host.gateway}", "expected.json")
+    assert Command(workspace, sys.executable)(*compare) == ""
+    host.process.stop()
+
+
+def newest_release(nacre):
+    return nacre("--version").split()[1].partition("+")[0]
+
+
+def raise_level(nacre):
+    nacre("config", "set", "mon", "mon_level_delay", 1)
+    newest = newest_release(nacre)
+    wait_until(f"the level is {newest}", lambda: nacre.json("osd", "dump")["require_osd_release"] == newest)
 
 
 def wait_until_recovered(nacre):
