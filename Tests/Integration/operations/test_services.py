@@ -215,7 +215,7 @@ def test_grown_disk_is_not_taken_for_a_foreign_one(systems):
     Command(second.workspace)("dd", f"if={disk.path}", f"of={larger.path}", "bs=1M", "conv=sparse,fsync")
     assert "not wiped" in second.nacre.error("disk", "add", "/dev/sdx", "--wipe", "--yes-i-really-mean-it")
     # The command then extends the file system, which not every container may do.
-    assert "osd.3 is up" in second.nacre.attempt("disk", "add", "/dev/sdx").stderr
+    assert "osd.3 is up" in second.nacre.attempt("disk", "add", "/dev/sdx").stdout
 
 
 def test_failed_add_and_interrupted_wipe_can_be_finished(systems):
