@@ -67,6 +67,27 @@ def start_writer(system):
     return Machine(system.host.run, system.socket, f"rbd/{system.name}")
 
 
+@pytest.mark.core
+def test_daemon_restarts_and_disks_are_added_replaced_and_removed(systems):
+    first, second, _ = systems
+    writer, before = start_writer(second), first.processes()
+    first.run("kill", "-9", before["nacre-osd@0"])
+    wait_until("the OSD restarts", lambda: first.processes().get("nacre-osd@0") not in (None, before["nacre-osd@0"]))
+    first.wait_until_healthy()
+
+    Path("/sys/fs/ext4", Path(first.sdb.path).name, "trigger_fs_error").write_text("test")
+    wait_until("the disk has failed", lambda: second.disks()[0]["state"] == "failed")
+    for name in "sdc", "sdd":
+        plug_new(first, name)
+    assert "removed osd.0" in first.nacre("disk", "replace", "osd.0", "/dev/sdc", *SMALL)
+    first.nacre("disk", "add", "/dev/sdd", *SMALL)
+    first.nacre("disk", "rm", "/dev/sdc")
+    first.wait_until_healthy()
+    assert sorted(disk["host"] for disk in second.disks().values()) == ["host1", "host2", "host3"]
+    assert 3 not in second.disks() and first.processes()["nacre-mon"] == before["nacre-mon"]
+    writer.finish()
+
+
 def test_crashed_daemon_restarts_alone_and_nacre_controls_all(systems):
     first, second, _ = systems
     writer = start_writer(first)
