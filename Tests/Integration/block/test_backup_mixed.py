@@ -12,7 +12,6 @@ from harness.erasure import ErasurePool
 from harness.images import connect
 from harness.processes import wait_until
 
-STEPS = 100
 MOST_DISKS = 4
 WEIGHTS = {
     **{"write": 8, "discard": 4, "resize": 4, "snapshot": 3, "roll_back": 3, "remove_snapshot": 1, "sparsify": 1},
@@ -224,9 +223,9 @@ class Walk:
             self.disks.append(self.restored(self.random.choice(list(self.backups))))
 
 
-@pytest.mark.soak("backups")
-def test_every_backup_equals_the_model(own_images, workspace, pytestconfig):
-    seed, steps = pytestconfig.getoption("seed"), pytestconfig.getoption("steps") or STEPS
+@pytest.mark.parametrize("steps", [30, pytest.param(100, marks=pytest.mark.soak("backups"))])
+def test_every_backup_equals_the_model(own_images, workspace, pytestconfig, steps):
+    seed, steps = pytestconfig.getoption("seed"), pytestconfig.getoption("steps") or steps
     print(f"--seed {seed} --steps {steps}")
     own_images.cluster.create_pool("second")
     own_images.rbd("namespace", "create", "rbd/inner")

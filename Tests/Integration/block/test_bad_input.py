@@ -59,6 +59,7 @@ def assert_writable(images):
         ("-p POOL frobnicate", UNKNOWN_COMMAND),
     ],
 )
+@pytest.mark.core
 def test_bad_command_is_rejected(kept, command, status):
     kept.rbd.error(*shlex.split(command.replace("POOL", kept.pool)), status=status)
     assert kept.rbd.lines("ls") == ["kept"]
@@ -145,6 +146,7 @@ def test_command_fails_if_the_name_of_the_monitor_is_unknown(workspace, within):
         assert "not-an-address" in isolated.error("rbd", "-m", "not-an-address", "ls")
 
 
+@pytest.mark.core
 def test_all_listeners_survive_garbage(own_images, workspace):
     images, cluster = own_images, own_images.cluster
     # Other clusters compete for the default ports of the metrics.

@@ -19,14 +19,10 @@ from harness.images import connect
 from harness.processes import wait_until
 from harness.writers import Loop
 
-pytestmark = pytest.mark.soak("failures")
-
 BLOCK, BLOCKS = 4096, 1536
 ZEROS = hash(bytes(BLOCK))
 GATEWAYS = ("nbd", "second")
 CONNECTIONS, MAX_IMAGES = 3, 6
-# Each round has each kind of fault once.
-ROUNDS = 3
 
 
 def digests(data):
@@ -242,7 +238,9 @@ def inject(cluster, fault, generator):
         daemon.resume()
 
 
-def test_images_and_snapshots_keep_their_data_while_clients_fail_over(own_images, pytestconfig):
+@pytest.mark.parametrize("rounds", [1, pytest.param(3, marks=pytest.mark.soak("failures"))])
+def test_images_and_snapshots_keep_their_data_while_clients_fail_over(own_images, pytestconfig, rounds):
+    """Each round has each kind of fault once."""
     images, cluster, seed = own_images, own_images.cluster, pytestconfig.getoption("seed")
     generator, clients = random.Random(seed), {}
     cluster.start_gateway("second")
@@ -251,7 +249,7 @@ def test_images_and_snapshots_keep_their_data_while_clients_fail_over(own_images
         clients[name] = Client(images, name, [ZEROS] * BLOCKS, seed)
     administrator = Administrator(images, clients, seed)
 
-    for _ in range(ROUNDS):
+    for _ in range(rounds):
         for fault in generator.sample(FAULTS, len(FAULTS)):
             time.sleep(generator.uniform(0.5, 4))
             inject(cluster, fault, generator)

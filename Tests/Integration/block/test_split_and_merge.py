@@ -2,11 +2,8 @@
 
 import errno
 
-import pytest
 from harness.disks import MIB, assert_same, random_bytes
 from harness.processes import wait_until
-
-pytestmark = pytest.mark.soak("failures")
 
 JOB = ("--rw=randwrite", "--bs=4k", "--iodepth=16", "--size=96m")
 CHECKS = ("--verify=crc32c", "--verify_backlog=512", "--verify_fatal=1")

@@ -12,7 +12,6 @@ from harness.processes import wait_until
 from harness.sites import Site, send
 from harness.tools import patched
 
-STEPS = 60
 MOST_DISKS = 4
 OBJECT_SIZE = 64 * KIB
 POOL, DATA_POOL = "vms", "coded"
@@ -333,10 +332,10 @@ class Mix:
             self.compare(disk)
 
 
-@pytest.mark.soak("backups")
+@pytest.mark.parametrize("steps", [12, pytest.param(60, marks=pytest.mark.soak("backups"))])
 @pytest.mark.timeout(0)  # Each step has its own limit.
-def test_both_sites_agree_with_the_model(own_sites, workspace, pytestconfig):
-    seed, steps = pytestconfig.getoption("seed"), pytestconfig.getoption("steps") or STEPS
+def test_both_sites_agree_with_the_model(own_sites, workspace, pytestconfig, steps):
+    seed, steps = pytestconfig.getoption("seed"), pytestconfig.getoption("steps") or steps
     print(f"--seed {seed} --steps {steps}")
     own_sites.enable(POOL)
     for site in own_sites.a, own_sites.b:

@@ -63,6 +63,7 @@ def test_osds_report_their_addresses_in_the_cluster_network(admin):
     assert addresses == ["10.77.2.1:6800", "10.77.2.2:6800", "10.77.2.3:6800"]
 
 
+@pytest.mark.core
 def test_data_between_hosts_is_encrypted(hosts, admin, workspace):
     _, second, third = hosts
     packets, script = workspace / "packets", Path(harness.__file__).with_name("packet_capture.py")

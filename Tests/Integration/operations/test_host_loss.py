@@ -28,6 +28,7 @@ def wait_for_down_osds(host, count):
     wait_until(f"{count} OSDs are down", lambda: f"{count} osds down" in host.nacre("health"))
 
 
+@pytest.mark.core
 def test_removed_host_loses_access_and_the_others_get_new_keys(hosts, workspace):
     first, second, third = hosts
     hosts.start()

@@ -94,6 +94,7 @@ def kill_while_joining(host, token, step):
     host.process.kill()
 
 
+@pytest.mark.core
 def test_host_that_is_killed_at_each_step_joins_once(hosts, first):
     second, token = hosts[1], first.process.wait_for_output(r" --join (\S+)$")[1]
     files = ("keyring", "cluster.conf", "mon.host2", "mon.host2/maps", "osd.0", "osd.0/lock", "osd.0/block")

@@ -101,6 +101,7 @@ def test_change_waits_for_a_new_leader(cluster):
     assert_monitors_agree(cluster)
 
 
+@pytest.mark.core
 def test_second_monitor_with_the_name_of_a_voter_is_rejected(cluster, workspace):
     address = workspace.address()
     options = ("--name", "b", "--data", "other", "--listen", address, "--join", cluster.env["NACRE_MON"])
@@ -115,6 +116,7 @@ def test_second_monitor_with_the_name_of_a_voter_is_rejected(cluster, workspace)
     wait_until("it is forgotten", lambda: address not in cluster.nacre("mon", "dump", "--format", "json"))
 
 
+@pytest.mark.core
 def test_monitor_with_a_new_disk_votes_again(cluster):
     cluster.kill("mon.b")
     shutil.rmtree(cluster.path / "mon.b")
@@ -149,6 +151,7 @@ def test_minority_names_the_missing_monitors_at_once(cluster, within):
 
 
 @pytest.mark.timed
+@pytest.mark.core
 def test_open_image_is_served_while_all_monitors_are_down(own_cluster, workspace, check_times):
     cluster = own_cluster(monitors=3, encrypted=True)
     uri = cluster.create_image("rbd/disk")

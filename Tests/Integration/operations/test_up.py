@@ -87,6 +87,7 @@ def test_only_an_existing_cluster_starts_below_an_unused_mount_point(cluster, wo
     assert re.search("belongs on|was on a disk that is not mounted", cluster.command.refused("--data", new))
 
 
+@pytest.mark.core
 def test_cluster_serves_while_a_superblock_is_damaged(cluster):
     with open(cluster.path / "osd.1/block", "r+b", buffering=0) as store:
         superblocks = store.read(64 * KIB)
@@ -141,6 +142,7 @@ def test_purged_osd_is_neither_missed_nor_recreated(cluster):
     cluster.assert_intact()
 
 
+@pytest.mark.core
 def test_missing_osd_is_not_recreated(cluster, workspace):
     osd = cluster.path / "osd.1"
     away = osd.rename(workspace / "away")
