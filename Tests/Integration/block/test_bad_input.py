@@ -116,7 +116,7 @@ def test_daemons_reject_addresses_and_directories_of_others(own_images, workspac
     nacre.error("osd", "--data", osd)
     nacre.error("osd", "--data", monitor)
     nacre.error("osd", "--data", "file/osd")
-    nacre.error("up", "--data", "new-host", "--osds", 0, "--mon-listen", free, "--nbd-listen", workspace.address())
+    nacre.error("up", "--data", "new-host", "--osds=-1", "--mon-listen", free, "--nbd-listen", workspace.address())
 
     assert_unharmed(images)
     assert_writable(images)
