@@ -149,12 +149,12 @@ def test_hosts_of_an_earlier_release_reach_the_newest_level(hosts):
 def test_stored_cluster_of_an_earlier_release_is_upgraded_while_a_client_writes(workspace, release):
     """The levels from 2 on include the conversion of the stores. The newer sample has all services."""
     Command(workspace, "tar")("-xf", TOP / f"tools/releases/{release}.tar.zst", "--transform", r"s|^cluster\b|data|")
-    host = SingleHost(workspace, "--capacity", "1G")
+    host = SingleHost(workspace, "--capacity", "1G", "--nbd-socket", workspace / "nbd.sock")
     host.up()
     nacre = host.nacre
     assert nacre.json("osd", "dump")["require_osd_release"] != newest_release(nacre)
     nacre("rbd", "create", "--size", "16M", "busy")
-    machine = Machine(Command(workspace), workspace / "data/nbd.sock", "rbd/busy")
+    machine = Machine(Command(workspace), workspace / "nbd.sock", "rbd/busy")
 
     raise_level(nacre)
     wait_until("all stores are converted", lambda: "converting" not in nacre.json("versions"))
