@@ -124,8 +124,7 @@ package struct Backups: Sendable {
 
     /// Earlier releases know neither the records nor the hidden snapshots.
     func requireLevel() async throws {
-        guard try await cluster.map().level < .eighth else { return }
-        throw BackupError(
-            errno: EOPNOTSUPP, "backups need release 0.8 on all hosts: finish the upgrade with 'nacre upgrade'")
+        guard let refusal = try await cluster.map().level.refusal(of: .backups) else { return }
+        throw BackupError(errno: EOPNOTSUPP, refusal)
     }
 }

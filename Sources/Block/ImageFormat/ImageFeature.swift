@@ -47,8 +47,6 @@ public enum ImageFeature: UInt64, CaseIterable, Sendable {
     package static let mirrored: UInt64 = 1 << 59
     /// A bit that RBD does not have: every writer must ask a witness.
     package static let witnessed: UInt64 = 1 << 58
-    /// The format level from which headers may have `withoutLock`, `importing` and `deepFlatten`.
-    package static let level = FormatLevel.third
 
     /// All bits that this release knows. Any other bit means that a later release wrote the header.
     package static let known =
@@ -65,7 +63,7 @@ public enum ImageFeature: UInt64, CaseIterable, Sendable {
     /// The header bits for the `exclusive-lock` and `deep-flatten` features in `wanted`. Below their format level, an
     /// image always has `exclusive-lock` and never has `deep-flatten`.
     package static func stored(for wanted: UInt64, at level: FormatLevel) -> UInt64 {
-        guard level >= Self.level else { return 0 }
+        guard level.supports(.optionalImageFeatures) else { return 0 }
         return wanted & deepFlatten.rawValue | (wanted & exclusiveLock.rawValue == 0 ? withoutLock : 0)
     }
 

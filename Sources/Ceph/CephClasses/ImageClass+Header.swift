@@ -125,7 +125,9 @@ extension ImageClass {
             guard changed != 0 else { return .empty }
             // Existing snapshots may not have their parent's data.
             guard changed & value & deep == 0 else { throw .errno(Errno.invalid) }
-            guard changed & ~(lock | deep) == 0, context.level >= ImageFeature.level, try !header.hasOwnBlocks else {
+            guard changed & ~(lock | deep) == 0, context.level.supports(.optionalImageFeatures),
+                try !header.hasOwnBlocks
+            else {
                 throw .errno(Errno.notSupported)
             }
             var features = try header.features & ~(changed & deep)

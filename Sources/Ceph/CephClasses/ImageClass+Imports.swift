@@ -11,7 +11,7 @@ extension ImageClass {
         changes("migration_set") { context, input throws(ClassFailure) in
             let source = try decodeInput(input) { r throws(WireError) in try ImportSource(from: &r) }
             let header = try StoredHeader(context)
-            guard source.isOutside, context.level >= ImageFeature.level else { throw .errno(Errno.notSupported) }
+            guard source.isOutside, context.level.supports(.externalImports) else { throw .errno(Errno.notSupported) }
             guard try !header.isImporting else { throw .errno(Errno.exists) }
             try header.refuseOthers(context)
             try context.set([

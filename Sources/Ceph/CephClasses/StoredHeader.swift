@@ -151,7 +151,7 @@ enum HeaderFeatures {
 
     /// The features that clients pick from their defaults when the user names none.
     static func offered(at level: FormatLevel) -> UInt64 {
-        let missing = level >= ImageFeature.level ? 0 : ImageFeature.deepFlatten.rawValue
+        let missing = level.supports(.optionalImageFeatures) ? 0 : ImageFeature.deepFlatten.rawValue
         return creatable & ~missing | ImageFeature.operations.rawValue
     }
 

@@ -49,6 +49,9 @@ public struct OSDMap: Sendable {
     /// The cluster's format level. It only rises, and only when all programs can read the next formats.
     public var level: FormatLevel { flags.level }
 
+    /// Whether the cluster's level allows the feature.
+    package func supports(_ feature: ClusterFeature) -> Bool { level.supports(feature) }
+
     /// True when the OSD exists and is up.
     public func isUp(_ osd: OSDID) -> Bool { osds.traits(of: osd).isUp }
 

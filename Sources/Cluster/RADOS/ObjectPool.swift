@@ -47,7 +47,7 @@ public protocol ObjectPool: AnyObject, Sendable {
 
 extension ObjectPool {
     /// The default is the format level of the first release.
-    public var level: FormatLevel { get async { .first } }
+    public var level: FormatLevel { get async { .oldest } }
 
     /// Executes the steps atomically on an object without snapshots.
     @discardableResult

@@ -34,7 +34,7 @@ extension S3Administration {
                     "pool '\(name)' is not for s3: enable that with `nacre osd pool application enable \(name) s3`")
             }
             // Neither must a cluster that cannot store the setting yet.
-            try await withStore { store throws(S3Error) in try await store.requireLevel(for: "Bucket settings") }
+            try await withStore { store throws(S3Error) in try await store.require(.bucketSettings) }
             let reply = try await cluster.command(
                 ["osd", "pool", "set"], arguments: ["pool": name.text, "var": "nodelete", "val": "true"])
             guard reply.errno == 0 else { throw CommandError(errno: reply.errno, reply.message) }

@@ -119,7 +119,7 @@ import Messenger
         // Release 0.1 ends before the level.
         var older = whole.array
         (older[0], older[2]) = (1, older[2] - 1)
-        #expect(try Hello(decoding: Bytes(Array(older.dropLast()))).identity.level == .first)
+        #expect(try Hello(decoding: Bytes(Array(older.dropLast()))).identity.level == .oldest)
         for length in 0..<whole.count {
             #expect(throws: WireError.self) { try Hello(decoding: whole[0..<length]) }
         }

@@ -23,7 +23,7 @@ import Testing
         for (owner, title) in sections {
             text += "\n## \(title): `\(owner.rawValue)`\n\n| option | default | values | meaning |\n|---|---|---|---|\n"
             for option in DaemonOption.all where option.owner == owner {
-                let level = option.level > .first ? " Needs [level \(option.level.rawValue)](upgrades.md#levels)." : ""
+                let level = option.feature.map { " Needs [level \($0.level)](upgrades.md#levels)." } ?? ""
                 text += "| `\(option.name)` | `\(option.standard)` | \(option.range) | \(option.help)\(level) |\n"
             }
         }

@@ -58,9 +58,11 @@ import Wire
         #expect(unknown.errno == EINVAL && unknown.message.contains("aes or aes256k"))
     }
 
-    @Test(arguments: [FormatLevel.second, .third]) func newKeyTypeRequiresLevel3(level: FormatLevel) throws {
+    @Test(arguments: [FormatLevel(rawValue: 2), FormatLevel(rawValue: 3)]) func newKeyTypeRequiresLevel3(
+        level: FormatLevel
+    ) throws {
         let world = try World { $0.flags.level = level }
-        let client = world.open(.client), expected: Int32 = level == .third ? 0 : EOPNOTSUPP
+        let client = world.open(.client), expected: Int32 = level == FormatLevel(rawValue: 3) ? 0 : EOPNOTSUPP
         let secret = try #require(Secret(Bytes(repeating: 7, count: 32), cipher: .aes256k))
         try world.command(client, 1, "auth add", ["entity": "client.x"])
         let keyring = Bytes("[client.x]\nkey = \(secret.text)\ncaps mon = \"allow r\"\n")

@@ -56,7 +56,7 @@ import Wire
     }
 
     @Test func nothingIsStoredBelowLevel8() throws {
-        let world = try World { $0.flags.level = .seventh }
+        let world = try World { $0.flags.level = FormatLevel(rawValue: 7) }
         let count = world.core.records.count
         #expect(try world.run("backup target add", input: target.json()).errno == EOPNOTSUPP)
         #expect(try world.run("backup schedule add", input: try schedule()).errno == EOPNOTSUPP)

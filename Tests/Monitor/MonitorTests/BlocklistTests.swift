@@ -56,7 +56,7 @@ import Wire
     }
 
     @Test func blocklistingAddressesRequiresLevel3() throws {
-        let world = try World { $0.flags.level = .second }
+        let world = try World { $0.flags.level = FormatLevel(rawValue: 2) }
         let client = world.open(.client), epoch = world.map.epoch
         let single = try world.command(client, 1, "osd blocklist add", ["client": "10.0.9.9"])
         let range = try world.command(client, 2, "osd blocklist range add", ["range": "10.0.9.0/24"])

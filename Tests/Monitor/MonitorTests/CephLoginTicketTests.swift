@@ -42,7 +42,7 @@ import Wire
 
     /// A client that authenticated with an earlier release keeps its id through the upgrade.
     @Test func belowLevel3NoTicketIsNeeded() throws {
-        let world = try prepared(.second)
+        let world = try prepared(FormatLevel(rawValue: 2))
         #expect(tickets(world).isOwner("client.vms", of: 4001, showing: .empty))
     }
 }

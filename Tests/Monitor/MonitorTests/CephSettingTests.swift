@@ -62,7 +62,7 @@ import Wire
     }
 
     @Test func newOptionsRequireLevel3() throws {
-        let world = try World { $0.flags.level = .second }
+        let world = try World { $0.flags.level = FormatLevel(rawValue: 2) }
         #expect(try set(world, "client", "rbd_default_order", "20").errno == EOPNOTSUPP)
         #expect(try set(world, "client", "rbd_cache", "false").errno == 0)
         #expect(try set(world, "client", "rbd_qos_iops_limit", "50").errno == 0)

@@ -8,7 +8,7 @@ import Wire
 /// Which OSDs may convert their stores.
 @Suite struct ConversionTests {
     /// Two OSDs on pearl, and one each on opal and onyx.
-    private func cluster(level: FormatLevel = .fourth) throws -> (World, [TestOSD]) {
+    private func cluster(level: FormatLevel = FormatLevel(rawValue: 4)) throws -> (World, [TestOSD]) {
         let world = try World { $0.flags.level = level }
         let osds = try ["pearl", "pearl", "opal", "onyx"].map { try world.newOSD(host: $0) }
         for osd in osds {
@@ -55,7 +55,7 @@ import Wire
     }
 
     @Test func noStoreIsConvertedBelowLevel4() throws {
-        let (world, osds) = try cluster(level: .third)
+        let (world, osds) = try cluster(level: FormatLevel(rawValue: 3))
         #expect(allowed([.notBegun, .notBegun, .notBegun, .notBegun], world, osds) == [])
     }
 }

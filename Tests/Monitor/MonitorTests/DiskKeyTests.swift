@@ -42,7 +42,9 @@ import Wire
     }
 
     @Test func keyNeedsLevelSix() throws {
-        #expect(try World { $0.flags.level = .fifth }.run("disk key create", Self.disk).errno == EOPNOTSUPP)
+        #expect(
+            try World { $0.flags.level = FormatLevel(rawValue: 5) }.run("disk key create", Self.disk).errno
+                == EOPNOTSUPP)
     }
 
     @Test func settingRefusesNewOSDWithoutEncryption() throws {

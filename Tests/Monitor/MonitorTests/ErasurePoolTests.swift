@@ -88,7 +88,7 @@ import Wire
     }
 
     @Test func level7IsNeeded() throws {
-        let older = try World { $0.flags.level = .sixth }
+        let older = try World { $0.flags.level = FormatLevel(rawValue: 6) }
         #expect(try older.run("osd erasure-code-profile set", ["name": "p"]).errno == EOPNOTSUPP)
         #expect(try older.run("osd pool create", ["pool": "ec", "pool_type": "erasure"]).errno == EOPNOTSUPP)
     }

@@ -30,7 +30,7 @@ import Wire
     }
 
     @Test func nothingIsStoredBelowLevel10() throws {
-        let world = try World { $0.flags.level = .ninth }
+        let world = try World { $0.flags.level = FormatLevel(rawValue: 9) }
         let (count, pools) = (world.core.records.count, world.map.pools.count)
         #expect(try world.run("fs volume create", ["vol_name": "files"]).errno == EOPNOTSUPP)
         for (service, text) in [("mon", "allow r fsname=files"), ("osd", "allow rw tag cephfs data=files")] {

@@ -71,7 +71,9 @@ import Wire
     }
 
     /// Monitors compare the epoch with their own. Monitors of release 0.1 cannot decode it.
-    @Test(arguments: [FormatLevel.first, .second]) func bootMessageCarriesChecksumOfKnownEpoch(level: FormatLevel)
+    @Test(arguments: [FormatLevel.oldest, FormatLevel(rawValue: 2)]) func bootMessageCarriesChecksumOfKnownEpoch(
+        level: FormatLevel
+    )
         throws
     {
         var history = try History(pools: [History.pool(1)])
@@ -87,8 +89,8 @@ import Wire
         osd.take(history)
         osd.tick()
         let told = osd.toMonitor.compactMap { if case .boot(let boot) = $0 { boot } else { nil } }
-        #expect(told.compactMap(\.known) == (level == .second ? [known] : []))
-        #expect(told.map(\.journalEnd) == [level == .second ? osd.store.journalEnd : 0])
+        #expect(told.compactMap(\.known) == (level == FormatLevel(rawValue: 2) ? [known] : []))
+        #expect(told.map(\.journalEnd) == [level == FormatLevel(rawValue: 2) ? osd.store.journalEnd : 0])
     }
 
     /// If such epochs were lost, their snapshot ids would be reused, and trimming one snapshot would trim the other.

@@ -30,7 +30,7 @@ import Wire
     }
 
     /// From level 5, a replica answers reads too. It may know neither that it is down nor that it was removed.
-    @Test(arguments: [FormatLevel.fourth, .fifth], [false, true])
+    @Test(arguments: [FormatLevel(rawValue: 4), FormatLevel(rawValue: 5)], [false, true])
     func newIntervalWaitsForTheLeaseOfAFormerReplica(level: FormatLevel, isRemoved: Bool) throws {
         var history = try History(osds: 2, pools: [pool])
         history.next { map in
@@ -55,7 +55,7 @@ import Wire
         osd.settle()
         let isServed = osd.passes { osd.acknowledged == 1 }
         #expect(isServed)
-        #expect((osd.nowMilliseconds - began >= FailureTimeouts().lease) == (level == .fifth))
+        #expect((osd.nowMilliseconds - began >= FailureTimeouts().lease) == (level == FormatLevel(rawValue: 5)))
     }
 
     /// The former primary may know neither that it is down nor that it was removed.

@@ -12,7 +12,7 @@ import Wire
     @Test(arguments: [false, true]) func imageRequestsPreloadInsteadOfBlocking(isNewest: Bool) throws {
         let pool = History.pool(1)
         var history = try History(pools: [pool])
-        history.next { $0.flags.level = isNewest ? .newest : .third }
+        history.next { $0.flags.level = isNewest ? .newest : FormatLevel(rawValue: 3) }
         history.start()
         let disk = try Disk()
         (disk.options.cachedObjects, disk.options.dataCacheBytes, disk.options.blocksInMemory) = (4, 0, 0)

@@ -34,7 +34,7 @@ import Wire
 
     @Test func emptyDiskReportsJournalPositionAtBoot() throws {
         var history = try History(pools: [History.pool(1)])
-        history.next { $0.flags.level = .second }
+        history.next { $0.flags.level = FormatLevel(rawValue: 2) }
         let osd = try LoneOSD(Disk())
         #expect(osd.store.journalEnd == 0)
         osd.take(history)
@@ -49,7 +49,7 @@ import Wire
     @Test func osdRepeatsJournalPositionAfterReconnectingToMonitor() throws {
         let pool = History.pool(1)
         var history = try History(pools: [pool])
-        history.next { $0.flags.level = .second }
+        history.next { $0.flags.level = FormatLevel(rawValue: 2) }
         history.start()
         let osd = try LoneOSD(Disk())
         let opened = osd.store.journalEnd

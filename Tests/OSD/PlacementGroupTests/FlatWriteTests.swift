@@ -23,7 +23,7 @@ import Wire
 
     @Test func bothPathsStoreAndAnswerTheSame() throws {
         var random = Seeded(#function)
-        let (general, flat) = (group(at: .fourth), group(at: .fifth))
+        let (general, flat) = (group(at: FormatLevel(rawValue: 4)), group(at: FormatLevel(rawValue: 5)))
         var contexts = [SnapContext.none]
         for step in 0..<400 {
             let object = flat.script.objects[Int.random(in: 0..<2, using: &random)]
@@ -55,7 +55,7 @@ import Wire
     }
 
     @Test func writeIsAckedAfterAllMembersCommitAndIsAppliedOnce() {
-        let setup = group(at: .fifth), script = setup.script
+        let setup = group(at: FormatLevel(rawValue: 5)), script = setup.script
         setup.run([blocks(2, at: 0, of: 1)])
         script.held = [[0, 2]]
         let request = script.request([blocks(1, at: 0, of: 2)])
@@ -73,7 +73,7 @@ import Wire
     }
 
     @Test func replicaServesOtherBlocksDuringAnUnconfirmedWrite() {
-        let setup = group(at: .fifth), script = setup.script
+        let setup = group(at: FormatLevel(rawValue: 5)), script = setup.script
         func errno(ofBlock block: UInt64) -> OperationReply.Outcome? {
             var request = script.request([.read(offset: block * 4096, length: 4096)])
             request.isForReplica = true

@@ -85,7 +85,7 @@ import Wire
 
     @Test func replicaRefusesWhilePGWaitsForOlderLeases() {
         script.cluster.possiblyAlive = [OSDID(2)]
-        for osd in [Int32(0), 1] { script.host(osd).flags.level = .fifth }
+        for osd in [Int32(0), 1] { script.host(osd).flags.level = FormatLevel(rawValue: 5) }
         script.host(1).promises[OSDID(2)] = 5000
         script.kill(2)
         script.drain()

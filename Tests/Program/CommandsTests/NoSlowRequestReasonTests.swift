@@ -30,8 +30,8 @@ import Wire
     }
 
     @Test func reportsAreCompleteOnlyWithAllOSDsAndLevel2() {
-        #expect(NoSlowRequestReason.Gap(.second, osds, reported: Set(osds)) == nil)
-        #expect(NoSlowRequestReason.Gap(.first, osds, reported: Set(osds)) == .level)
-        #expect(NoSlowRequestReason.Gap(.second, osds, reported: [OSDID(1)]) == .osds(2, of: 3))
+        #expect(NoSlowRequestReason.Gap(FormatLevel(rawValue: 2), osds, reported: Set(osds)) == nil)
+        #expect(NoSlowRequestReason.Gap(.oldest, osds, reported: Set(osds)) == .level)
+        #expect(NoSlowRequestReason.Gap(FormatLevel(rawValue: 2), osds, reported: [OSDID(1)]) == .osds(2, of: 3))
     }
 }

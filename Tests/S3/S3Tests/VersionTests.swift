@@ -152,7 +152,7 @@ import Wire
     }
 
     @Test func newFormatsWaitForTheLevel() async throws {
-        let fixture = try await Fixture(level: .eighth)
+        let fixture = try await Fixture(level: FormatLevel(rawValue: 8))
         try await fixture.must("PUT", "/mails")
         try await fixture.must("PUT", "/mails/a", "x")
         let before = fixture.index.objects.names

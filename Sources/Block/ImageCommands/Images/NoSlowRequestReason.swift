@@ -16,7 +16,7 @@ package enum NoSlowRequestReason {
         /// Nil if all OSDs that are up have reported, and the format level is high enough.
         package init?(_ level: FormatLevel, _ osds: [OSDID], reported: Set<OSDID>) {
             let silent = osds.count { !reported.contains($0) }
-            if level < .second {
+            if !level.supports(.requestTimes) {
                 self = .level
             } else if silent > 0 {
                 self = .osds(silent, of: osds.count)
@@ -28,7 +28,7 @@ package enum NoSlowRequestReason {
         fileprivate var reason: String {
             switch self {
             case .monitors(let reason): "the monitors did not return the OSDs' reports: \(reason)"
-            case .level: "OSDs report their finished requests only at level 2"
+            case .level: "OSDs report their finished requests only at level \(ClusterFeature.requestTimes.level)"
             case .osds(let silent, let all): "\(silent) of \(all) OSDs did not report their requests"
             }
         }

@@ -123,7 +123,7 @@ extension Images {
     package func reservation(
         of name: Name, for info: ImageInfo, in place: Images, but own: UInt64? = nil
     ) async throws(RBDError) -> KeyValue? {
-        guard await pool.level >= .second else { return nil }
+        guard await pool.level.supports(.formerImageNames) else { return nil }
         // An entry for this very name was left by an interrupted command.
         let key = FormerName(pool: place.pool.id, namespace: place.pool.namespace, name: name).key
         let others = try await formerNames(ofHeader: info.id, info.name).filter { $0.key != key }

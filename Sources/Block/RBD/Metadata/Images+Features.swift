@@ -76,10 +76,9 @@ extension Images {
             case .deepFlatten where !isOn: break
             case .exclusiveLock where !info.header.hasWholeObjects:
                 throw RBDError(errno: Errno.notSupported, "\(refusal): it is a clone by blocks, flatten it first")
-            case .exclusiveLock where level < ImageFeature.level:
-                throw RBDError(
-                    errno: Errno.notSupported, "\(refusal): wait until the cluster needs \(ImageFeature.level.release)")
-            case .exclusiveLock: break
+            case .exclusiveLock:
+                guard let reason = level.refusal(of: .optionalImageFeatures, subject: "that") else { break }
+                throw RBDError(errno: Errno.notSupported, "\(refusal): \(reason)")
             case .objectMap, .fastDiff, .journaling:
                 throw RBDError(errno: Errno.notSupported, "\(refusal): Nacre does not need it, leave it out")
             default: throw .invalid("\(refusal): choose it when you create an image")

@@ -38,7 +38,7 @@ extension Images {
     /// Lists the objects of these images, if that is less work than asking for each one that they can have.
     public func census(of infos: [ImageInfo]) async throws(RBDError) -> ObjectCensus {
         var census = ObjectCensus()
-        census.hasAllVersions = await pool.level >= .second
+        census.hasAllVersions = await pool.level.supports(.snapshotListings)
         for (dataPool, infos) in Dictionary(grouping: infos, by: \.header.dataPool) {
             let images = try await usingDataPool(infos[0].header, infos[0].name)
             let questions = infos.reduce(UInt64(0)) { sum, info in

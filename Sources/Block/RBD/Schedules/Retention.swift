@@ -40,8 +40,8 @@ public struct Retention: Hashable, Sendable, CustomStringConvertible {
     /// The most snapshots of an image that are kept, apart from those that are still needed.
     public var most: Int { rules.reduce(0) { $0 + Int($1.count) } }
 
-    /// The format level from which all gateways can read this policy.
-    var level: FormatLevel { rules.contains { $0.period == .month || $0.period == .year } ? .third : .first }
+    /// Whether the policy needs `ClusterFeature.longRetention`.
+    var keepsMonthsOrYears: Bool { rules.contains { $0.period == .month || $0.period == .year } }
 
     /// Parses a policy as users write it. Throws EINVAL.
     public init(parsing text: String) throws(RBDError) {

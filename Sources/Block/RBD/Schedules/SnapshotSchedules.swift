@@ -183,10 +183,8 @@ public struct SnapshotSchedules: Sendable {
     public func add(
         _ schedule: Schedule, keeping keep: Retention, for subject: SnapshotSchedule.Subject
     ) async throws(RBDError) {
-        guard await images.pool.level >= keep.level else {
-            throw RBDError(
-                errno: Errno.notSupported,
-                "months and years cannot be kept yet: wait until the cluster needs \(keep.level.release)")
+        if keep.keepsMonthsOrYears, let refusal = await images.pool.level.refusal(of: .longRetention) {
+            throw RBDError(errno: Errno.notSupported, refusal)
         }
         let (key, definition) = (try await target(subject).key, Self.definition(schedule, keep))
         let value = Bytes.encoding {

@@ -62,7 +62,7 @@ package struct Hello: Equatable {
                 versions: least...most, method: .none, identity: try Identity(from: &r), cookie: try r.readU64(),
                 acceptorCookie: try r.readU64(), attempt: try r.readU64(), lastReceived: try r.readU64())
             hello.method = method
-            hello.identity.level = version >= 2 ? FormatLevel(rawValue: try r.readU8()) : .first
+            hello.identity.level = version >= 2 ? FormatLevel(rawValue: try r.readU8()) : .oldest
             // Attempts count from 1: a session without an attempt would never be connected or forgotten.
             guard hello.attempt > 0 else { throw WireError("hello with attempt 0") }
             return hello
@@ -107,7 +107,7 @@ package struct Welcome: Equatable {
             var welcome = Welcome(
                 version: try r.readU8(), identity: try Identity(from: &r), cookie: try r.readU64(),
                 lastReceived: try r.readU64())
-            welcome.identity.level = version >= 2 ? FormatLevel(rawValue: try r.readU8()) : .first
+            welcome.identity.level = version >= 2 ? FormatLevel(rawValue: try r.readU8()) : .oldest
             return welcome
         }
         try reader.expectEnd()

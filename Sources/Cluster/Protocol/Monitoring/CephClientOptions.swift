@@ -57,7 +57,7 @@ extension DaemonOption {
             let help = "Only for Ceph's clients: see Ceph's manual."
             var option = DaemonOption(.clients, name, kind, standard: standard, help, isUsed: false).sentToCeph
             option.syntax = syntax
-            option.level = known.contains(name) ? .first : .third
+            option.feature = known.contains(name) ? nil : .cephClientSettings
             return option
         }
     }

@@ -43,8 +43,8 @@ public struct DaemonOption: Hashable, Sendable {
     public let isUsed: Bool
     /// True for an option that the monitors send to Ceph's clients.
     package internal(set) var isForCeph = false
-    /// The level from which the monitors store the option.
-    package internal(set) var level = FormatLevel.first
+    /// The monitors store the option only if the cluster supports this; nil for an option of the first release.
+    package internal(set) var feature: ClusterFeature?
     /// The syntax that a text value must have; nil for any.
     var syntax: Syntax?
 
@@ -238,16 +238,16 @@ extension DaemonOption {
     package static let rebalanceInterval = DaemonOption(
         .monitors, "mon_rebalance_interval", .seconds(1...longest), standard: "300",
         "How long the cluster must be healthy before each step of the balancer or of automatic pg_num."
-    ).from(.sixth)
+    ).requiring(.rebalancing)
     /// Whether new OSDs need encrypted disks.
     package static let encryptDisks = DaemonOption(
         .monitors, "osd_encrypt_disks", .flag, standard: "false",
         "New disks are encrypted, and new OSDs without encryption are refused, unless --no-encrypt is given."
-    ).from(.sixth)
+    ).requiring(.diskEncryption)
     /// The name on the status page.
     package static let clusterName = DaemonOption(
         .monitors, "cluster_name", .text, standard: "", "The name of the cluster on the status page."
-    ).from(.sixth)
+    ).requiring(.clusterName)
     /// When a monitor's disk counts as nearly full.
     public static let diskWarning = DaemonOption(
         .monitors, "mon_data_avail_warn", .number(0...99), standard: "5",
@@ -268,22 +268,22 @@ extension DaemonOption {
     package static let localReads = DaemonOption(
         .clients, "local_reads", .flag, standard: "true",
         "Gateways read from the copy on their own host, if there is one. With false, they read from the primary."
-    ).from(.fifth)
+    ).requiring(.replicaReads)
 
     /// Whether buckets can be opened to requests without a signature.
     package static let anonymousAccess = DaemonOption(
         .clients, "s3_anonymous_access", .flag, standard: "false",
         "Policies and ACLs can open buckets to requests without a signature. Set it for global."
-    ).from(.ninth)
+    ).requiring(.bucketSettings)
     /// The day of lifecycle rules.
     package static let lifecycleDay = DaemonOption(
         .clients, "s3_lifecycle_day_seconds", .seconds(1...86400), standard: "86400",
         "The length of a day in lifecycle rules, for trying them out. It never shortens a lock. Set it for global."
-    ).from(.ninth)
+    ).requiring(.bucketSettings)
 
-    private func from(_ level: FormatLevel) -> DaemonOption {
+    private func requiring(_ feature: ClusterFeature) -> DaemonOption {
         var option = self
-        option.level = level
+        option.feature = feature
         return option
     }
 

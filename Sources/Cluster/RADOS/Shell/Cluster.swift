@@ -216,7 +216,7 @@ public final class RADOSPool: ObjectPool {
     public var level: FormatLevel {
         get async {
             let state = state
-            return (try? await loop.submit { state.value.map?.level }.get()) ?? .first
+            return (try? await loop.submit { state.value.map?.level }.get()) ?? .oldest
         }
     }
 

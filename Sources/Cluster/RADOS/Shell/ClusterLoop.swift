@@ -333,7 +333,7 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
     }
 
     private func findLocalOSDs(in map: OSDMap) {
-        guard let localHost, map.level >= .fifth else { return objecter.localOSDs = [] }
+        guard let localHost, map.supports(.replicaReads) else { return objecter.localOSDs = [] }
         objecter.localOSDs = map.osds.compactMap { $0.value.machine == localHost ? $0.key : nil }
     }
 

@@ -34,7 +34,7 @@ struct ConversionTracker {
 extension MonitorCore {
     /// Lets the OSDs of one host convert their stores for a few more seconds, if all their PGs are clean.
     func watchConversion() {
-        guard map.level >= .fourth, conversion.isDue(now: process.nowMilliseconds) else { return }
+        guard map.supports(.storeFormat6), conversion.isDue(now: process.nowMilliseconds) else { return }
         let candidates = map.osdsInOrder.compactMap { id, record -> ConversionTracker.Candidate? in
             guard record.isUp, let state = watch.reports[id]?.statistics.conversion, state != .done else { return nil }
             return .init(osd: id, host: record.machine ?? "\(id)", hasStarted: state != .notBegun)

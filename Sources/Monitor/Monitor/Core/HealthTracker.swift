@@ -118,7 +118,7 @@ extension MonitorCore {
         for (level, text) in health.update(to: report) { health.enqueue(line(text, level), now: now) }
         for code in health.over(records.mutes, report, now: process.wallSeconds) { want(.unmute(code)) }
         if health.isLate(now: now) { want(.lines) }
-        if usage.observe(view), map.level >= .sixth { want(.usage) }
+        if usage.observe(view), map.supports(.usageHistory) { want(.usage) }
     }
 
     /// Writes a command to the audit log. Secrets are never logged.

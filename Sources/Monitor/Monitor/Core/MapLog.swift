@@ -117,7 +117,7 @@ package final class MapLog {
     /// because releases that support only one monitor would decide alone. From `FormatLevel` 2 on, it is one more than
     /// the level.
     private static func version(of map: OSDMap, isAlone: Bool) -> UInt8 {
-        map.level >= .second ? map.level.rawValue + 1 : isAlone ? 1 : 2
+        map.supports(.levelsInQuorum) ? map.level.rawValue + 1 : isAlone ? 1 : 2
     }
 
     private static func identity(_ cluster: UniqueID, _ name: String, _ version: UInt8) -> Bytes {

@@ -8,7 +8,7 @@ extension MonitorCore {
     /// Records the disk fault, or its absence, and the repair count from a report. The incarnation may be down in the
     /// map by now.
     func recordDiskReport(_ report: OSDStatistics) {
-        guard map.level >= .third, map.osds[report.id]?.incarnation == report.incarnation else { return }
+        guard map.supports(.diskFaultReports), map.osds[report.id]?.incarnation == report.incarnation else { return }
         let incarnation = OSDIncarnation(id: report.id, incarnation: report.incarnation)
         let known = records.repairs(of: incarnation.id)
         if known.adding(report.repairs, inIncarnation: incarnation.incarnation) != known {

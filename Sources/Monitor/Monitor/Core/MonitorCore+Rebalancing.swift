@@ -26,7 +26,7 @@ struct RebalanceTracker {
 extension MonitorCore {
     func watchRebalancing() {
         let now = process.nowMilliseconds, groups = map.pools.values.reduce(0) { $0 + Int($1.groupCount) }
-        guard map.level >= .sixth, rebalancing.isCheckDue(now: now, groups: groups) else { return }
+        guard map.supports(.rebalancing), rebalancing.isCheckDue(now: now, groups: groups) else { return }
         let view = view
         let interval = view.setting(.rebalanceInterval) * 1000
         if rebalancing.isStepDue(isHealthy: view.rebalancingObstacle == nil, now: now, interval: interval) {

@@ -56,7 +56,7 @@ extension MonitorCore {
     /// Must not be called for reports that may be late. Below level 2, boots do not carry the journal position, so the
     /// OSD would go down repeatedly.
     func isRolledBack(_ incarnation: OSDIncarnation, _ statistics: OSDStatistics) -> Bool {
-        guard map.level >= .second else { return false }
+        guard map.supports(.rollbackDetection) else { return false }
         let reported = watch.reports[incarnation.id]?.statistics.journalEnd ?? 0
         let known = max(reported, records.journalEnd(of: incarnation.id) ?? 0)
         guard statistics.journalEnd > 0, statistics.journalEnd < known else { return false }

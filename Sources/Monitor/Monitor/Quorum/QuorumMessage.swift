@@ -42,7 +42,7 @@ extension QuorumMessage {
                 writer.writeU64(wallSeconds)
                 writer.writeString(release)
                 // Monitors at the first level expect the end of the message here.
-                if level >= .second, let diskFree { writer.writeU8(diskFree) }
+                if level.supports(.monitorDiskReports), let diskFree { writer.writeU8(diskFree) }
             case .agree(let id, let message):
                 writer.writeU8(2)
                 writer.writeU32(id.rawValue)
@@ -98,7 +98,7 @@ extension ClientEvent {
 
     /// Before level 2, the message does not contain the peer's level.
     fileprivate func encode(into writer: inout ByteWriter, for level: FormatLevel) {
-        let hasLevel = level >= .second
+        let hasLevel = level.supports(.levelsInQuorum)
         switch self {
         case .opened(let peer):
             writer.writeU8(hasLevel ? 6 : 1)
@@ -129,7 +129,7 @@ extension MonitorPeer {
         self.init(
             role: osd.map { .osd($0) } ?? .client, name: name, incarnation: incarnation,
             authenticatedPeer: authenticatedPeer.map { AuthenticatedPeer(entity: $0, capabilities: Capabilities([:])) },
-            level: .first)
+            level: .oldest)
     }
 
     fileprivate init(withLevelFrom reader: inout ByteReader) throws(WireError) {

@@ -155,7 +155,7 @@ struct QuorumSessions {
         return true
     }
 
-    func level(of session: SessionID) -> FormatLevel { sessionLevels[session] ?? .first }
+    func level(of session: SessionID) -> FormatLevel { sessionLevels[session] ?? .oldest }
 
     func isConnected(_ session: SessionID) -> Bool { connected.contains(session) }
 
@@ -242,7 +242,7 @@ struct QuorumSessions {
 
 extension MonitorProcess {
     /// Sends a message to another monitor, in a format that it can read.
-    func send(_ message: QuorumMessage, to session: SessionID, _ level: FormatLevel = .first) {
+    func send(_ message: QuorumMessage, to session: SessionID, _ level: FormatLevel = .oldest) {
         send(.quorum(message.encoded(for: level)), to: session)
     }
 }

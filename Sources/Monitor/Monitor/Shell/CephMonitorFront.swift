@@ -223,7 +223,7 @@ extension CephMonitorFront: CephMonitorGatekeeper {
         if service == .metadata {
             (keys, ticket.capability) = (keys.ofMetadataServers, monitor.records.metadataCapability(of: entity))
         }
-        if monitor.map.level >= .third { ticket.clientNumber = number }
+        if monitor.map.supports(.globalIDsInTickets) { ticket.clientNumber = number }
         return ticket.sealed(for: .osd, keys, nonce: .unguessable(AESGCM.nonceSize))
     }
 

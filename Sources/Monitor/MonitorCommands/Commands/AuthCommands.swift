@@ -320,14 +320,14 @@ extension MapDraft {
     /// Refuses a profile that earlier releases cannot read.
     func guardProfiles(of entry: Keyring.Entry) throws(CommandFailure) {
         let words = (entry.capabilities["mon"] ?? "").split { !$0.isLetter && $0 != "-" }
-        if words.contains(["profile", "backup"]) { try require(.eighth, for: "the profile 'backup'") }
+        if words.contains(["profile", "backup"]) { try require(.backups, for: "the profile 'backup'") }
         if Capabilities(words: entry.capabilities).namesFileSystems {
-            try require(.tenth, for: "a grant for a file system")
+            try require(.fileSystems, for: "a grant for a file system")
         }
     }
 
     /// Refuses a key that earlier releases would mistake for a damaged one.
     func guardType(of secret: Secret?) throws(CommandFailure) {
-        if secret?.cipher == .aes256k { try require(.third, for: "a key of type aes256k") }
+        if secret?.cipher == .aes256k { try require(.aes256kKeys) }
     }
 }

@@ -8,7 +8,7 @@ enum BackupScheduleCommands {
     static func add(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
-        try draft.require(.eighth, for: "a backup schedule")
+        try draft.require(.backups, for: "a backup schedule")
         var schedule = try arguments.record(BackupScheduleRecord.self)
         guard arguments.input.count <= MonitorBounds.backupSchedule else {
             throw CommandFailure(EINVAL, "a schedule with its names has at most \(MonitorBounds.backupSchedule) bytes")

@@ -8,7 +8,7 @@ enum BackupTargetCommands {
     static func add(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
-        try draft.require(.eighth, for: "a backup target")
+        try draft.require(.backups, for: "a backup target")
         let target = try validTarget(arguments)
         if let known = draft.records.backupTarget(target.name) {
             guard known == target || arguments.flag("dry-run") && known.isRepeated(by: target) else {

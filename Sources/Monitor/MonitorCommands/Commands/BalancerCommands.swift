@@ -45,8 +45,11 @@ enum BalancerCommands {
     private static func set(_ isOn: Bool, _ draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure)
         -> CommandResult
     {
-        guard draft.map.level >= .sixth else {
-            return CommandResult(isOn ? "the balancer stays off: it needs level 6. `osd balance` balances once" : "")
+        guard draft.map.supports(.rebalancing) else {
+            return CommandResult(
+                isOn
+                    ? "the balancer stays off: it needs level \(ClusterFeature.rebalancing.level). `osd balance` balances once"
+                    : "")
         }
         let value = Bytes(isOn ? "on" : "off")
         if draft.records[ClusterView.balancerKey] != value { draft.setRecord(ClusterView.balancerKey, to: value) }

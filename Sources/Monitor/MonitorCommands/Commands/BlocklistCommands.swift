@@ -58,7 +58,7 @@ enum BlocklistCommands {
         let seconds = try arguments.number("expire", in: 1...longest) ?? defaultSeconds
         var (count, limit) = (draft.map.blocklist.count, MapLimits.blocklist)
         if case .addresses = entry {
-            try draft.require(.third, for: "an address in the blocklist")
+            try draft.require(.addressBlocklist)
             (count, limit) = (draft.map.blockedAddresses.count, MapLimits.blockedAddresses)
         }
         guard count < limit || entry.isIn(draft.map) else {
@@ -73,7 +73,7 @@ enum BlocklistCommands {
 
     /// Stores a blocklisted client's address, unless it can be derived from the client's ID.
     private static func keep(_ address: CephAddress, of client: UInt64, _ draft: inout MapDraft) {
-        guard draft.map.level >= .third, draft.map.blocklist.count <= MonitorBounds.blocklistedAddresses,
+        guard draft.map.supports(.addressBlocklist), draft.map.blocklist.count <= MonitorBounds.blocklistedAddresses,
             address.description != CephInstance.likelyAddress(of: client).description
         else { return }
         draft.setRecord(MonitorRecords.address(ofBlocklisted: client), to: Bytes(address.description))

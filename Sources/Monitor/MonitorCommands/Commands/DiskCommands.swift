@@ -27,7 +27,7 @@ enum DiskCommands {
     static func report(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
-        try draft.require(.sixth, for: "the health of disks")
+        try draft.require(.diskHealth)
         let osd = try arguments.osd()
         // The number may belong to another disk by now.
         guard try draft.map.existing(osd).uuid == UniqueID(try arguments.required("uuid")) else {

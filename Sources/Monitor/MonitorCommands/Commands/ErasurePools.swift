@@ -11,7 +11,7 @@ enum ErasurePools {
 
     /// The code of a new pool, from the profile that the command names.
     static func scheme(_ draft: MapDraft, _ arguments: CommandArguments) throws(CommandFailure) -> ErasureScheme {
-        try draft.require(.seventh, for: "an erasure-coded pool")
+        try draft.require(.erasureCoding, for: "an erasure-coded pool")
         let name = arguments.optional("erasure_code_profile") ?? ErasureProfile.defaultName
         let profile = try draft.records.existingProfile(name)
         let scheme = ErasureScheme(

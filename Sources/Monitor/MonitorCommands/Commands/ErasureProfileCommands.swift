@@ -36,7 +36,7 @@ enum ErasureProfileCommands {
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
         let name = try arguments.required("name"), crush = draft.map.crush
-        try draft.require(.seventh, for: "an erasure code profile")
+        try draft.require(.erasureCoding, for: "an erasure code profile")
         try guardWord(name, "the name of a profile")
         let profile = try parse(arguments.optional("profile") ?? "")
         _ = try crush.existingType(profile.failureDomain(in: crush))

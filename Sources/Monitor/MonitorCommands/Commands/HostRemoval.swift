@@ -126,7 +126,7 @@ extension HostCommands {
         for member in view.quorum where member.isMember && !host.monitors.contains(member) {
             let name = member.monitor.name
             guard member.isReady else { throw refuse("mon.\(name) is not connected", "mon rm \(name)") }
-            guard member.level.map({ $0 >= .second }) ?? false else {
+            guard member.level?.supports(.keyRenewal) == true else {
                 throw CommandFailure(
                     EAGAIN, "mon.\(name) runs an older release, which cannot renew keys: upgrade it first")
             }

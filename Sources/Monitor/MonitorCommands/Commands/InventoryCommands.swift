@@ -95,7 +95,7 @@ extension ClusterView {
     }
 
     private var converting: [String: String]? {
-        guard map.level >= .fourth else { return nil }
+        guard map.supports(.storeFormat6) else { return nil }
         var states: [String: String] = [:]
         for (id, record) in map.osdsInOrder where record.isUp {
             switch watch.reports[id]?.statistics.conversion {

@@ -23,7 +23,7 @@ enum MirrorCommands {
     private static func change(
         _ command: MirrorRequest.Command, _ arguments: CommandArguments, _ draft: inout MapDraft
     ) throws(CommandFailure) -> CommandResult {
-        try draft.require(.eighth, for: "a mirror")
+        try draft.require(.mirroring)
         let (result, voter) = try answer(command, arguments, draft.map, draft.records)
         for (key, value) in voter.changes {
             try draft.guardCapacity(for: Bytes(key), value.map { _ in "" })

@@ -46,7 +46,7 @@ enum OSDCommands {
         do throws(CRUSHError) {
             if crush.contains(id) { try crush.remove(id) }
             try crush.add(id, weight: weight, host: host, disk: arguments.optional("disk"))
-            if let detected = arguments.optional("class"), draft.map.level >= .sixth {
+            if let detected = arguments.optional("class"), draft.map.supports(.detectedDeviceClasses) {
                 try crush.setDeviceClass(id, to: detected)
                 draft.setRecord(MonitorRecords.detectedClassKey(id), to: Bytes(detected))
             }

@@ -17,8 +17,9 @@ enum PoolScaling {
         let hints = ["bulk", "pg_num_min", "pg_num_max", "target_size_bytes", "target_size_ratio"].compactMap { name in
             arguments.optional(name).map { (name: name, value: $0) }
         }
-        guard draft.map.level >= .sixth else {
-            return (given ?? "off") == "off" && hints.isEmpty ? "" : ", but automatic pg_num needs level 6"
+        guard draft.map.supports(.rebalancing) else {
+            return (given ?? "off") == "off" && hints.isEmpty
+                ? "" : ", but automatic pg_num needs level \(ClusterFeature.rebalancing.level)"
         }
         let usual =
             draft.records.value(.autoscaleMode).flatMap(Autoscaler.Mode.init)?.rawValue
@@ -52,10 +53,11 @@ enum PoolScaling {
         _ name: String, to given: String, of pool: Pool, _ draft: inout MapDraft, _ view: ClusterView
     ) throws(CommandFailure) -> String {
         let value = try normal(given, of: name)
-        guard draft.map.level >= .sixth else {
+        guard draft.map.supports(.rebalancing) else {
             // Earlier releases store only the other variables.
             if ![Autoscaler.modeOption, "bulk"].contains(name) { try draft.setOption(name, of: pool.id, to: value) }
-            return ["off", "false"].contains(value) ? "" : ", which has no effect: automatic pg_num needs level 6"
+            return ["off", "false"].contains(value)
+                ? "" : ", which has no effect: automatic pg_num needs level \(ClusterFeature.rebalancing.level)"
         }
         try draft.setOption(name, of: pool.id, to: value)
         if name.hasPrefix("pg_num_") { try checkLimits(of: pool, draft) }

@@ -15,7 +15,7 @@ enum ScheduleCommands {
         guard let report = try? ScheduleReport(decoding: arguments.input) else {
             throw CommandFailure(EINVAL, "the report of schedules cannot be read")
         }
-        if draft.map.level >= .third { draft.setHasSchedules(!report.states.isEmpty, pool.id) }
+        if draft.map.supports(.poolDeletionChecks) { draft.setHasSchedules(!report.states.isEmpty, pool.id) }
         return CommandResult("")
     }
 

@@ -31,7 +31,7 @@ enum SettingCommands {
         }
         // Options that earlier releases accepted for any target are still accepted for any target.
         let isForOthers = target.owner.map { $0 != option.owner } ?? false
-        if isForOthers, option.isUsed && !option.wasUnused || option.level > .first {
+        if isForOthers, option.isUsed && !option.wasUnused || option.feature != nil {
             throw CommandFailure(
                 EINVAL,
                 """
@@ -56,7 +56,7 @@ enum SettingCommands {
                 """
             )
         }
-        try draft.require(option.level, for: option.name)
+        if let feature = option.feature { try draft.require(feature, for: option.name) }
         let key = MonitorRecords.key(of: option.name, for: target.text)
         let message =
             option.wasUnused && (isForOthers || isForOneMonitor)

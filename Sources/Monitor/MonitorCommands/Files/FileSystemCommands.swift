@@ -39,7 +39,7 @@ package enum FileSystemCommands {
                 "'\(Text.short(name))' cannot name a file system: use up to \(nameLimit) of A-Z a-z 0-9 - _ . and not 'all'"
             )
         }
-        try draft.require(.tenth, for: "a file system")
+        try draft.require(.fileSystems)
         guard draft.records.fileSystems.count < countLimit else {
             throw CommandFailure(ENOSPC, "the cluster has \(countLimit) file systems: use subvolumes, or remove one")
         }

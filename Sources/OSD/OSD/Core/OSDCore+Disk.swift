@@ -30,7 +30,7 @@ extension OSDCore {
     }
 
     private func sendToMonitor(_ fault: DiskFault) {
-        guard let map, map.level >= .third else { return }
+        guard let map, map.supports(.diskFaultReports) else { return }
         var report = OSDStatistics(id: id, incarnation: incarnation, epoch: map.epoch, capacity: 0, used: 0, groups: [])
         (report.diskFault, report.repairs, report.storeLocation) = (fault, repairs, storeLocation)
         sendToMonitor(.statistics(report))

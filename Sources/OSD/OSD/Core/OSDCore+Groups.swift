@@ -69,7 +69,7 @@ extension OSDCore: PGHost {
 
     public func reply(_ reply: OperationReply, to client: SessionID) {
         let times = requests.ended(reply, to: client, at: id, environment.nowMicroseconds)
-        guard let times, flags.level >= .second else { return send(.operationReply(reply), to: client) }
+        guard let times, flags.level.supports(.requestTimes) else { return send(.operationReply(reply), to: client) }
         var reply = reply
         reply.times = times
         send(.operationReply(reply), to: client)

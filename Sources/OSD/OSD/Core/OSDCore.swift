@@ -415,7 +415,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
         var boot = OSDBoot(
             id: id, uuid: uuid, incarnation: incarnation, endpoint: endpoint, clusterEndpoint: clusterEndpoint)
         // Monitors compare the epoch with their own. Monitors of release 0.1 cannot decode it.
-        if let map, map.level >= .second {
+        if let map, map.supports(.rollbackDetection) {
             // A disk can be rolled back to before its first startup. The OSD must still report an epoch and a position,
             // because the monitors take a missing epoch or a position of zero as unknown.
             boot.known = (isServing ? nil : storedContent) ?? KnownEpoch(map)

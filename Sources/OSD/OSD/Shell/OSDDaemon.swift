@@ -140,7 +140,7 @@ public final class OSDDaemon: Sendable {
         if let reserved {
             if configuration.disk != nil { options.neighbours = UInt64(max(1, configuration.neighbours)) }
             let (identity, level) = try await register(reserved, configuration, on: loop, logger: logger)
-            options.hasNewestFormat = level >= .fourth
+            options.hasNewestFormat = level.supports(.storeFormat6)
             try await loop.submit { [options] in try directory.format(identity, options: options) }.get()
         }
         return (directory, options)
@@ -225,10 +225,10 @@ public final class OSDDaemon: Sendable {
             monitors: configuration.monitors, identity: identity, key: configuration.key, on: loop, logger: logger)
         do {
             let map = try await connection.map(timeout: .seconds(OSDLimits.registrationTimeoutSeconds))
-            guard configuration.fastDirectory == nil || map.level >= .fourth else {
-                throw OSDError(
-                    "--fast-dir needs level \(FormatLevel.fourth), and the cluster has level \(map.level): upgrade all hosts, "
-                        + "and wait until the level has risen", status: EOPNOTSUPP)
+            if configuration.fastDirectory != nil,
+                let refusal = map.level.refusal(of: .separateJournals, subject: "--fast-dir")
+            {
+                throw OSDError(refusal, status: EOPNOTSUPP)
             }
             var arguments = [
                 "uuid": "\(uuid)", "machine": configuration.machine,

@@ -26,7 +26,7 @@ extension PlacementGroup {
     /// The OSDs that may have answered reads in a past interval.
     private func readers(in past: PastInterval) -> [OSDID] {
         guard let primary = past.primary else { return [] }
-        return host.flags.level >= .fifth && !omits(.awaitsLeases) ? past.members : [primary]
+        return host.flags.level.supports(.replicaReads) && !omits(.awaitsLeases) ? past.members : [primary]
     }
 
     /// The leases that this member has given to readers of older intervals, and that a later primary must wait for.

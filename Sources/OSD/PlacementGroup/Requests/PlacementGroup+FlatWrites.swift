@@ -38,7 +38,7 @@ extension PlacementGroup {
 
     /// Only the general path handles layouts, recovery, a full PG and the trimming of the log.
     private var takesFlatWrites: Bool {
-        host.flags.level >= .fifth && !isErasureCoded && !recovery.isWorking
+        host.flags.level.supports(.flatWrites) && !isErasureCoded && !recovery.isWorking
             && copy.log.entries.count < host.tuning.logCut && hasSpace
     }
 

@@ -30,7 +30,8 @@ package enum PoolDeletion {
         _ words: String, _ arguments: [String: String], _ monitor: any CommandAnswering
     ) async throws(CommandError) {
         guard let pool = PoolInspection.pool(words, arguments), let connection = monitor as? ClusterConnection,
-            try await connection.map().level < .third, let veto = await refusal(to: pool, in: connection.cluster)
+            try await !connection.map().supports(.poolDeletionChecks),
+            let veto = await refusal(to: pool, in: connection.cluster)
         else { return }
         throw CommandError(errno: veto.errno, veto.message)
     }

@@ -62,10 +62,8 @@ extension HostDisks {
         defer { withExtendedLifetime(lock) {} }
         var disks = try OSDDisks(in: directory)
         let map = try await newestMap(), count = options.osdsPerDisk ?? 1
-        guard options.journal == nil || map.level >= .fourth else {
-            throw CommandError(
-                errno: EOPNOTSUPP,
-                "--journal needs level 4, and the cluster has level \(map.level): upgrade all hosts first")
+        if options.journal != nil, let refusal = map.level.refusal(of: .separateJournals, subject: "--journal") {
+            throw CommandError(errno: EOPNOTSUPP, refusal)
         }
         var encrypts = options.encrypts ?? false
         if options.encrypts == nil { encrypts = await administration.encryptsNewDisks }

@@ -23,13 +23,13 @@ extension HostDisks {
                 let device = SysfsDevice(holding: "\(directory)/\(first.name)")
             else { continue }
             do throws(CommandError) {
-                if map.level >= .sixth { try await report(device, of: disk) }
+                if map.supports(.diskHealth) { try await report(device, of: disk) }
                 if map.isUp(first.id) { try await grow(device, of: disk) }
             } catch {
                 failure = failure ?? CommandError(errno: error.errno, "\(disk.title): \(error)")
             }
         }
-        if map.level < .sixth { printMessage("the health of disks is recorded from level 6 on") }
+        if let refusal = map.level.refusal(of: .diskHealth) { printMessage(refusal) }
         if let failure { throw failure }
     }
 

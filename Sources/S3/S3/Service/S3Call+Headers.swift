@@ -23,7 +23,7 @@ extension S3Call {
         if let encryption = try Encryption(request.fields, origin) ?? (bucket.settings.encrypts ? .cluster : nil) {
             try store.encrypt(&draft, encryption)
         }
-        if draft.details.isExtended { try await store.requireLevel(for: "Tags and encryption") }
+        if draft.details.isExtended { try await store.require(.objectExtensions) }
         return draft
     }
 

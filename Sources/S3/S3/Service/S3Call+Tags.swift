@@ -11,7 +11,7 @@ extension S3Call {
 
     func setTags(_ access: Access, in bucket: Bucket) async throws(S3Error) -> S3Response {
         let tags = try TagSet.tags(in: try await document(), atMost: TagSet.ofObject)
-        if !tags.isEmpty { try await store.requireLevel(for: "Tags") }
+        if !tags.isEmpty { try await store.require(.objectExtensions) }
         return S3Response(200, try await replaceTags(tags, access, in: bucket))
     }
 

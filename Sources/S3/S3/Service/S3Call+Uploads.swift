@@ -57,11 +57,7 @@ extension S3Call {
     private func keepConditions(in details: inout ObjectDetails) async throws(S3Error) {
         let stated = request.fields.all.filter { Conditions.headers.contains($0.name) }
         guard !stated.isEmpty else { return }
-        guard await store.index.level >= .third else {
-            throw S3Error(
-                .notImplemented,
-                "State conditions when you complete the upload, until the cluster needs \(FormatLevel.third.release)")
-        }
+        try await store.require(.uploadConditions)
         details.fields += stated.map { ObjectDetails.Field($0.name, $0.value) }
         try Self.checkSize(of: details)
     }

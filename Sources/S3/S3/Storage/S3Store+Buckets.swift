@@ -72,7 +72,9 @@ extension S3Store {
         _ name: Name, owner: Name, location: String, hasLock: Bool = false, _ settings: BucketSettings
     ) async throws(S3Error) {
         let isConfigured = hasLock || !settings.documents.isEmpty || !Self.isValidBucketName(name)
-        if isConfigured { try await requireLevel(for: "Bucket settings, and names that only Swift allows,") }
+        if isConfigured {
+            try await require(.bucketSettings, for: "a bucket with settings, or with a name that only Swift allows,")
+        }
         if let other = try await findBucket(name) { throw Self.exists(other, for: owner) }
         let what = "making bucket \(name)"
         let user = UserRecord.object(owner)

@@ -59,7 +59,7 @@ extension S3Store {
                 return
             }
             try check(old.settings, try BucketSettings(documents, of: bucket.name))
-            try await requireLevel(for: "Bucket settings")
+            try await require(.bucketSettings)
             record.changes += 1
             // A lifecycle rule is one way to empty a full cluster.
             let steps: [ObjectOperation] = [

@@ -45,7 +45,7 @@ extension S3Store {
 
     /// Returns false if the metadata is no longer `old`.
     func replaceMetadata(of user: Name, _ old: Bytes?, with new: Bytes) async throws(S3Error) -> Bool {
-        try await requireLevel(for: "Metadata of accounts")
+        try await require(.swiftAPI, for: "the metadata of an account")
         let steps: [ObjectOperation] = [
             .assertExists, .compareOmap(key: UserRecord.metadataKey, expected: old),
             new.isEmpty

@@ -111,11 +111,9 @@ public final class S3Store: Sendable {
     }
 
     /// Throws unless all daemons can read what a feature stores.
-    package func requireLevel(for feature: String) async throws(S3Error) {
-        guard await index.level < .ninth else { return }
-        throw S3Error(
-            .notImplemented,
-            "\(feature) are off until the cluster needs \(FormatLevel.ninth.release): finish its upgrade")
+    package func require(_ feature: ClusterFeature, for subject: String? = nil) async throws(S3Error) {
+        guard let refusal = await index.level.refusal(of: feature, subject: subject) else { return }
+        throw S3Error(.notImplemented, refusal)
     }
 
     /// The time in milliseconds since 1970. It is at least `wanted` only if the monitors' clocks agree.

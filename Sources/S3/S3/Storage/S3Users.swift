@@ -96,10 +96,8 @@ public struct S3Users: Sendable {
                 "a bucket's name has 1 to \(S3FormatLimits.bucketName) bytes and no slash; a prefix has at most \(S3FormatLimits.name) bytes and goes into --prefix"
             )
         }
-        guard await index.level >= .ninth else {
-            throw RADOSError(
-                errno: Errno.notSupported,
-                "restricted keys are off until the cluster needs \(FormatLevel.ninth.release): finish its upgrade")
+        if let refusal = await index.level.refusal(of: .restrictedS3Keys) {
+            throw RADOSError(errno: Errno.notSupported, refusal)
         }
     }
 

@@ -6,7 +6,7 @@ import Wire
 extension SwiftCall {
     /// The reader of a dynamic large object gets all objects under its prefix, so its writer must be able to read them.
     func allowManifest(in bucket: Bucket, listing prefix: String?) async throws(S3Error) {
-        try await store.requireLevel(for: "Large objects")
+        try await store.require(.swiftAPI, for: "a large object")
         guard !bucket.record.hasLock else { throw S3Call.manifestWithLock }
         guard let prefix, !isOwner else { return }
         let resource = Resource(path: "/" + (PercentCoding.decode(prefix) ?? ""), bucketOfHost: nil)

@@ -23,7 +23,7 @@ package struct CephLoginTickets {
         let signers = entries.filter { Capabilities(words: $0.capabilities).allowsMonitor([.read, .execute]) }
         keys = signers.compactMap(\.secret)
         // Clients may still have the tickets of earlier releases, which prove nothing.
-        isRequired = map.level >= .third && !signers.isEmpty
+        isRequired = map.supports(.globalIDsInTickets) && !signers.isEmpty
     }
 
     /// The ticket for a client with this entity and global_id.

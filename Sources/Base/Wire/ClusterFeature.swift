@@ -1,0 +1,83 @@
+/// Something that programs below a certain `FormatLevel` cannot read. The raw value is its name in a refusal.
+package enum ClusterFeature: String, CaseIterable, Sendable {
+    case formerImageNames = "a former name of an image"
+    case snapshotListings = "a listing of the objects of snapshots"
+    case requestTimes = "a report of slow requests"
+    case rollbackDetection = "the detection of rolled-back disks"
+    case keyRenewal = "the renewal of keys"
+    case monitorDiskReports = "a report of a monitor's free space"
+    /// Monitors store the level, and tell each other the levels of their clients.
+    case levelsInQuorum = "a level in the monitors' records"
+
+    case optionalImageFeatures = "an image without exclusive-lock, or with deep-flatten"
+    case externalImports = "an import by librbd"
+    case addressBlocklist = "an address in the blocklist"
+    case aes256kKeys = "a key of type aes256k"
+    case cephClientSettings = "a setting of Ceph's clients"
+    case globalIDsInTickets = "a global_id in a ticket"
+    case diskFaultReports = "a report of a disk's faults"
+    case longRetention = "a schedule that keeps months or years"
+    /// Monitors know which pools have schedules, and check a pool themselves before they delete it.
+    case poolDeletionChecks = "a check of a pool before its deletion"
+    case uploadConditions = "a condition at the start of an upload"
+
+    case storeFormat6 = "format 6 of the stores"
+    case separateJournals = "a journal on another device"
+
+    case replicaReads = "a read from a replica"
+    case flatWrites = "the flat form of overwrites"
+
+    case diskEncryption = "an encrypted disk"
+    case diskHealth = "the health of disks"
+    case detectedDeviceClasses = "a detected device class"
+    /// The balancer, and automatic `pg_num`.
+    case rebalancing = "automatic rebalancing"
+    case usageHistory = "the history of usage"
+    case clusterName = "a name of the cluster"
+
+    case erasureCoding = "erasure coding"
+
+    case backups = "a backup"
+    case mirroring = "a mirror"
+
+    case bucketSettings = "a setting of a bucket"
+    case objectExtensions = "a tag or the encryption of an object"
+    case restrictedS3Keys = "a restricted key"
+    case swiftAPI = "this request of Swift"
+
+    case fileSystems = "a file system"
+
+    /// The level that introduces the feature.
+    package var level: FormatLevel { FormatLevel(rawValue: levelNumber) }
+
+    private var levelNumber: UInt8 {
+        switch self {
+        case .formerImageNames, .snapshotListings, .requestTimes, .rollbackDetection, .keyRenewal, .monitorDiskReports,
+            .levelsInQuorum:
+            2
+        case .optionalImageFeatures, .externalImports, .addressBlocklist, .aes256kKeys, .cephClientSettings,
+            .globalIDsInTickets, .diskFaultReports, .longRetention, .poolDeletionChecks, .uploadConditions:
+            3
+        case .storeFormat6, .separateJournals: 4
+        case .replicaReads, .flatWrites: 5
+        case .diskEncryption, .diskHealth, .detectedDeviceClasses, .rebalancing, .usageHistory, .clusterName: 6
+        case .erasureCoding: 7
+        case .backups, .mirroring: 8
+        case .bucketSettings, .objectExtensions, .restrictedS3Keys, .swiftAPI: 9
+        case .fileSystems: 10
+        }
+    }
+}
+
+extension FormatLevel {
+    /// Whether all programs of this level can read the feature.
+    package func supports(_ feature: ClusterFeature) -> Bool { self >= feature.level }
+
+    /// Why a cluster of this level refuses the feature, and what to do; nil if it supports it. The errno is EOPNOTSUPP.
+    /// `subject` replaces the feature's own name.
+    package func refusal(of feature: ClusterFeature, subject: String? = nil) -> String? {
+        guard !supports(feature) else { return nil }
+        return "\(subject ?? feature.rawValue) needs level \(feature.level), and the cluster has level \(self): "
+            + "upgrade all daemons and clients to \(feature.level.release), and wait for mon_level_delay"
+    }
+}
