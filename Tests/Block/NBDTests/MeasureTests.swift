@@ -6,7 +6,8 @@ import Testing
 
 /// A benchmark, enabled by NACRE_MEASURE=1: fio's results on a memory disk over a socket, and the CPU time of the
 /// server's thread. The budget is that of a bare server in DESIGN, "Budgets".
-@Suite(.serialized, .enabled(if: ProcessInfo.processInfo.environment["NACRE_MEASURE"] == "1")) struct MeasureTests {
+@Suite(.serialized, .enabled(if: ProcessInfo.processInfo.environment["NACRE_MEASURE"] == "1", "needs NACRE_MEASURE"))
+struct MeasureTests {
     struct Job: Sendable {
         let name: String
         let arguments: [String]

@@ -13,6 +13,8 @@ import Wire
         let gate: Gate
         private var parser = CephFrameParser()
         private var hasBanner = false
+        /// Changes the content of each frame, before its checksum is computed.
+        var tamper: (Bytes) -> Bytes = { $0 }
 
         init(to service: CephService, number: Int64 = 0, nonce: UInt32 = 0, from host: String = "127.0.0.1") {
             gate = Gate()
@@ -35,7 +37,7 @@ import Wire
             _ tag: CephTag, _ body: (inout ByteWriter) -> Void
         ) throws(WireError) -> [Msgr2Connection.Event] {
             var writer = ByteWriter(ofPayload: 256)
-            writer.writeCephFrame(tag, .encoding(body))
+            writer.writeCephFrame(tag, tamper(.encoding(body)))
             return try feed(writer.finishPayload().joined)
         }
 
@@ -158,18 +160,31 @@ import Wire
     }
 
     /// No input may do more than end the connection. Set `NACRE_SEED` to repeat a run.
-    @Test func damagedBeginningsAreRefused() throws {
-        var random = Seeded("damagedBeginningsAreRefused")
-        for _ in 0..<2000 {
-            var peer = Peer(to: .monitor)
-            var bytes = Self.first + Self.first.suffix(72) + Self.first.suffix(72)
-            for _ in 0..<3 {
-                let offset = Int.random(in: 0..<bytes.count, using: &random)
-                bytes[offset] = UInt8.random(in: 0...255, using: &random)
+    @Suite struct FuzzTests {
+        @Test func damagedBeginningsAreRefused() throws {
+            var random = Seeded("damagedBeginningsAreRefused")
+            for _ in 0..<Seeded.rounds(50) * 40 {
+                var peer = Peer(to: .monitor)
+                _ = try? peer.feed(Bytes(random.mutated(first + first.suffix(72) + first.suffix(72))))
+                let isOpen = peer.link.isOpen
+                #expect(!isOpen)
             }
-            _ = try? peer.feed(Bytes(bytes))
-            let isOpen = peer.link.isOpen
-            #expect(!isOpen)
+        }
+
+        @Test func damagedHandshakesAdmitNoRemoteClient() throws {
+            var random = Seeded("damagedHandshakesAdmitNoRemoteClient")
+            var opened: [String: Int] = [:]
+            for _ in 0..<Seeded.rounds(50) * 20 {
+                let host = random.pick(["127.0.0.1", "10.0.0.9"]), method: UInt32 = random.pick([1, 2])
+                var peer = Peer(to: random.pick([.monitor, .osd, .metadata]), from: host)
+                peer.tamper = { random.oneIn(3) ? Bytes(random.mutated($0.array)) : $0 }
+                guard (try? peer.feed(Bytes(first))) != nil, (try? peer.authenticate(method: method)) != nil,
+                    case .opened? = try? peer.identify().first
+                else { continue }
+                opened[host, default: 0] += 1
+                _ = try? peer.feed(random.pick([.keepAlive, .message])) { $0.writeRaw(Bytes(repeating: 1, count: 41)) }
+            }
+            #expect(Array(opened.keys) == ["127.0.0.1"])
         }
     }
 }

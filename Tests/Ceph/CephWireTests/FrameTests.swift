@@ -6,7 +6,7 @@ import Wire
 /// Encoding and parsing of msgr2 frames, including damaged ones.
 @Suite struct FrameTests {
     /// Feeds bytes in pieces of this size, and returns the frames.
-    private func frames(of bytes: Bytes, piece: Int, limit: Int = CephLimits.maxFrameBytes) throws(WireError)
+    static func frames(of bytes: Bytes, piece: Int, limit: Int = CephLimits.maxFrameBytes) throws(WireError)
         -> [CephFrame]
     {
         var parser = CephFrameParser()
@@ -36,7 +36,7 @@ import Wire
         let bytes = stride(from: 0, to: text.count, by: 2).map { index in
             UInt8(text.dropFirst(index).prefix(2), radix: 16) ?? 0
         }
-        let frame = try #require(try frames(of: Bytes(bytes), piece: 5).first)
+        let frame = try #require(try Self.frames(of: Bytes(bytes), piece: 5).first)
         #expect(frame.tag == .hello)
         var reader = ByteReader(frame.first)
         #expect(try reader.readU8() == CephService.client.rawValue)
@@ -55,7 +55,7 @@ import Wire
         let bytes = encoded {
             for (index, message) in messages.enumerated() { message.encode(UInt64(index), into: &$0) }
         }
-        let found = try frames(of: bytes, piece: piece).map { frame throws(WireError) in try CephMessage(frame) }
+        let found = try Self.frames(of: bytes, piece: piece).map { frame throws(WireError) in try CephMessage(frame) }
         #expect(found.map(\.tid) == [1, 2, 3, 4] && found.map(\.kind) == messages.map(\.kind))
         #expect(found.map(\.front) == messages.map(\.front))
         #expect(found.map(\.data.joined) == messages.map(\.data.joined))
@@ -63,8 +63,8 @@ import Wire
 
     @Test func longFrameIsRejectedByItsPreamble() throws {
         let bytes = encoded { $0.writeCephFrame(.hello, Bytes(repeating: 0, count: 100)) }
-        #expect(throws: WireError.self) { try frames(of: bytes[0..<32], piece: 32, limit: 99) }
-        #expect(try frames(of: bytes, piece: 32, limit: 104).count == 1)
+        #expect(throws: WireError.self) { try Self.frames(of: bytes[0..<32], piece: 32, limit: 99) }
+        #expect(try Self.frames(of: bytes, piece: 32, limit: 104).count == 1)
     }
 
     @Test func damageIsDetectedAtEveryOffset() throws {
@@ -74,7 +74,7 @@ import Wire
             var damaged = bytes
             damaged[position] ^= 0x10
             // The status byte has unused bits, and the checksums of absent parts are not read.
-            guard let found = try? frames(of: Bytes(damaged), piece: 4096).first else { continue }
+            guard let found = try? Self.frames(of: Bytes(damaged), piece: 4096).first else { continue }
             let back = try CephMessage(found)
             #expect(back.tid == 9 && back.front == message.front && back.data.joined == message.data.joined)
             #expect(position >= bytes.count - 13, "damage at \(position) was not noticed")

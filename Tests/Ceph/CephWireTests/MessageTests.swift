@@ -1,12 +1,11 @@
 import CephWire
-import Conditions
 import Storage
 import Testing
 import Wire
 
 /// Decoding of client requests.
 @Suite struct MessageTests {
-    private func request() -> CephObjectRequest {
+    static var request: CephObjectRequest {
         var request = CephObjectRequest(
             tid: 12, group: PGID(pool: PoolID(3), seed: 7), epoch: Epoch(99), name: Bytes("rbd_data.1"),
             [
@@ -20,7 +19,7 @@ import Wire
     }
 
     @Test func requestRoundTrips() throws {
-        let back = try CephObjectRequest(request().message)
+        let back = try CephObjectRequest(Self.request.message)
         #expect(back.tid == 12 && back.attempt == 2 && back.group == PGID(pool: PoolID(3), seed: 7))
         #expect(back.epoch == Epoch(99) && back.flags == .write && back.snap == .head)
         #expect(back.name == Bytes("rbd_data.1") && back.namespace == Bytes("space") && back.locator.isEmpty)
@@ -53,37 +52,5 @@ import Wire
         #expect(CephInstance.number(of: own) == 0x0a00_0005_0000_0be1)
         #expect(CephInstance.number(of: CephInstance.address(ofOurs: 0x1122_3344_5566_7788)) == 0x1122_3344_5566_7788)
         #expect(CephInstance.number(of: .blank) == nil)
-    }
-
-    /// Any input is either decoded or rejected. Set `NACRE_SEED` to repeat a run.
-    @Test func damagedRequestsAreReadOrRefused() throws {
-        var random = Seeded("damagedRequestsAreReadOrRefused")
-        let original = request().message
-        var accepted = 0
-        for _ in 0..<5000 {
-            var front = original.front.array
-            for _ in 0..<Int.random(in: 1...3, using: &random) {
-                let position = Int.random(in: 0..<front.count, using: &random)
-                switch Int.random(in: 0..<4, using: &random) {
-                case 0: front[position] = [0, 1, 0x7f, 0x80, 0xff].randomElement(using: &random) ?? 0
-                case 1: front.remove(at: position)
-                case 2: front.removeLast(front.count - position)
-                default: front[position] ^= 1 << UInt8.random(in: 0..<8, using: &random)
-                }
-                if front.isEmpty { front = [0] }
-            }
-            var message = original
-            message.front = Bytes(front)
-            if let read = try? CephObjectRequest(message) {
-                accepted += 1
-                #expect(read.operations.count <= CephLimits.maxOperations)
-            }
-            for kind in [CephMessage.Kind.subscribe, .getVersion, .getSpace, .poolChange, .command, .getPoolStatistics]
-            {
-                message.kind = kind.rawValue
-                _ = try? CephMonitorRequest(message)
-            }
-        }
-        #expect(accepted > 100)
     }
 }

@@ -194,43 +194,43 @@ import Wire
         #expect(rows.count { !RowKey.isResident($0) } == 1, "the inode of the root")
     }
 
-    @Test func damagedMessagesEndOnlyTheirSession() throws {
-        let run = try Run(Seeded("file messages")), world = run.world
-        world.record.sessionTimeout = 5
-        world.publish()
-        for _ in 0..<40 {
-            let client = world.addClient()
-            client.tamper = { message in
-                guard run.number(below: 3) == 0, !message.front.isEmpty else { return }
-                var bytes = message.front.array
-                bytes[run.number(below: bytes.count)] =
-                    [0, 1, 0x7f, 0xff, UInt8(run.number(below: 256))][run.number(below: 5)]
-                message.front = Bytes(
-                    run.number(below: 20) == 0 ? Array(bytes.prefix(run.number(below: bytes.count))) : bytes)
-            }
-            for _ in 0..<40 {
-                let paths = (0..<2).map { _ in
-                    ["a", "b", "b/c", "a/x", "b/c/y", "", "/s", "/s/a", "a//"][run.number(below: 9)]
+    /// Set `NACRE_SEED` to repeat a run.
+    @Suite struct FuzzTests {
+        @Test func damagedMessagesEndOnlyTheirSession() throws {
+            let run = try Run(Seeded("file messages")), world = run.world
+            world.record.sessionTimeout = 5
+            world.publish()
+            for _ in 0..<Seeded.rounds(40) {
+                let client = world.addClient()
+                client.tamper = { message in
+                    guard run.number(below: 3) == 0, !message.front.isEmpty else { return }
+                    message.front = Bytes(world.random.mutated(message.front.array))
                 }
-                let arguments = [
-                    run.number(below: 52): UInt32.random(in: 0...UInt32.max, using: &world.random)
-                        >> UInt32(run.number(below: 32))
-                ]
-                client.request(
-                    FileRequest.Operation.allCases.randomElement(using: &world.random) ?? .lookup, paths[0], paths[1],
-                    arguments: arguments
-                ) { _ in }
-                if let (inode, file) = client.files.max(by: { $0.key < $1.key }) {
-                    file.isDirty = true
-                    client.report(inode)
+                for _ in 0..<40 {
+                    let paths = (0..<2).map { _ in
+                        ["a", "b", "b/c", "a/x", "b/c/y", "", "/s", "/s/a", "a//"][run.number(below: 9)]
+                    }
+                    let arguments = [
+                        run.number(below: 52): UInt32.random(in: 0...UInt32.max, using: &world.random)
+                            >> UInt32(run.number(below: 32))
+                    ]
+                    client.request(
+                        FileRequest.Operation.allCases.randomElement(using: &world.random) ?? .lookup, paths[0],
+                        paths[1],
+                        arguments: arguments
+                    ) { _ in }
+                    if let (inode, file) = client.files.max(by: { $0.key < $1.key }) {
+                        file.isDirty = true
+                        client.report(inode)
+                    }
+                    for _ in 0..<8 { world.step() }
                 }
-                for _ in 0..<8 { world.step() }
+                client.isAlive = false
+                try world.command("fs client evict", ["id": "\(client.id)"])
             }
-            client.isAlive = false
-            try world.command("fs client evict", ["id": "\(client.id)"])
+            #expect(try world.clients[0].call(.mkdir, "after").errno == 0)
+            #expect(try world.command("fs check").errno == 0)
+            #expect(world.clients.prefix(3).allSatisfy { !world.blocklist.contains($0.address) })
         }
-        #expect(try world.clients[0].call(.mkdir, "after").errno == 0)
-        #expect(try world.command("fs check").errno == 0)
-        #expect(world.clients.prefix(3).allSatisfy { !world.blocklist.contains($0.address) })
     }
 }

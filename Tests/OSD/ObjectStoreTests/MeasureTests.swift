@@ -11,7 +11,7 @@ import Wire
 /// temporary directory).
 ///
 /// The tests only require that everything completes, because timings on a shared machine need human judgement.
-@Suite(.serialized, .enabled(if: ProcessInfo.processInfo.environment["NACRE_MEASURE"] != nil))
+@Suite(.serialized, .enabled(if: ProcessInfo.processInfo.environment["NACRE_MEASURE"] != nil, "needs NACRE_MEASURE"))
 struct MeasureTests {
     private static let blocksPerObject = 1024
     private static let objects = 64
