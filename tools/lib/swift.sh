@@ -1,9 +1,16 @@
 # shellcheck shell=bash
-# How the project is built. A debug build has no flags of its own, so that it is the one of a plain `swift test`.
+# How the project is built.
 # shellcheck disable=SC2034  # used by the scripts that source this
 
 build_packages=(libisal-dev liburing-dev librocksdb-dev libgoogle-perftools-dev libssl-dev pkg-config)
 build_flags=(-c release)
+
+# The debug build is that of a plain `swift test`, unless DEBUG_BUILD names another directory. There, whole modules are
+# compiled at once: a clean build is faster, and a build after a small edit is slower.
+debug_flags=(-c debug)
+[[ ${DEBUG_BUILD:=.build} == .build ]] || debug_flags+=(--scratch-path "$DEBUG_BUILD" -Xswiftc -index-ignore-system-modules
+  -Xswiftc -whole-module-optimization -Xswiftc -num-threads -Xswiftc 1 -Xswiftc -disable-batch-mode
+  -Xswiftc -no-emit-module-separately-wmo -Xswiftc -Xfrontend -Xswiftc -gline-tables-only)
 
 # After need_packages. The compiler takes an eighth less time with the allocator that the program needs anyway.
 swift_build() { LD_PRELOAD=libtcmalloc_minimal.so.4 swift build "$@"; }
@@ -16,8 +23,10 @@ optimised_tests() {
     sed -E 's|^Tests/\w+/(\w+)Tests/.*:|\1 |' | if [[ ${NACRE_SOAK:-} ]]; then cat; else grep -vE '^(CRUSH|Console|NBD) '; fi
 }
 
-# Limits the package to what the tests need of the release build: the programs, and the modules with optimised tests.
+# Limits the package to what the tests need of the release build: the programs, and the modules with optimised tests. Files
+# that have only other tests are left out, so what tests share belongs in files without tests.
 limit_to_release_targets() {
   NACRE_MODULES="nacre simulate store-crash-test $(optimised_tests | cut -d ' ' -f 1 | sort -u | xargs)"
-  export NACRE_MODULES
+  NACRE_OMITTED_FILES=$(grep -rl --include='*.swift' '@Test' Tests | sort | xargs grep -L whenOptimised | xargs)
+  export NACRE_MODULES NACRE_OMITTED_FILES
 }

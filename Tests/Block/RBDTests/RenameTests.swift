@@ -233,12 +233,3 @@ import RBD
         #expect(stop >= 8)
     }
 }
-
-extension ImageInfo {
-    /// A copy with another name.
-    func named(_ name: Name) -> ImageInfo {
-        var info = self
-        info.name = name
-        return info
-    }
-}

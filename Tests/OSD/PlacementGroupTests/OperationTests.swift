@@ -4,21 +4,6 @@ import Storage
 import Testing
 import Wire
 
-extension Script {
-    /// Sends a request and returns its reply.
-    func answer(_ steps: [ObjectOperation], on object: ObjectID? = nil, client: UInt64 = 1) -> OperationReply? {
-        let request = request(steps, on: object, client: client)
-        send(request)
-        drain()
-        return answers[request.id.number]
-    }
-
-    func errno(_ steps: [ObjectOperation], on object: ObjectID? = nil, client: UInt64 = 1) -> Int32? {
-        guard case .done(let errno)? = answer(steps, on: object, client: client)?.outcome else { return nil }
-        return errno
-    }
-}
-
 /// The output of every operation, and its effect on all members.
 @Suite struct OperationTests {
     @Test func appendFollowsUncommittedData() {
