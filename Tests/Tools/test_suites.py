@@ -1,5 +1,6 @@
 """tools/test chooses, judges and records suites."""
 
+import os
 import re
 import subprocess
 
@@ -102,6 +103,16 @@ def test_only_a_suite_that_needs_more_than_debian_may_lack_its_tests(tmp_path):
 def test_failed_build_ends_the_run_and_a_failed_test_does_not(tmp_path):
     results = run(tmp_path, "a core alone 1 * false\nb core build 1 * exit 4\nc core alone 1 * true")
     assert {name: result.reason for name, result in results.items()} == {"a": "exit status 1", "b": "exit status 4"}
+
+
+def test_second_build_begins_at_once_and_later_suites_wait_for_it(tmp_path):
+    os.mkfifo(pipe := tmp_path / "pipe")
+    text = f"""
+a core build 1 * echo >{pipe}
+b core build 1 * cat {pipe} && touch {tmp_path}/built
+c core alone 1 * test -e {tmp_path}/built
+"""
+    assert [result.verdict for result in run(tmp_path, text).values()] == [Verdict.PASSED] * 3
 
 
 def test_record_keeps_the_last_pass_and_names_a_later_failure():

@@ -135,6 +135,8 @@ def main() -> int:
     # A test fails if a program is missing. The timeouts of scripts only end hangs, so a busy machine gets longer ones.
     os.environ.update(NACRE=str(TOP / ".build/release/nacre"), NACRE_REQUIRE_PROGRAMS="1")
     os.environ.setdefault("PATIENCE", "3")
+    # In a directory of its own, the debug build can run next to the release build.
+    os.environ["DEBUG_BUILD"] = ".build-whole" if is_complete else ".build"
     runner = Runner(TOP / ".build/suites", allows_skips=not is_complete)
     results = run(runner, suites, commit)
     return report(runner, suites, results, int(time.monotonic() - start))

@@ -5,12 +5,12 @@
 build_packages=(libisal-dev liburing-dev librocksdb-dev libgoogle-perftools-dev libssl-dev pkg-config)
 build_flags=(-c release)
 
-# The debug build is that of a plain `swift test`, unless DEBUG_BUILD names another directory. There, whole modules are
-# compiled at once: a clean build is faster, and a build after a small edit is slower.
+# With these, a clean debug build is faster, and a build after a small edit is slower.
+whole_module_flags=(-Xswiftc -whole-module-optimization -Xswiftc -num-threads -Xswiftc 1 -Xswiftc -disable-batch-mode
+  -Xswiftc -no-emit-module-separately-wmo -Xswiftc -index-ignore-system-modules -Xswiftc -Xfrontend -Xswiftc -gline-tables-only)
+# The debug build is that of a plain `swift test`, unless DEBUG_BUILD names another directory.
 debug_flags=(-c debug)
-[[ ${DEBUG_BUILD:=.build} == .build ]] || debug_flags+=(--scratch-path "$DEBUG_BUILD" -Xswiftc -index-ignore-system-modules
-  -Xswiftc -whole-module-optimization -Xswiftc -num-threads -Xswiftc 1 -Xswiftc -disable-batch-mode
-  -Xswiftc -no-emit-module-separately-wmo -Xswiftc -Xfrontend -Xswiftc -gline-tables-only)
+[[ ${DEBUG_BUILD:=.build} == .build ]] || debug_flags+=(--scratch-path "$DEBUG_BUILD" "${whole_module_flags[@]}")
 
 # After need_packages. The compiler takes an eighth less time with the allocator that the program needs anyway.
 swift_build() { LD_PRELOAD=libtcmalloc_minimal.so.4 swift build "$@"; }

@@ -43,13 +43,21 @@ def judge(suite: Suite, status: int, seconds: int, output: Output, allows_skips:
     return Result(suite, verdict, reason, seconds, output)
 
 
+@dataclass(frozen=True)
+class Job:
+    suite: Suite
+    process: subprocess.Popen[bytes]
+    start: float
+    in_background: bool
+
+
 class Runner:
     def __init__(self, logs: Path, allows_skips: bool) -> None:
         self._logs = logs
         self._allows_skips = allows_skips
         self._processors = len(os.sched_getaffinity(0))
-        # By process id, with the time of the start.
-        self._running: dict[int, tuple[Suite, subprocess.Popen[bytes], float]] = {}
+        # By process id.
+        self._running: dict[int, Job] = {}
 
     def log(self, suite: Suite) -> Path:
         return self._logs / f"{suite.name}.log"
@@ -57,41 +65,53 @@ class Runner:
     def run(self, suites: list[Suite]) -> Iterator[Result]:
         """Yields each result when its suite ends. After a failed build, no further suite starts."""
         self._logs.mkdir(parents=True, exist_ok=True)
+        # A build alone leaves processors idle while it waits for its largest modules.
+        early = [suite for suite in suites if suite.kind == Kind.BUILD][1:]
+        for suite in early:
+            self._start(suite, in_background=True)
         for suite in suites:
-            is_exclusive = suite.kind in (Kind.ALONE, Kind.BUILD)
-            if suite.kind != Kind.BACKGROUND:
-                yield from self._wait(0 if is_exclusive else self._processors - 1)
-            self._start(suite)
-            if is_exclusive:
-                results = list(self._wait(0))
-                yield from results
-                if any(result.suite.kind == Kind.BUILD and result.verdict != Verdict.PASSED for result in results):
-                    break
+            for result in self._take_turn(suite, is_started=suite in early):
+                yield result
+                if result.suite.kind == Kind.BUILD and result.verdict != Verdict.PASSED:
+                    return
         while self._running:
             yield self._finish_one()
 
     def stop(self) -> None:
         """Ends the suites that still run. They clean up after themselves."""
-        for _, process, _ in self._running.values():
-            process.terminate()
-        for _, process, _ in self._running.values():
-            process.wait()
+        for job in self._running.values():
+            job.process.terminate()
+        for job in self._running.values():
+            job.process.wait()
 
-    def _start(self, suite: Suite) -> None:
-        priority = ["chrt", "--idle", "0"] if suite.kind == Kind.BACKGROUND else []
+    def _take_turn(self, suite: Suite, is_started: bool) -> Iterator[Result]:
+        if suite.kind == Kind.BACKGROUND:
+            self._start(suite, in_background=True)
+        elif suite.kind == Kind.SHARED:
+            yield from self._wait(self._processors - 1)
+            self._start(suite, in_background=False)
+        else:
+            yield from self._wait(0)
+            if not is_started:
+                self._start(suite, in_background=False)
+            while any(job.suite == suite for job in self._running.values()):
+                yield self._finish_one()
+
+    def _start(self, suite: Suite, in_background: bool) -> None:
+        priority = ["chrt", "--idle", "0"] if in_background else []
         command = ["timeout", "--kill-after=30", f"{suite.minutes}m", *priority, "bash", "-c", suite.command]
         with self.log(suite).open("wb") as log:
             process = subprocess.Popen(command, cwd=TOP, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-        self._running[process.pid] = suite, process, time.monotonic()
+        self._running[process.pid] = Job(suite, process, time.monotonic(), in_background)
 
     def _wait(self, count: int) -> Iterator[Result]:
         """Until at most so many suites run, apart from those in the background."""
-        while sum(suite.kind != Kind.BACKGROUND for suite, _, _ in self._running.values()) > count:
+        while sum(not job.in_background for job in self._running.values()) > count:
             yield self._finish_one()
 
     def _finish_one(self) -> Result:
         ended = os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOWAIT)
         assert ended is not None
-        suite, process, start = self._running.pop(ended.si_pid)
-        output = Output(self.log(suite).read_text(errors="replace"))
-        return judge(suite, process.wait(), int(time.monotonic() - start), output, self._allows_skips)
+        job = self._running.pop(ended.si_pid)
+        output = Output(self.log(job.suite).read_text(errors="replace"))
+        return judge(job.suite, job.process.wait(), int(time.monotonic() - job.start), output, self._allows_skips)
