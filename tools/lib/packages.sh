@@ -9,10 +9,13 @@ installed() { [[ $(dpkg-query -W -f='${Status}' "$1" 2>/dev/null) == 'install ok
 
 # The package lists are refreshed only when an installation fails without that.
 need_packages() {
-  local package missing=() log
+  local package missing=() log lock
   for package in "$@"; do installed "$package" || missing+=("$package"); done
   ((${#missing[@]})) || return 0
   printf 'installing Debian packages: %s\n' "${missing[*]}"
+  # Suites may run at the same time, and `apt-get update` does not wait for another one.
+  exec {lock}<"${BASH_SOURCE[0]}"
+  flock "$lock"
   log=$(mktemp)
   if ! apt_install "${missing[@]}" >"$log" 2>&1; then
     if ! { as_root apt-get update && apt_install "${missing[@]}"; } >"$log" 2>&1; then
@@ -23,6 +26,8 @@ need_packages() {
     fi
   fi
   rm -f "$log"
+  flock --unlock "$lock"
+  exec {lock}<&-
 }
 
 apt_install() {
