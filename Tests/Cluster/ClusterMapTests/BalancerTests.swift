@@ -368,7 +368,7 @@ import Wire
         arguments: [("spread", nil), ("legacy", nil), ("odd", nil), ("flash", "ssd")] as [(String, String?)])
     func planIsAtLeastAsGoodAsCephs(_ name: String, _ deviceClass: String?) throws {
         let tool = try Tool(.osdmaptool)
-        let file = OracleTests.path("healthy")
+        let file = fixturePath("healthy")
         let commands = tool.file("commands")
         let options = ["--upmap", commands, "--upmap-max", "1000", "--upmap-deviation", "1", "--upmap-pool", name]
         try tool.run([file] + options)

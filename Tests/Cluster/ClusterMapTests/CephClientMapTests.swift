@@ -22,7 +22,7 @@ import Wire
 
     @Test(arguments: OracleTests.fixtures) func cephClientsComputeSamePlacement(_ name: String) throws {
         let tool = try Tool(.osdmaptool)
-        let map = try CephMap.read(OracleTests.path(name), with: tool)
+        let map = try CephMap.read(fixturePath(name), with: tool)
         try write(CephOSDMap(map).encoded, to: tool.file("map"))
         let theirs = try OracleTests().oracleDump(tool, tool.file("map"))
         #expect(theirs.count > 200)

@@ -9,13 +9,6 @@ import Wire
 @Suite(.needs(.osdmaptool)) struct OracleTests {
     static let fixtures = ["healthy", "upmaps", "exceptions", "removed", "weightset"]
 
-    private func path(_ name: String) -> String { Self.path(name) }
-
-    /// The fixture of this name.
-    static func path(_ name: String) -> String {
-        URL(fileURLWithPath: #filePath).deletingLastPathComponent().appending(path: "Fixtures/\(name).osdmap").path
-    }
-
     /// All PGs in the format of `--test-map-pgs-dump-all`: a line for each pool, then a line for each of its PGs.
     func dump(_ map: OSDMap) -> [String] {
         var lines: [String] = []
@@ -47,8 +40,8 @@ import Wire
 
     @Test(arguments: fixtures) func pgPlacementMatchesCeph(_ name: String) throws {
         let tool = try Tool(.osdmaptool)
-        let map = try CephMap.read(path(name), with: tool)
-        let (ours, theirs) = (dump(map), try oracleDump(tool, path(name)))
+        let map = try CephMap.read(fixturePath(name), with: tool)
+        let (ours, theirs) = (dump(map), try oracleDump(tool, fixturePath(name)))
         #expect(theirs.count > 200)
         #expect(ours.count == theirs.count)
         for (our, their) in zip(ours, theirs) { #expect(our == their) }
@@ -57,27 +50,27 @@ import Wire
     /// Marking an OSD out moves PGs, and upmaps to it are ignored.
     @Test(arguments: 0..<12 as Range<Int32>) func pgPlacementMatchesCephWithOSDOut(_ osd: Int32) throws {
         let tool = try Tool(.osdmaptool)
-        var map = try CephMap.read(path("upmaps"), with: tool)
+        var map = try CephMap.read(fixturePath("upmaps"), with: tool)
         map.osds[OSDID(osd)]?.reweight = 0
-        let theirs = try oracleDump(tool, path("upmaps"), ["--mark-out", "\(osd)"])
+        let theirs = try oracleDump(tool, fixturePath("upmaps"), ["--mark-out", "\(osd)"])
         #expect(dump(map) == theirs)
     }
 
     @Test func pgPlacementMatchesCephWithoutTemporarySets() throws {
         let tool = try Tool(.osdmaptool)
-        var map = try CephMap.read(path("exceptions"), with: tool)
+        var map = try CephMap.read(fixturePath("exceptions"), with: tool)
         map.exceptions.temporary = [:]
         map.exceptions.temporaryPrimaries = [:]
-        #expect(try dump(map) == oracleDump(tool, path("exceptions"), ["--clear-temp"]))
+        #expect(try dump(map) == oracleDump(tool, fixturePath("exceptions"), ["--clear-temp"]))
     }
 
     @Test(arguments: ["exceptions", "removed"]) func objectPlacementMatchesCeph(_ name: String) throws {
         let tool = try Tool(.osdmaptool)
-        let map = try CephMap.read(path(name), with: tool)
+        let map = try CephMap.read(fixturePath(name), with: tool)
         let objects = ["a", "rbd_data.10de6b8b4567.00000000000003ff", "ümlaut ☃", "twelve bytes"]
         for pool in map.poolsInOrder {
             for object in objects {
-                let output = try tool.run([path(name), "--test-map-object", object, "--pool", "\(pool.id)"])
+                let output = try tool.run([fixturePath(name), "--test-map-object", object, "--pool", "\(pool.id)"])
                 let group = pool.group(ofHash: pool.hash(of: ObjectName(object)))
                 let acting = map.placement(of: group).acting.map { "\($0.rawValue)" }.joined(separator: ",")
                 #expect(output.contains(" object '\(object)' -> \(group) -> [\(acting)]"), "\(output)")
@@ -88,7 +81,7 @@ import Wire
     /// The other tests prove nothing unless the fixtures contain these cases.
     @Test func fixturesCoverEveryCase() throws {
         let tool = try Tool(.osdmaptool)
-        let maps = try Self.fixtures.map { try CephMap.read(path($0), with: tool) }
+        let maps = try Self.fixtures.map { try CephMap.read(fixturePath($0), with: tool) }
         let all = maps.flatMap(\.poolsInOrder)
         #expect(all.contains { $0.placementGroupCount < $0.groupCount } && all.contains { $0.groupCount == 13 })
         #expect(all.contains { !$0.hashesPoolNumber } && all.contains { $0.kind == .erasure })
@@ -117,7 +110,7 @@ import Wire
     }
 
     @Test(arguments: fixtures) func cephMapsRoundTripInOurFormat(_ name: String) throws {
-        let map = try CephMap.read(path(name), with: try Tool(.osdmaptool))
+        let map = try CephMap.read(fixturePath(name), with: try Tool(.osdmaptool))
         let copy = try OSDMap(decoding: map.encoded)
         #expect(copy.encoded == map.encoded && copy.exceptions == map.exceptions)
         #expect(dump(copy) == dump(map))
