@@ -114,7 +114,7 @@ struct EmptyDisk {
         return Array(bytes.prefix(max(0, length)))
     }
 
-    private var size: UInt64? {
+    var size: UInt64? {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { return nil }
         defer { close(descriptor) }

@@ -54,7 +54,9 @@ extension HostDisks {
             try EncryptedDisk.resize(id, key: try await keys.key(of: id))
         }
         let fileSystem = kind.isEncrypted ? EncryptedDisk.mapping(of: id) : raw
-        guard fileSystem.hasGrown else { return }
+        guard fileSystem.hasGrown, let oldSize = fileSystem.fileSystemSize, let newSize = fileSystem.size else {
+            return
+        }
         guard disks.osds(on: disk.name).isEmpty, let osd = disk.osds.first?.id else {
             return printMessage("\(raw.path) has grown, but the OSDs of a shared disk keep their size: replace it")
         }
@@ -62,8 +64,9 @@ extension HostDisks {
         try fileSystem.grow(marking: kind.isEncrypted ? nil : id)
         let deadline = ContinuousClock.now + Self.growthTimeout
         while .now < deadline {
+            // A report may be from the middle of the resizing, so it only shows that the OSD grows with its disk.
             if let after = try await capacity(of: osd), after > before + (64 << 20) {
-                return try await scaleWeight(of: osd, by: Double(after) / Double(before), size: after)
+                return try await scaleWeight(of: osd, by: Double(newSize) / Double(oldSize), size: newSize)
             }
             try await pause()
         }
