@@ -133,8 +133,10 @@ def test_page_lists_no_failures_of_a_suite_that_never_passed():
     assert "Left out or failing in s3-tests" in page.text({"s3-tests": record.Entry(passes=1)}, SUITES)
 
 
-def test_each_module_has_tests():
-    manifest = subprocess.run(["swift", "package", "dump-package"], cwd=TOP, capture_output=True, check=True).stdout
+def test_each_module_has_tests(tmp_path):
+    # A build may have locked the usual directory.
+    dump = ["swift", "package", "--scratch-path", tmp_path, "dump-package"]
+    manifest = subprocess.run(dump, cwd=TOP, capture_output=True, check=True).stdout
 
     def tested_with(module):
         command = [TOP / "tools/lib/tested_with.py", module]
