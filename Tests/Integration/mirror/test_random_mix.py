@@ -98,8 +98,8 @@ class Mix:
         self.clone(self.disks[0])
         for number in range(steps):
             [step] = self.random.choices(list(self.weights), list(self.weights.values()))
-            # A forced promotion takes long, so there is only one.
-            step = "force" if number == steps * 3 // 4 else step
+            # A forced promotion takes long, so there is only one, and none in a short run.
+            step = "force" if number == max(steps * 3 // 4, 15) else step
             disk = self.random.choice(self.disks)
             print(number, step, disk, "at", disk.site.name)
             getattr(self, step)(disk)

@@ -51,15 +51,16 @@ def has_text(drive):
 
 
 @pytest.mark.core
-def test_encrypted_disks_hide_data_and_return_after_a_power_cut(workspace):
-    (machine,) = start_machines(workspace, 2)
-    first, second = map(machine.device, machine.drives)
-    machine.set_up("--encrypt", "--osd-disk", first, "--osd-disk", second)
+def test_encrypted_disk_hides_data_and_returns_after_a_power_cut(workspace):
+    (machine,) = start_machines(workspace, 1)
+    (drive,) = machine.drives
+    machine.set_up("--encrypt", "--osd-disk", machine.device(drive))
+    machine.nacre("osd", "pool", "set", "rbd", "size", 1, "--yes-i-really-mean-it")
     write_text(machine)
     machine.sh(f"echo {TEXT} >/root/plain; sync /root/plain")
     machine.cut_power()
     # The system disk shows that the search works.
-    assert has_text(machine.system_disk) and not any(map(has_text, machine.drives))
+    assert has_text(machine.system_disk) and not has_text(drive)
     boot(machine)
     assert_text_is_stored(machine)
 

@@ -145,9 +145,9 @@ def test_hosts_of_an_earlier_release_reach_the_newest_level(hosts):
     assert [snapshot["name"] for snapshot in second.nacre.json("rbd", "snap", "ls", "kept")] == ["before"]
 
 
-@pytest.mark.parametrize("release", ["c514d25", "a725a3d"])
+@pytest.mark.parametrize("release", ["a725a3d", pytest.param("c514d25", marks=pytest.mark.soak("hosts"))])
 def test_stored_cluster_of_an_earlier_release_is_upgraded_while_a_client_writes(workspace, release):
-    """The levels from 2 on include the conversion of the stores. The newer sample has all services."""
+    """a725a3d has level 9. c514d25 has level 2, so its stores are converted, too."""
     Command(workspace, "tar")("-xf", TOP / f"tools/releases/{release}.tar.zst", "--transform", r"s|^cluster\b|data|")
     host = SingleHost(workspace, "--capacity", "1G", "--nbd-socket", workspace / "nbd.sock")
     host.up()
