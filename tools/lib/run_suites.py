@@ -53,7 +53,7 @@ def choose(arguments: argparse.Namespace) -> list[Suite]:
     # The record names a commit, so the program must be that of this commit.
     if arguments.record and not any(suite.kind == Kind.BUILD for suite in chosen):
         builds = ["debug-build"] if any(suite.tier == Tier.QUICK for suite in chosen) else []
-        return table.by_names(suites, [*builds, "release-build"]) + chosen
+        return table.by_names(suites, ["release-build", *builds]) + chosen
     return chosen
 
 
@@ -135,7 +135,7 @@ def main() -> int:
     # A test fails if a program is missing. The timeouts of scripts only end hangs, so a busy machine gets longer ones.
     os.environ.update(NACRE=str(TOP / ".build/release/nacre"), NACRE_REQUIRE_PROGRAMS="1")
     os.environ.setdefault("PATIENCE", "3")
-    # In a directory of its own, the debug build can run next to the release build.
+    # In a directory of its own, the debug build does not wait for the lock of the release build.
     os.environ["DEBUG_BUILD"] = ".build-whole" if is_complete else ".build"
     runner = Runner(TOP / ".build/suites", allows_skips=not is_complete)
     results = run(runner, suites, commit)

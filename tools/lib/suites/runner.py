@@ -65,7 +65,7 @@ class Runner:
     def run(self, suites: list[Suite]) -> Iterator[Result]:
         """Yields each result when its suite ends. After a failed build, no further suite starts."""
         self._logs.mkdir(parents=True, exist_ok=True)
-        # A build alone leaves processors idle while it waits for its largest modules.
+        # Tests with real clusters leave a third of the processors' time idle.
         early = [suite for suite in suites if suite.kind == Kind.BUILD][1:]
         for suite in early:
             self._start(suite, in_background=True)
