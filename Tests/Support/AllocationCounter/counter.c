@@ -22,6 +22,16 @@ uint64_t allocation_count(void) { return count; }
 
 uint64_t allocation_bytes(void) { return bytes; }
 
+#if __has_feature(address_sanitizer)
+
+// The sanitizer needs its own allocator, and calls this for each allocation.
+void __sanitizer_malloc_hook(const volatile void *memory, size_t size) {
+    count++;
+    bytes += size;
+}
+
+#else
+
 void *malloc(size_t size) {
     count++;
     bytes += size;
@@ -60,3 +70,5 @@ int posix_memalign(void **result, size_t alignment, size_t size) {
     *result = memory;
     return 0;
 }
+
+#endif
