@@ -13,6 +13,7 @@ pytest.register_assert_rewrite("harness")
 from harness.ceph import CephClients, RealCeph, admit  # noqa: E402
 from harness.cluster import Cluster  # noqa: E402
 from harness.hosts import Hosts  # noqa: E402
+from harness.mounts import isolate_mounts  # noqa: E402
 from harness.workspace import NACRE, SEED, Workspace  # noqa: E402
 
 FAILED = pytest.StashKey[bool]()
@@ -78,6 +79,11 @@ def pytest_runtest_makereport(item):
 
 def pytest_unconfigure():
     Workspace.release_logs()
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _own_mounts():
+    isolate_mounts()
 
 
 @pytest.fixture
