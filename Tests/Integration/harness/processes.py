@@ -1,6 +1,5 @@
 """Child processes, and waiting for conditions."""
 
-import ctypes
 import re
 import signal
 import subprocess
@@ -12,12 +11,10 @@ import pytest
 # Seconds after which a command or a condition counts as hanging. It is far above what a busy machine needs.
 TIMEOUT = 120
 
-PR_SET_PDEATHSIG = 1
-libc = ctypes.CDLL(None)
 
-
-def die_with_parent():
-    libc.prctl(PR_SET_PDEATHSIG, signal.SIGKILL)
+def tied_to_parent(command):
+    """The command, so that it dies with this process. With `preexec_fn`, each start would copy this large process."""
+    return ["/usr/bin/setpriv", "--pdeathsig", "KILL", "--", *map(str, command)]
 
 
 class CommandError(AssertionError):
@@ -27,16 +24,19 @@ class CommandError(AssertionError):
 def wait_until(what, condition, timeout=TIMEOUT):
     """Polls until the condition returns something true, and returns that. Its commands may fail until then."""
     __tracebackhide__ = True
-    deadline = time.monotonic() + timeout
+    start = time.monotonic()
     while True:
+        attempt = time.monotonic()
         try:
             if result := condition():
                 return result
         except (CommandError, urllib.error.URLError) as error:
             result = error
-        if time.monotonic() > deadline:
+        now = time.monotonic()
+        if now - start > timeout:
             pytest.fail(f"waited {timeout} s until {what}; last result: {result}")
-        time.sleep(0.1)
+        # Short waits end promptly. Long waits and costly conditions leave the processors to the cluster.
+        time.sleep(min(0.5, max(0.01, now - attempt, (now - start) / 10)))
 
 
 class Process:
@@ -48,7 +48,7 @@ class Process:
         self.was_ended = False
         with log.open("wb") as file:
             streams = {"stdin": subprocess.DEVNULL, "stdout": file, "stderr": file}
-            self.child = subprocess.Popen(command, preexec_fn=die_with_parent, **streams | options)
+            self.child = subprocess.Popen(tied_to_parent(command), **streams | options)
 
     @property
     def is_running(self):

@@ -10,7 +10,7 @@ import tempfile
 from pathlib import Path
 from typing import ClassVar
 
-from .processes import TIMEOUT, Process, die_with_parent, kill_all
+from .processes import TIMEOUT, Process, kill_all, tied_to_parent
 
 TOP = Path(__file__).resolve().parents[3]
 NACRE = Path(os.environ.get("NACRE", TOP / ".build/debug/nacre")).resolve()
@@ -85,22 +85,23 @@ class Workspace(contextlib.ExitStack):
         """Starts a process in the background. Each start of a name has its own log."""
         logs = (self.logs / f"{name}.{number}.log" for number in itertools.count(1))
         log = next(log for log in logs if not log.exists())
-        process = Process(name, [str(word) for word in command], log, **self._options(env), **options)
+        process = Process(name, command, log, **self._options(env), **options)
         self.processes.append(process)
         return process
 
     def attempt(self, *command, env=None, text=True):
         """Runs a command, and returns its `CompletedProcess` whatever the exit status is."""
-        return subprocess.run(
-            [str(word) for word in command],
+        result = subprocess.run(
+            tied_to_parent(command),
             stdin=subprocess.DEVNULL,
             capture_output=True,
             text=text,
             timeout=TIMEOUT,
-            preexec_fn=die_with_parent,
             check=False,
             **self._options(env),
         )
+        result.args = [str(word) for word in command]
+        return result
 
     def log_tails(self):
         """The title and the last lines of each log."""
