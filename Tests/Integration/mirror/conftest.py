@@ -9,8 +9,9 @@ from harness.workspace import Workspace
 pool_numbers = itertools.count()
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def shared_sites():
+    """They end with the file's tests, because the mirror services go on polling each pool."""
     with Workspace() as workspace:
         sites = Sites(workspace)
         sites.start()
