@@ -41,6 +41,16 @@ while read -r line; do
   echo "$? $(base64 -w0 /run/out) $(base64 -w0 /run/error)"
 done
 """
+# Takes the place of systemd and udev.
+BARE_INIT = f"""#!/bin/sh
+export {PATH} DM_DISABLE_UDEV=1
+modprobe -a virtio_console virtio_rng
+ip link set lo up
+until [ -e /dev/vport?p1 ]; do sleep 0.2; done
+mkdir -p /dev/virtio-ports
+ln -sf /dev/vport?p1 /dev/virtio-ports/agent
+exec agent
+"""
 AGENT_UNIT = "[Unit]\nDefaultDependencies=no\n[Service]\nExecStart=/usr/local/sbin/agent\n"
 
 
@@ -153,11 +163,16 @@ class Container(System):
         spaces = ("unshare", "--fork", "--pid", "--mount", "--uts", "--ipc", "--cgroup", "--kill-child")
         script = ("sh", "-ec", BOOT_CONTAINER, self.root, self.name, self.data, self.devices)
         self.process = self.workspace.spawn(self.name, *enter, *self.host.run.words, *spaces, *script)
-        children = Path(f"/proc/{self.process.child.pid}/task/{self.process.child.pid}/children")
-        init = wait_until("the container starts", children.read_text).strip()
+        init = wait_until("the container starts", self._init)
         self.run = Command(self.workspace, "nsenter", "--all", "--target", init, "env", "-i", PATH)
         self.socket = f"/proc/{init}/root/run/nacre/nbd.sock"
         wait_until("systemd runs", lambda: self.run.succeeds("test", "-S", "/run/systemd/private"))
+
+    def _init(self):
+        """The pid of the container's first process. Until `unshare` runs, the children are other programs."""
+        process = Path(f"/proc/{self.process.child.pid}")
+        is_unshare = (process / "cmdline").read_text().startswith("unshare\0--fork\0")
+        return is_unshare and (process / "task" / process.name / "children").read_text().strip()
 
     def cut_power(self):
         self.process.kill()
@@ -181,6 +196,8 @@ class Container(System):
 class Machine(System):
     """A system in QEMU, with NVMe drives. The machines of a test share a network inside the namespace `switch`."""
 
+    init = "/sbin/init"
+
     def __init__(self, workspace, switch, number, package, drives):
         self.workspace, self.switch, self.number = workspace, switch, number
         self.name, self.address = f"host{number}", f"10.77.1.{number}"
@@ -190,8 +207,9 @@ class Machine(System):
         network = f"[Match]\nType=ether\n[Network]\nAddress={self.address}/24\nLinkLocalAddressing=no\n"
         (self.root / "etc/systemd/network/cluster.network").write_text(network)
         (self.root / "etc/systemd/system/agent.service").write_text(AGENT_UNIT)
-        (self.root / "usr/local/sbin/agent").write_text(AGENT)
-        (self.root / "usr/local/sbin/agent").chmod(0o755)
+        for name, script in ("agent", AGENT), ("bare-init", BARE_INIT):
+            (self.root / "usr/local/sbin" / name).write_text(script)
+            (self.root / "usr/local/sbin" / name).chmod(0o755)
         run = Command(workspace)
         run("chroot", self.root, "systemctl", "enable", "systemd-networkd")
         run("chroot", self.root, "systemctl", "add-wants", "sysinit.target", "agent.service")
@@ -214,6 +232,7 @@ class Machine(System):
             options += f" -drive file={drive},format=raw,if=none,id=d{index} -device nvme,drive=d{index}"
             options += f",serial={drive.name}"
         parameters = "root=/dev/vda rw console=ttyS0 panic=-1 quiet no_timer_check mitigations=off cryptomgr.notests"
+        parameters += f" init={self.init}"
         self.process = self.switch.spawn(self.name, "qemu-system-x86_64", *options.split(), "-append", parameters)
 
     def wait_for_boot(self):
@@ -222,7 +241,11 @@ class Machine(System):
         connection.settimeout(MACHINE_TIMEOUT)
         self.agent = connection.makefile("rw")
         assert self.agent.readline() == "ready\n"
-        script = "systemctl is-active multi-user.target || { systemctl list-jobs; exit 1; }"
+        self._wait_for_services()
+
+    def _wait_for_services(self):
+        # Without the pause, polling takes half of the machine's only processor.
+        script = "systemctl is-active multi-user.target || { sleep 5; systemctl list-jobs; exit 1; }"
         wait_until("the boot ends", lambda: self.sh(script), MACHINE_TIMEOUT)
 
     def cut_power(self):
@@ -238,3 +261,18 @@ class Machine(System):
         print(base64.b64encode(f"{PATH} {shlex.join(words)}".encode()).decode(), file=self.agent, flush=True)
         status, *outputs = self.agent.readline().rstrip("\n").split(" ")
         return subprocess.CompletedProcess(words, int(status), *(base64.b64decode(each).decode() for each in outputs))
+
+
+class BareMachine(Machine):
+    """A machine without systemd and udev, which take most of the time under emulation."""
+
+    init = "/usr/local/sbin/bare-init"
+
+    def _wait_for_services(self):
+        """There are none."""
+
+    def up(self, *options):
+        """Starts `nacre up`, and waits until it is ready."""
+        command = f"nacre up --data /root/data --journal-size 64M --busy-poll 0 {shlex.join(options)}"
+        wait = "tail --pid=$! -n +1 -f /run/up.log | grep -qx ready || { cat /run/up.log; exit 1; }"
+        self.sh(f": >/run/up.log; {command} >/run/up.log 2>&1 & {wait}")

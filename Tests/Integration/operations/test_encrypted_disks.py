@@ -6,7 +6,7 @@ import os
 
 import pytest
 from harness.commands import Command
-from harness.debian import MACHINE_TIMEOUT, Machine, build_package
+from harness.debian import MACHINE_TIMEOUT, BareMachine, Machine, build_package
 from harness.hosts import add_namespace
 from harness.processes import wait_until
 
@@ -16,12 +16,12 @@ TEXT = "a secret that only the cluster may read"
 SMALL = ("--journal-size", "64M")
 
 
-def start_machines(workspace, *drives):
+def start_machines(workspace, *drives, kind=Machine):
     """A machine for each number of drives."""
     switch = Command(workspace, "ip", "netns", "exec", add_namespace(workspace, "switch"))
     switch("ip", "link", "set", "lo", "up")
     package = build_package(workspace)
-    machines = [Machine(workspace, switch, number, package, count) for number, count in enumerate(drives, 1)]
+    machines = [kind(workspace, switch, number, package, count) for number, count in enumerate(drives, 1)]
     boot(*machines)
     return machines
 
@@ -52,9 +52,9 @@ def has_text(drive):
 
 @pytest.mark.core
 def test_encrypted_disk_hides_data_and_returns_after_a_power_cut(workspace):
-    (machine,) = start_machines(workspace, 1)
+    (machine,) = start_machines(workspace, 1, kind=BareMachine)
     (drive,) = machine.drives
-    machine.set_up("--encrypt", "--osd-disk", machine.device(drive))
+    machine.up("--osds", "1", "--encrypt", "--osd-disk", machine.device(drive))
     machine.nacre("osd", "pool", "set", "rbd", "size", 1, "--yes-i-really-mean-it")
     write_text(machine)
     machine.sh(f"echo {TEXT} >/root/plain; sync /root/plain")
@@ -62,6 +62,7 @@ def test_encrypted_disk_hides_data_and_returns_after_a_power_cut(workspace):
     # The system disk shows that the search works.
     assert has_text(machine.system_disk) and not has_text(drive)
     boot(machine)
+    machine.up("--osds", "1")
     assert_text_is_stored(machine)
 
 
