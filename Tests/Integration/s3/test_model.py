@@ -20,7 +20,8 @@ BUCKET = "model"
 # Steps of each writer between two changes of the versioning.
 ROUND = 40
 
-pytestmark = pytest.mark.timeout(3600)
+# A round waits for the lifecycle rules, so the 20,000 steps of the soak tier take about an hour.
+pytestmark = pytest.mark.timeout(6000)
 
 
 def tag(data):
