@@ -5,7 +5,7 @@ import re
 import subprocess
 
 import pytest
-from suites import page, record, table
+from suites import page, record, runner, table
 from suites.output import SKIPS, Output
 from suites.runner import Runner, Verdict, judge
 from suites.table import TOP, Tier
@@ -82,7 +82,7 @@ def test_counts_are_read(text, counts):
     ["SKIPPED [2] s3/test_mail.py:18: no FUSE", '➜ Test a() skipped: "no FUSE"', '➜ Suite A skipped: "no FUSE"'],
 )
 def test_skip_fails_unless_it_is_listed_for_the_suite(line):
-    output = Output(f"{line}\n")
+    output = Output(f"ok     another test\n{line}\n")
     assert judge(SMALL[1], 0, 1, output, allows_skips=False).verdict == Verdict.FAILED
     assert judge(SMALL[1], 0, 1, output, allows_skips=True).verdict == Verdict.PASSED
     assert output.unlisted_skips("disks", "d*  no FUSE  A reason.") == []
@@ -110,9 +110,47 @@ def test_second_build_begins_at_once_and_later_suites_wait_for_it(tmp_path):
     text = f"""
 a core build 1 * echo >{pipe}
 b core build 1 * cat {pipe} && touch {tmp_path}/built
-c core alone 1 * test -e {tmp_path}/built
+c core alone 1 * test -e {tmp_path}/built && echo ok built
 """
     assert [result.verdict for result in run(tmp_path, text).values()] == [Verdict.PASSED] * 3
+
+
+def test_suite_without_a_passed_test_fails(tmp_path):
+    results = run(tmp_path, "a core build 1 * true\nb core alone 1 * echo 0 passed, 0 failed")
+    assert [result.reason for result in results.values()] == ["", "it reports no passed test"]
+
+
+def test_suite_is_judged_by_its_own_output_if_another_run_replaces_its_log(tmp_path):
+    first, second = Runner(tmp_path, allows_skips=False), Runner(tmp_path, allows_skips=False)
+    os.mkfifo(printed := tmp_path / "printed")
+    os.mkfifo(replaced := tmp_path / "replaced")
+    text = f"a core background 1 * echo SKIPPED x; echo >{printed}; cat {replaced}\nb core build 1 * cat {printed}"
+    results = first.run(table.parse(text))
+    next(results)
+    assert next(second.run(table.parse("a core alone 1 * echo 7 passed, 0 failed"))).verdict == Verdict.PASSED
+    replaced.write_text("")
+    assert "no reason for x" in next(results).reason
+
+
+def test_suite_ends_with_its_last_process(tmp_path, monkeypatch):
+    monkeypatch.setattr(runner, "CLEANUP_SECONDS", 1)
+    lock = tmp_path / "lock"
+    run(tmp_path, f"a core alone 1 * exec 3>{lock}; flock 3; sleep 600 &")
+    assert subprocess.run(["flock", "--timeout", "60", lock, "true"], check=False).returncode == 0
+
+
+@pytest.mark.parametrize(
+    ("chosen", "expected"),
+    [
+        ("lint", "lint"),
+        ("hosts release-build", "release-build hosts"),
+        ("debug-build hosts", "release-build debug-build hosts"),
+        ("disks-only", "debug-build disks-only"),
+        ("smoke powercut", "release-build debug-build smoke powercut"),
+    ],
+)
+def test_recorded_suites_follow_their_builds(chosen, expected):
+    assert names(table.with_builds(SUITES, table.by_names(SUITES, chosen.split()))) == expected.split()
 
 
 def test_record_keeps_the_last_pass_and_names_a_later_failure():

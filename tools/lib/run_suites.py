@@ -15,6 +15,8 @@ from suites import page, record, table
 from suites.runner import Result, Runner, Verdict
 from suites.table import TOP, Kind, Suite, Tier
 
+ENDING_SIGNALS = signal.SIGHUP, signal.SIGINT, signal.SIGTERM
+
 
 def refuse(message: str) -> NoReturn:
     print(message, file=sys.stderr)
@@ -41,6 +43,10 @@ def parse_arguments() -> argparse.Namespace:
     return arguments
 
 
+def names_area(arguments: argparse.Namespace, suites: list[Suite]) -> bool:
+    return not set(arguments.names) <= {suite.name for suite in suites}
+
+
 def choose(arguments: argparse.Namespace) -> list[Suite]:
     suites = table.load()
     if arguments.soak:
@@ -51,10 +57,7 @@ def choose(arguments: argparse.Namespace) -> list[Suite]:
         return [suite for suite in suites if suite.tier == Tier.QUICK]
     chosen = table.by_names(suites, arguments.names)
     # The record names a commit, so the program must be that of this commit.
-    if arguments.record and not any(suite.kind == Kind.BUILD for suite in chosen):
-        builds = ["debug-build"] if any(suite.tier == Tier.QUICK for suite in chosen) else []
-        return table.by_names(suites, ["release-build", *builds]) + chosen
-    return chosen
+    return table.with_builds(suites, chosen) if arguments.record and not names_area(arguments, chosen) else chosen
 
 
 def committed_head() -> str:
@@ -65,6 +68,8 @@ def committed_head() -> str:
 
 
 def add_to_record(result: Result, commit: str) -> None:
+    if committed_head() != commit:
+        refuse(f"{result.suite.name} is not recorded: the checkout has moved from {commit} during the run")
     today = datetime.datetime.now(datetime.UTC).date().isoformat()
     # Another tools/test may be running.
     with (TOP / ".build/record.lock").open("w") as lock:
@@ -77,7 +82,10 @@ def add_to_record(result: Result, commit: str) -> None:
 
 def run(runner: Runner, suites: list[Suite], commit: str | None) -> list[Result]:
     results = []
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    for number in ENDING_SIGNALS:
+        # Under nohup, SIGHUP stays ignored.
+        if signal.getsignal(number) != signal.SIG_IGN:
+            signal.signal(number, signal.default_int_handler)
     try:
         for result in runner.run(suites):
             results.append(result)
@@ -89,7 +97,7 @@ def run(runner: Runner, suites: list[Suite], commit: str | None) -> list[Result]
     except KeyboardInterrupt:
         sys.exit(130)
     finally:
-        for number in signal.SIGINT, signal.SIGTERM:
+        for number in ENDING_SIGNALS:
             signal.signal(number, signal.SIG_IGN)
         runner.stop()
     return results
@@ -121,8 +129,7 @@ def main() -> int:
             print(f"{suite.name:18} {suite.tier:6} {suite.command}")
         return 0
 
-    has_area = not set(arguments.names) <= {suite.name for suite in suites}
-    is_complete = arguments.all or arguments.soak or arguments.record or has_area
+    is_complete = arguments.all or arguments.soak or arguments.record or names_area(arguments, suites)
     if is_complete and os.geteuid() != 0:
         refuse('these tests need root for namespaces and loop devices: use sudo -E env PATH="$PATH"')
     if not shutil.which("swift"):
@@ -135,6 +142,9 @@ def main() -> int:
     # A test fails if a program is missing. The timeouts of scripts only end hangs, so a busy machine gets longer ones.
     os.environ.update(NACRE=str(TOP / ".build/release/nacre"), NACRE_REQUIRE_PROGRAMS="1")
     os.environ.setdefault("PATIENCE", "3")
+    # It could leave tests out.
+    if is_complete:
+        os.environ.pop("PYTEST_ADDOPTS", None)
     # In a directory of its own, the debug build does not wait for the lock of the release build.
     os.environ["DEBUG_BUILD"] = ".build-whole" if is_complete else ".build"
     runner = Runner(TOP / ".build/suites", allows_skips=not is_complete)

@@ -1,18 +1,23 @@
 """Runs suites, as many at a time as their kinds allow."""
 
+import contextlib
 import os
+import signal
 import subprocess
 import time
 from collections.abc import Iterator
 from dataclasses import dataclass
 from enum import StrEnum
 from pathlib import Path
+from typing import BinaryIO
 
 from .output import SKIPS, Output
 from .table import TOP, Kind, Suite
 
 # The exit status of `not_run` in common.sh.
 NOT_RUN_STATUS = 77
+# After SIGTERM, a suite has so long to clean up.
+CLEANUP_SECONDS = 30
 
 
 class Verdict(StrEnum):
@@ -40,6 +45,8 @@ def judge(suite: Suite, status: int, seconds: int, output: Output, allows_skips:
         verdict, reason = Verdict.FAILED, "timeout" if seconds >= suite.minutes * 60 else f"exit status {status}"
     elif not allows_skips and (skips := output.unlisted_skips(suite.name, SKIPS.read_text())):
         verdict, reason = Verdict.FAILED, f"{SKIPS.relative_to(TOP)} has no reason for {'; '.join(skips[:3])}"
+    elif suite.kind != Kind.BUILD and output.passed == 0:
+        verdict, reason = Verdict.FAILED, "it reports no passed test"
     return Result(suite, verdict, reason, seconds, output)
 
 
@@ -47,8 +54,26 @@ def judge(suite: Suite, status: int, seconds: int, output: Output, allows_skips:
 class Job:
     suite: Suite
     process: subprocess.Popen[bytes]
+    # Another run of this suite may have replaced the file of this name.
+    log: BinaryIO
     start: float
     in_background: bool
+
+    def wait(self) -> int:
+        """Returns the exit status when no process of the suite is left. `timeout` leads their process group."""
+        status = self.process.wait()
+        deadline = time.monotonic() + CLEANUP_SECONDS
+        with contextlib.suppress(ProcessLookupError, PermissionError):
+            while time.monotonic() < deadline:
+                os.killpg(self.process.pid, 0)
+                time.sleep(0.05)
+            os.killpg(self.process.pid, signal.SIGKILL)
+        return status
+
+    def output(self) -> Output:
+        with self.log:
+            self.log.seek(0)
+            return Output(self.log.read().decode(errors="replace"))
 
 
 class Runner:
@@ -82,7 +107,7 @@ class Runner:
         for job in self._running.values():
             job.process.terminate()
         for job in self._running.values():
-            job.process.wait()
+            job.wait()
 
     def _take_turn(self, suite: Suite, is_started: bool) -> Iterator[Result]:
         if suite.kind == Kind.BACKGROUND:
@@ -99,10 +124,12 @@ class Runner:
 
     def _start(self, suite: Suite, in_background: bool) -> None:
         priority = ["chrt", "--idle", "0"] if in_background else []
-        command = ["timeout", "--kill-after=30", f"{suite.minutes}m", *priority, "bash", "-c", suite.command]
-        with self.log(suite).open("wb") as log:
-            process = subprocess.Popen(command, cwd=TOP, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-        self._running[process.pid] = Job(suite, process, time.monotonic(), in_background)
+        timeout = ["timeout", f"--kill-after={CLEANUP_SECONDS}", f"{suite.minutes}m"]
+        command = [*timeout, *priority, "bash", "-c", suite.command]
+        self.log(suite).unlink(missing_ok=True)
+        log = self.log(suite).open("w+b")
+        process = subprocess.Popen(command, cwd=TOP, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        self._running[process.pid] = Job(suite, process, log, time.monotonic(), in_background)
 
     def _wait(self, count: int) -> Iterator[Result]:
         """Until at most so many suites run, apart from those in the background."""
@@ -113,5 +140,5 @@ class Runner:
         ended = os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOWAIT)
         assert ended is not None
         job = self._running.pop(ended.si_pid)
-        output = Output(self.log(job.suite).read_text(errors="replace"))
-        return judge(job.suite, job.process.wait(), int(time.monotonic() - job.start), output, self._allows_skips)
+        status = job.wait()
+        return judge(job.suite, status, int(time.monotonic() - job.start), job.output(), self._allows_skips)

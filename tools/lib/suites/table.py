@@ -85,3 +85,19 @@ def by_names(suites: list[Suite], names: list[str]) -> list[Suite]:
             raise ValueError(f"there is no suite or area {name}: give one of {known}, or see tools/test --soak --list")
     wanted = {areas[name.lower()] for name in names if name not in named}
     return [suite for suite in suites if suite.areas & wanted or suite.name in names]
+
+
+def with_builds(suites: list[Suite], chosen: list[Suite]) -> list[Suite]:
+    """The chosen suites, after the builds that they use.
+
+    A suite of the core uses the last build above it in the table. All others use the first build.
+    """
+    builds = [suite for suite in suites if suite.kind == Kind.BUILD]
+
+    def build_of(suite: Suite) -> list[Suite]:
+        if suite.tier in (Tier.SLICE, Tier.SOAK):
+            return builds[:1]
+        return [build for build in builds if suites.index(build) <= suites.index(suite)][-1:]
+
+    used = {build for suite in chosen for build in build_of(suite)}
+    return [build for build in builds if build in used] + [suite for suite in chosen if suite.kind != Kind.BUILD]
