@@ -19,5 +19,5 @@ def isolate_mounts():
         return
     subprocess.run(["mount", "--make-rslave", "/"], check=True)
     # The names of network namespaces are mount points. Elsewhere, `ip` would warn that they are invalid.
-    NETWORK_NAMESPACES.mkdir(exist_ok=True)
+    NETWORK_NAMESPACES.mkdir(parents=True, exist_ok=True)
     subprocess.run(["mount", "-t", "tmpfs", "tmpfs", NETWORK_NAMESPACES], check=True)
