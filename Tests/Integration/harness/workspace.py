@@ -91,17 +91,14 @@ class Workspace(contextlib.ExitStack):
 
     def attempt(self, *command, env=None, text=True):
         """Runs a command, and returns its `CompletedProcess` whatever the exit status is."""
-        result = subprocess.run(
-            tied_to_parent(command),
-            stdin=subprocess.DEVNULL,
-            capture_output=True,
-            text=text,
-            timeout=TIMEOUT,
-            check=False,
-            **self._options(env),
-        )
-        result.args = [str(word) for word in command]
-        return result
+        streams = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
+        child = subprocess.Popen(tied_to_parent(command), text=text, **streams, **self._options(env))
+        try:
+            outputs = child.communicate(timeout=TIMEOUT)
+        finally:
+            # This does not wait. A command that hangs in a mount ends only when the test's daemons are killed.
+            child.kill()
+        return subprocess.CompletedProcess([str(word) for word in command], child.returncode, *outputs)
 
     def log_tails(self):
         """The title and the last lines of each log."""
