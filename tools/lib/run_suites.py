@@ -142,7 +142,7 @@ def main() -> int:
     # A test fails if a program is missing. The timeouts of scripts only end hangs, so a busy machine gets longer ones.
     os.environ.update(NACRE=str(TOP / ".build/release/nacre"), NACRE_REQUIRE_PROGRAMS="1")
     os.environ.setdefault("PATIENCE", "3")
-    # It could leave tests out.
+    # The caller's options for pytest could deselect tests.
     if is_complete:
         os.environ.pop("PYTEST_ADDOPTS", None)
     # In a directory of its own, the debug build does not wait for the lock of the release build.

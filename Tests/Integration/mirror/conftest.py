@@ -11,7 +11,7 @@ pool_numbers = itertools.count()
 
 @pytest.fixture(scope="module")
 def shared_sites():
-    """They end with the file's tests, because the mirror services go on polling each pool."""
+    """Each test file gets new sites, because the mirror services keep polling the pools of finished tests."""
     with Workspace() as workspace:
         sites = Sites(workspace)
         sites.start()

@@ -20,7 +20,7 @@ BUCKET = "model"
 # Steps of each writer between two changes of the versioning.
 ROUND = 40
 
-# A round waits for the lifecycle rules, so the 20,000 steps of the soak tier take about an hour.
+# A round waits for the lifecycle rules, so the 20,000 steps of the soak tier can take more than an hour.
 pytestmark = pytest.mark.timeout(6000)
 
 

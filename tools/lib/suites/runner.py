@@ -16,7 +16,7 @@ from .table import TOP, Kind, Suite
 
 # The exit status of `not_run` in common.sh.
 NOT_RUN_STATUS = 77
-# After SIGTERM, a suite has so long to clean up.
+# The time between SIGTERM and SIGKILL, in which a suite cleans up.
 CLEANUP_SECONDS = 30
 
 
@@ -54,7 +54,7 @@ def judge(suite: Suite, status: int, seconds: int, output: Output, allows_skips:
 class Job:
     suite: Suite
     process: subprocess.Popen[bytes]
-    # Another run of this suite may have replaced the file of this name.
+    # Stays open, because another run of this suite may replace the file.
     log: BinaryIO
     start: float
     in_background: bool
