@@ -45,7 +45,9 @@ def test_backup_takes_less_space_and_is_read_while_an_osd_is_down(gateway, works
         (stats,) = (pool["stats"] for pool in nacre.json("df")["pools"] if pool["name"] == POOL)
         return stats["stored"] >= large and stats["bytes_used"]
 
-    assert 1.5 <= wait_until("the pool reports the backup", used) / large < 1.6
+    # Each PG rounds its raw space down to whole bytes.
+    rounding = nacre.json("osd", "pool", "get", POOL, "pg_num")["pg_num"] / 2
+    assert 1.5 * large - rounding <= wait_until("the pool reports the backup", used) < 1.6 * large
 
     cluster.kill(f"osd.{cluster.primary(POOL, min(pieces(cluster)))}")
     verify_backup(restic)
