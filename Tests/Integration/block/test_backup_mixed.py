@@ -7,10 +7,9 @@ import random
 
 import pytest
 from harness.backups import Target
-from harness.disks import KIB, MIB, assert_same
+from harness.disks import KIB, MIB, assert_same, wait_until_closed
 from harness.erasure import ErasurePool
 from harness.images import connect
-from harness.processes import wait_until
 
 MOST_DISKS = 4
 WEIGHTS = {
@@ -83,7 +82,7 @@ class Walk:
 
     def when_closed(self, disk, *arguments):
         """The gateway closes an image shortly after its client has gone."""
-        wait_until("the image is closed", lambda: not self.rbd.json("status", disk.spec)["watchers"])
+        wait_until_closed(self.rbd, disk.spec)
         self.rbd(*arguments)
 
     def has_clones(self, disk):

@@ -7,7 +7,7 @@ import shutil
 import nbd
 import pytest
 from harness.commands import Command
-from harness.disks import KIB, MIB, assert_same, random_bytes
+from harness.disks import KIB, MIB, assert_same, random_bytes, wait_until_closed
 from harness.erasure import CHUNK, ErasurePool
 from harness.images import Images, connect, used_bytes
 from harness.osd_disks import corrupt
@@ -243,6 +243,7 @@ def test_data_at_rest_takes_the_space_of_its_shards(own_pool):
     wait_until("df counts the shards", lambda: shards <= reported()["bytes_used"] <= 1.05 * shards)
     assert reported()["stored"] == pytest.approx(len(disk.content), rel=0.01)
     disk.check()
+    wait_until_closed(images.rbd, "disk")
     images.rbd("rm", "disk")
     wait_until("the shards are removed", lambda: used_bytes(cluster) < MIB)
 

@@ -5,7 +5,7 @@ import itertools
 
 import pytest
 import rbd
-from harness.disks import KIB, MIB, NBDClient, QemuSession
+from harness.disks import KIB, MIB, NBDClient, QemuSession, wait_until_closed
 from harness.processes import wait_until
 from harness.tools import GOLD, OBJECT, SIZE, patched
 
@@ -242,7 +242,7 @@ def test_removing_an_image_frees_its_former_name(tools, workspace, tool):
     NBDClient(workspace, tools.cluster.uri(f"{tools.pool}/disk", "leaving"))
     tools.run("ours", "mv", "/disk", "/renamed")
     gateway.stop()
-    wait_until("the image is closed", lambda: not tools.cluster.rbd.json("status", f"{tools.pool}/renamed")["watchers"])
+    wait_until_closed(tools.cluster.rbd, f"{tools.pool}/renamed")
     tools.refused("theirs", "create", "--size", "1M", "/disk", status=errno.EEXIST)
     tools.run(tool, "rm", "--no-progress", "/renamed")
     tools.run("theirs", "create", "--size", "1M", "/disk")

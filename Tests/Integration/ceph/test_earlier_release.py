@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 from harness.ceph import admit
 from harness.cluster import Cluster
+from harness.disks import wait_until_closed
 from harness.processes import wait_until
 from harness.tools import GOLD, OBJECT, SIZE, Tools, patched
 from harness.workspace import Workspace
@@ -74,6 +75,7 @@ def test_old_images_keep_their_meaning(tools):
 
     with tools.nbd("restored") as disk:
         disk.pwrite(b"x", 0)
+    wait_until_closed(tools.cluster.rbd, f"{tools.pool}/restored")
     tools.run("theirs", "rm", "/restored")
 
 

@@ -105,3 +105,8 @@ class Fio:
 
 def wait_until_open(rbd, image):
     wait_until(f"a client has {image} open", lambda: rbd.json("status", image)["watchers"])
+
+
+def wait_until_closed(rbd, image):
+    """A gateway closes an image only after its client has gone."""
+    wait_until(f"nobody has {image} open", lambda: not rbd.json("status", image)["watchers"])

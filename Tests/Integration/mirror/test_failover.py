@@ -5,7 +5,7 @@ import time
 
 import nbd
 import pytest
-from harness.disks import KIB, MIB, NBDClient, random_bytes
+from harness.disks import KIB, MIB, NBDClient, random_bytes, wait_until_closed
 from harness.images import connect
 from harness.processes import wait_until
 from harness.sites import send, wait_for_copy
@@ -57,6 +57,7 @@ def test_handover_loses_nothing_and_has_one_winner(sites, pool, workspace):
     writer.finish()
     expected = bytes(writer.expected)
 
+    wait_until_closed(a.rbd, image)
     a.mirror("image", "demote", image)
     assert not a.try_write(image)
     b.mirror("image", "promote", image)
@@ -66,6 +67,7 @@ def test_handover_loses_nothing_and_has_one_winner(sites, pool, workspace):
     a.check(image, patched(expected, 0, b"at b"))
 
     b.write(image, 0, b"last")
+    wait_until_closed(b.rbd, image)
     b.mirror("image", "demote", image)
     wait_until("site a has the last write", lambda: a.status(image)["description"] == "remote image demoted")
     commands = {site: site.mirror.spawn(f"promote-{site.name}", "image", "promote", image) for site in (a, b)}

@@ -5,7 +5,7 @@ import random
 from dataclasses import dataclass, field
 
 import pytest
-from harness.disks import KIB, assert_same
+from harness.disks import KIB, assert_same, wait_until_closed
 from harness.erasure import ErasurePool
 from harness.images import connect
 from harness.processes import wait_until
@@ -133,8 +133,8 @@ class Mix:
         return disk.site.rbd(*words)
 
     def when_closed(self, disk, *words):
-        """Runs a command that needs the image for itself. A gateway closes it only after its client has gone."""
-        wait_until(f"nobody has {disk} open", lambda: not disk.site.rbd.json("status", disk)["watchers"])
+        """Runs a command that needs the image for itself."""
+        wait_until_closed(disk.site.rbd, disk)
         self.rbd(disk, *words)
 
     # Data
