@@ -115,7 +115,9 @@ class System:
         """The process of each running service of Nacre."""
         units = self.systemctl.lines("list-units", "--plain", "--no-legend", "--state=running", "nacre*.service")
         names = [line.split()[0] for line in units]
-        return {name.removesuffix(".service"): self.systemctl("show", "-P", "MainPID", name).strip() for name in names}
+        pids = {name.removesuffix(".service"): self.systemctl("show", "-P", "MainPID", name).strip() for name in names}
+        # A service may have ended since it was listed.
+        return {name: pid for name, pid in pids.items() if pid != "0"}
 
     def disks(self):
         return {disk["osd"]: disk for disk in self.nacre.json("disk", "ls")}
