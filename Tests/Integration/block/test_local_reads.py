@@ -31,8 +31,11 @@ def test_reads_stay_on_their_host_and_see_the_last_write(hosts):
         # The first reads go to the primaries, until the replicas have a lease and know what is committed.
         wait_until("reads stay on the host", lambda host=reader, byte=byte: bytes_received(host, byte) < SIZE / 8)
 
+    # All primaries are then on other hosts.
+    first.nacre("osd", "primary-affinity", "osd.1", 0)
     first.nacre("config", "set", "client", "local_reads", "false")
-    wait_until("reads go to the primaries", lambda: bytes_received(second, 3) > SIZE / 2)
+    wait_until("reads go to the primaries", lambda: bytes_received(second, 3) > SIZE * 7 / 8)
+    first.nacre("osd", "primary-affinity", "osd.1", 1)
     first.nacre("config", "rm", "client", "local_reads")
 
     # This host misses a write, and must not return its old copy afterwards.

@@ -69,7 +69,8 @@ def test_read_only_disk_is_named_and_checked_before_the_next_mount(host, workspa
 
 
 def test_disk_with_wrong_bytes_is_named(host, workspace):
-    data = b"stored bytes 16." * (1 << 18)
+    # Of these 256 objects, enough have the damaged disk as their primary to pass the limit of 10 repairs.
+    data = b"stored bytes 16." * (1 << 20)
     (workspace / "data").write_bytes(data)
     host.nacre("rbd", "import", "--object-size", "64K", workspace / "data", "disk")
     host.process.stop()
