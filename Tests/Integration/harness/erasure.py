@@ -45,6 +45,7 @@ class ErasurePool:
             return [group["stat_sum"][stamp] for group in self.groups()]
 
         self.wait_until_clean()
+        wait_until("new PGs have their first stamp, which needs no scrub", lambda: min(stamps()) > 0)
         newest = max(stamps())
         wait_until("the next scrub gets another stamp", lambda: time.time() >= newest + 1)
         self.nacre("osd", "pool", command, self.name)
