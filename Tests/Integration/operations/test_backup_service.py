@@ -17,8 +17,8 @@ MIB = 1 << 20
 
 
 def in_a_moment():
-    """The arguments of a daily schedule whose first run is due in a few seconds."""
-    return "1d", time.strftime("%H:%M:%S", time.gmtime(time.time() + 5))
+    """The arguments of a daily schedule whose first run is due in 15 seconds. It must be added before that."""
+    return "1d", time.strftime("%H:%M:%S", time.gmtime(time.time() + 15))
 
 
 def add_directory(nacre, workspace, name, *options):
