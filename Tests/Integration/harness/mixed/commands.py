@@ -78,11 +78,19 @@ def create(s):
     s.check(image)
 
 
+def protected_snapshots(s, image):
+    with s.opened(image, read_only=True) as handle:
+        return [each["name"] for each in handle.list_snaps() if handle.is_protected_snap(each["name"])]
+
+
 def finish_creation(s, tool, image, succeeded):
     if succeeded:
         s.model.images.append(image)
     elif tool != "nacre" and image.name in library.list(s.io):
-        # librbd creates the target before it reads the source, and leaves it after an error.
+        # librbd creates the target before it reads the source, and leaves it after an error. A deep copy has
+        # protected its snapshots by then.
+        for name in protected_snapshots(s, image):
+            s.run("rbd", ["snap", "unprotect", f"{s.spec(image)}@{name}"])
         s.run("rbd", ["snap", "purge", s.spec(image)])
         s.run("rbd", ["rm", s.spec(image)])
     s.check(image)
