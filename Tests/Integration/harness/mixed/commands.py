@@ -152,6 +152,7 @@ def deep_copy(s):
             handle.deep_copy(s.io, image.name, **arguments)
 
     refusals = s.by_blocks(tool, source)
+    refusals[Refusal.SHRUNK] = tool != "nacre" and source.has_shrunk_since_internal_snapshot
     if tool != "nacre" and source.parents:
         refusals[Refusal.HALF_FLAT] = not source.parent
         refusals[Refusal.HIDDEN_PARENT] = source.parents[0].kind == "hidden" and not flattens

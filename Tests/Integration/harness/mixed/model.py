@@ -24,6 +24,7 @@ class Refusal(enum.Enum):
     BY_BLOCKS = False, (ENOSYS, EOPNOTSUPP), "librbd on a clone by blocks, or on a clone of one"
     HALF_FLAT = False, (EINVAL,), "a deep copy by librbd of a flattened clone whose snapshots need the parent"
     HIDDEN_PARENT = False, (ENOENT,), "a deep copy by librbd that would be a new clone of a removed snapshot"
+    SHRUNK = False, (EINVAL,), "a deep copy by librbd of an image that has shrunk since a snapshot that is not copied"
 
     def __init__(self, is_certain, errors, _when):
         self.is_certain = is_certain
@@ -86,6 +87,17 @@ class Image:
     @property
     def parents(self):
         return [view.parent for view in (self, *self.snapshots) if view.parent]
+
+    @property
+    def has_shrunk_since_internal_snapshot(self):
+        """Whether a hidden snapshot, or that of a group, is larger than a later snapshot or the head."""
+        views = [*self.snapshots, self]
+        return any(
+            len(later.data) < len(snapshot.data)
+            for index, snapshot in enumerate(self.snapshots)
+            if snapshot.kind != "user"
+            for later in views[index + 1 :]
+        )
 
     @property
     def needs_blocks(self):
