@@ -6,6 +6,8 @@ import errno
 import rados
 from harness.ceph import CephClients, admit
 from harness.disks import MIB, random_bytes
+from harness.native import Connection
+from harness.operations import Request, Subject
 
 
 def compare_and_write(ceph, pool, name, offset, expected, data):
@@ -31,6 +33,17 @@ def test_only_one_host_wins_a_compare_and_write(cluster, pool, ceph):
     assert compare_and_write(ceph, pool, "disk", 0, bytes(512), b"a" * 512)[0] == 512
     assert compare_and_write(ceph, pool, "disk", 0, b"a" * 100 + bytes(412), b"c" * 512) == (-errno.EILSEQ, 100)
     assert cluster.content(f"{pool}/disk") == (b"a" * 512).ljust(MIB, b"\0")
+
+
+def test_read_of_a_snapshot_reports_the_version_that_a_guard_compares(pool, ceph):
+    connection = Connection(ceph.conf, pool)
+    subject, write = Subject(connection, ceph.rados, "object"), Request("write", ((("write", 0, b"data"), 0),))
+    for action in write, ("snapshot",), write:
+        assert subject.act(action)[0] == 0
+    guards = [Request("read", ((("assert_version", difference), 0),), snapshot=0) for difference in (-1, 0, 1)]
+    results = [subject.act(guard)[0] for guard in guards]
+    connection.close()
+    assert results == [-errno.ERANGE, 0, -errno.EOVERFLOW]
 
 
 def test_keys_limit_copies_listings_and_readers(own_cluster, workspace):

@@ -149,16 +149,16 @@ extension PlacementGroup {
     func answer(
         _ request: OperationRequest, _ client: SessionID, errno: Int32 = 0, outputs: [Bytes] = []
     ) {
-        let version = request.dialect == nil ? copy.info.lastUpdate : versionSeen(by: request)
+        let version = request.dialect == nil ? copy.info.lastUpdate : versionSeen(by: request, errno: errno)
         host.reply(
             OperationReply(number: request.id.number, outcome: .done(errno: errno), version: version, outputs: outputs),
             to: client)
     }
 
-    /// The object's version for a reply. A read that has overtaken writes gets the version before them, because they
-    /// may still be lost.
-    private func versionSeen(by request: OperationRequest) -> Version {
-        let object = request.object
+    /// The object's version for a reply. A read of a clone gets the clone's, which is what a guard compares. A read
+    /// that has overtaken writes gets the version before them, because they may still be lost.
+    private func versionSeen(by request: OperationRequest, errno: Int32) -> Version {
+        let object = errno == 0 && request.snap != .head ? draft(of: request).object : request.object
         guard !request.isWrite, requests.isWritten(object), let passed = writes.first(where: { $0.object == object })
         else { return clientVersion(of: object) }
         return passed.prior
