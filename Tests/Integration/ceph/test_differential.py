@@ -2,6 +2,7 @@
 
 import itertools
 import random
+import re
 import reprlib
 from dataclasses import replace
 from errno import EIO, EOPNOTSUPP, errorcode
@@ -14,6 +15,9 @@ pytestmark = [pytest.mark.real_ceph, pytest.mark.timeout(0)]
 
 CASES = 3000
 COMPARISONS = {"assert_version", "cmpext", "cmpxattr", "omap_cmp"}
+
+# Ceph 16 ignores the last of these operations if they are in one request. Nacre applies it.
+IGNORED_BY_CEPH = re.compile(r"omap_set .*omap_rm_range|remove .*(?<!remove) remove")
 
 EXCLUSIVE, FAILOK = 1, 2
 # The advice on caching, and FUA.
@@ -88,6 +92,8 @@ class Dice(random.Random):
     def request(self):
         kind = self.choice(("read", "write", "write"))
         operations = tuple((self.operation(kind), self.operation_flags()) for _ in range(self.randint(1, 4)))
+        if IGNORED_BY_CEPH.search(" ".join(operation[0] for operation, _ in operations)):
+            return self.request()
         flags = self.choice(REQUEST_FLAGS) if self.random() < 0.15 else 0
         return Request(kind, operations, flags, self.choice((None, None, 0, 1)) if kind == "read" else None)
 

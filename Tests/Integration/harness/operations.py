@@ -216,7 +216,8 @@ class Subject:
 
     def _version(self):
         exists = librados.rados_stat(self.io, self.name, None, None) == 0
-        return librados.rados_get_last_version(self.io) if exists else 5
+        # Ceph keeps the version of a removed object that has snapshots. This one is higher in both clusters.
+        return librados.rados_get_last_version(self.io) if exists else 1 << 40
 
     def act(self, action):
         """Returns the overall result, and the results of the operations."""
