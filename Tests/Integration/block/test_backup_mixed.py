@@ -81,7 +81,7 @@ class Walk:
         return self.random.randrange(0, len(disk.content) - length + 1, self.random.choice((512, MIB))), length
 
     def when_closed(self, disk, *arguments):
-        """The gateway closes an image shortly after its client has gone."""
+        """Runs a command that needs the image for itself."""
         wait_until_closed(self.rbd, disk.spec)
         self.rbd(*arguments)
 

@@ -31,7 +31,7 @@ def test_reads_stay_on_their_host_and_see_the_last_write(hosts):
         # The first reads go to the primaries, until the replicas have a lease and know what is committed.
         wait_until("reads stay on the host", lambda host=reader, byte=byte: bytes_received(host, byte) < SIZE / 8)
 
-    # All primaries are then on other hosts.
+    # osd.1 is on the second host. With this, that host has no primary.
     first.nacre("osd", "primary-affinity", "osd.1", 0)
     first.nacre("config", "set", "client", "local_reads", "false")
     wait_until("reads go to the primaries", lambda: bytes_received(second, 3) > SIZE * 7 / 8)

@@ -216,7 +216,7 @@ class Subject:
 
     def _version(self):
         exists = librados.rados_stat(self.io, self.name, None, None) == 0
-        # Ceph keeps the version of a removed object that has snapshots. This one is higher in both clusters.
+        # Ceph keeps the version of a removed object that has snapshots. So use one that is too high in both.
         return librados.rados_get_last_version(self.io) if exists else 1 << 40
 
     def act(self, action):
