@@ -47,6 +47,11 @@ package enum ClusterFeature: String, CaseIterable, Sendable {
 
     case fileSystems = "a file system"
 
+    /// Log entries name the blocks that they change. Recovery and exports send only what differs from another version.
+    case deltaTransfers = "a transfer of changed blocks"
+    case writeRefusals = "a replica's refusal of a write"
+    case primaryHandover = "the handover of a full primary"
+
     /// The level that introduces the feature.
     package var level: FormatLevel { FormatLevel(rawValue: levelNumber) }
 
@@ -65,6 +70,7 @@ package enum ClusterFeature: String, CaseIterable, Sendable {
         case .backups, .mirroring: 8
         case .bucketSettings, .objectExtensions, .restrictedS3Keys, .swiftAPI: 9
         case .fileSystems: 10
+        case .deltaTransfers, .writeRefusals, .primaryHandover: 11
         }
     }
 }

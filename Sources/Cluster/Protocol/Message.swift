@@ -91,7 +91,10 @@ public enum Message: Sendable {
             case .replicateTogether(_, let operations, _):
                 operations.dataSize(inRunsBelow: Payload.shortestRun) + 2048
             case .flatWrite(let write): copied(write.change.data) + 512
-            case .push(let part): copied(part.data) + 512
+            case .push(let part):
+                part.pieces.reduce(512) { sum, piece in
+                    if case .data(_, let data) = piece { sum + copied(data) + 16 } else { sum + 16 }
+                }
             case .shards(.reply(_, .data(let data))): copied(data) + 64
             default: 256
             }

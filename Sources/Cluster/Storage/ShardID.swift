@@ -12,6 +12,9 @@ public struct BaseID: Hashable, Comparable, Sendable, CustomStringConvertible {
 
     public init(rawValue: UInt64) { self.rawValue = rawValue & ~0xff }
 
+    /// The epoch in which the base was made.
+    public var epoch: Epoch { Epoch(UInt32(rawValue >> 32)) }
+
     /// The number after this one; nil if the epoch has none left.
     public func next(in epoch: Epoch) -> BaseID? {
         let next = max(rawValue + 0x100, UInt64(epoch.rawValue) << 32)

@@ -96,6 +96,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
     var changedSharedExtents: [UnitExtent] = []
     var conversion = FormatConversion()
     var coalescing = Coalescing()
+    var resharing = Resharing()
     /// Whether the current transaction overwrites whole units in place.
     var isOverwritingUnits = false
     /// Empty between transactions.
@@ -106,7 +107,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
     var requestedCheckpointLSN: UInt64 = 0
     var isCheckpointWanted: Bool { requestedCheckpointLSN >= superblock.position.lsn }
     /// The newest epoch that the owner knows, until a batch includes it.
-    var unloggedEpoch: (epoch: Epoch, checksum: UInt32)?
+    var unloggedEpoch: (epoch: Epoch, checksum: UInt32, level: FormatLevel)?
     /// The superblock being written.
     var superblockBuffer: BlockBuffer?
 
@@ -145,14 +146,14 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
     /// Applies `transaction` and gathers it for the next journal write. Its completion carries `token`. What it changed
     /// is visible to every read from now on.
     ///
-    /// The caller must have asked `canAccept`. The store stops if a transaction finds no space, if no record can hold
+    /// The caller must have asked `hasSpace`. The store stops if a transaction finds no space, if no record can hold
     /// it, or if it changes a part of something that the device cannot read at the moment. Nothing of the transaction
     /// is logged or changed then. The owner leaves the cluster with that reason, and a restart finds everything that
     /// was committed.
     public func submit(_ transaction: Transaction, token: UInt64) {
         submit(token: token) { () throws(StoreError) in
             isOverwritingUnits = overwritesUnits(transaction)
-            if space.units.free < StoreLimits.safeFreeUnits { try checkSpace(for: transaction) }
+            try checkSpace(for: transaction)
             try reserveRecordSpace(for: transaction)
             let batch = journal.openBatch(nextObject: nextObject)
             let isLogged = transaction.logEntry != nil
@@ -285,6 +286,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
     func pump() {
         convert()
         advanceCoalescing()
+        advanceResharing()
         // A transaction that has failed half-way must not be written.
         guard stopReason == nil else { return }
         if journal.isBatchDue { closeBatch() }

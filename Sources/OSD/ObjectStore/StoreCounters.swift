@@ -36,6 +36,8 @@ public struct StoreCounters: Hashable, Sendable {
     /// Shared units that became layers, and extents that coalescing has freed.
     public var layers: UInt64 = 0
     public var coalescedUnits: UInt64 = 0
+    /// Units that were replaced by equal ones of an older version.
+    public var resharedUnits: UInt64 = 0
     /// Parts of units given to small objects.
     public var smallExtents: UInt64 = 0
     /// Whole units that were overwritten in place because the store was full.

@@ -97,6 +97,11 @@ public enum StoreLimits {
         min(32, largestTransaction(journal: journal) / blockSize - (blocksPerUnit - 1))
     }
 
+    /// Resharing steps per turn, the units that one step reads, and the most versions that wait to be compared.
+    static let resharingStepsPerTurn = 8
+    static let unitsPerResharingStep = 8
+    static let maxResharingJobs = 16384
+
     /// Up to this many units of an object are looked up by their keys, more by a scan.
     static let maxPointLookups = 2
     /// Up to this many keys of a range are removed one by one; more are removed as a range.

@@ -16,8 +16,8 @@ struct LocalCopy {
     private(set) var missing: MissingSet = [:]
     /// Everything up to here is durable.
     private(set) var committedThrough = Version.zero
-    /// Objects whose first part has been stored, but not yet the last.
-    private(set) var arriving: Set<ObjectID> = []
+    /// Objects whose first part has been stored, but not yet the last, with the space that the rest of each may take.
+    private(set) var arriving: [ObjectID: Int] = [:]
 
     private var group: PGID { info.group }
 
@@ -177,7 +177,7 @@ struct LocalCopy {
 
     /// Removes the object from the missing set: the copy has the right version, or no longer needs the object.
     mutating func have(_ object: ObjectID) -> [Transaction.Operation] {
-        arriving.remove(object)
+        arriving[object] = nil
         guard missing.removeValue(forKey: object) != nil else { return [] }
         info.missingCount = UInt32(missing.count)
         return [PGKeys.removal(of: PGKeys.missing(object), in: group), infoUpdate]
@@ -186,15 +186,26 @@ struct LocalCopy {
     /// The first part of an object is stored. The stored data is not yet any version of the object, so from now on the
     /// object counts as missing, with no version here. Objects beyond the backfill position need no record, because
     /// they are compared anyway.
-    mutating func beginArrival(of object: ObjectID, need: Version) -> [Transaction.Operation] {
-        arriving.insert(object)
+    mutating func beginArrival(of object: ObjectID, need: Version, taking space: Int) -> [Transaction.Operation] {
+        arriving[object] = space
         let lacking = missing[object]
         guard lacking?.have != .zero, lacking != nil || info.lastBackfill.covers(object) else { return [] }
         return [markMissing(MissingObject(object: object, need: lacking?.need ?? need, have: .zero))]
     }
 
+    /// A part of the object has taken some of its space.
+    mutating func continueArrival(of object: ObjectID, taking bytes: Int) {
+        arriving[object] = arriving[object].map { max(0, $0 - bytes) }
+    }
+
+    /// The outdated copy of a missing object is removed.
+    mutating func discardOutdated(_ object: ObjectID) -> [Transaction.Operation] {
+        guard let lacking = missing[object] else { return [] }
+        return [markMissing(MissingObject(object: object, need: lacking.need, have: .zero))]
+    }
+
     /// The rest of the object will not arrive: later parts must not continue what is stored of it.
-    mutating func abortArrival(of object: ObjectID) { arriving.remove(object) }
+    mutating func abortArrival(of object: ObjectID) { arriving[object] = nil }
 
     /// The copy is valid up to a position, except for the objects in `lacking`. Both are stored together: with the
     /// position alone, a lacking object would look as if it never existed.

@@ -29,6 +29,9 @@ struct Member {
     /// True if backfill has covered the object, and the member has the right version.
     func has(_ object: ObjectID) -> Bool { position.covers(object) && missing[object] == nil }
 
+    /// False if the entries of another write could make the missing set too large for a message.
+    var mayMissAnotherWrite: Bool { missing.count + PGLimits.entriesPerWrite <= PGLimits.missingObjects }
+
     // MARK: What it reports
 
     /// Records that the member has committed everything up to the version. False if this was already known.

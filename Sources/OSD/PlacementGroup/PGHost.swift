@@ -39,9 +39,13 @@ public protocol PGStore: AnyObject {
     /// False when no more copies should be moved to this store. That happens before the store is full, because clients
     /// need the remaining space.
     var acceptsBackfill: Bool { get }
-    /// True while the store has space to recover one more object into a complete copy; recovery may use the reserve. An
-    /// object without data needs no space.
-    func mayRecover(withData: Bool) -> Bool
+    /// True if recovery may take this many bytes more. Without the reserve, they must not make the store full.
+    func mayRecover(_ bytes: Int, usingReserve: Bool) -> Bool
+    /// The new space that a write of these ranges takes.
+    func spaceNeeded(toWrite ranges: [Range<UInt64>], of object: ObjectID) -> Int
+    /// False if the store would stop if it got this change now.
+    func hasSpace(for transaction: Transaction) -> Bool
+    func hasSpace(for change: Overwrite) -> Bool
 
     /// Hands a transaction to the store. When it is durable, the PG's `committed()` is called: once for each call of
     /// this method, in order.
@@ -57,6 +61,10 @@ public protocol PGStore: AnyObject {
     func size(of object: ObjectID) -> UInt64?
     /// The parts of a range of an object that hold data, in order; the rest reads as zeros.
     func extents(of object: ObjectID, offset: UInt64, length: UInt64) -> [Range<UInt64>]
+    /// How an object differs from the candidate with which it shares the most blocks; nil if it shares none.
+    func delta(of object: ObjectID, fromClosestOf candidates: [ObjectID]) -> ObjectDelta?
+    /// In the background, lets two versions share what has the same bytes within these ranges.
+    func shareEqualData(of version: ObjectID, with older: ObjectID, in ranges: [Range<UInt64>])
     func attribute(_ name: Name, of object: ObjectID) -> Bytes?
     func attributes(of object: ObjectID) -> [Attribute]
     func omapValue(of object: ObjectID, _ key: Bytes) -> Bytes?

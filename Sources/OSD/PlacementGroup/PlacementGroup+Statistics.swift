@@ -16,7 +16,7 @@ extension PlacementGroup {
     public var statistics: PGStatistics {
         var (state, waitingFor) = condition
         if acting.count < Int(intervals.current.size) { state.formUnion([.undersized, .degraded]) }
-        if keepers.contains(.none) { state.formUnion([.undersized, .degraded]) }
+        if !hasAllKeepers { state.formUnion([.undersized, .degraded]) }
         if acting != up { state.insert(.remapped) }
         if isReadyToMerge { state.insert(.premerge) }
         if !damage.objects.isEmpty { state.insert(.inconsistent) }
@@ -75,7 +75,7 @@ extension PlacementGroup {
         let isRebuilding = audit.pass != nil && shortfall.missing + shortfall.misplaced > 0
         let ahead = isRebuilding ? estimatedObjects(after: audit.pass?.cursor, of: counts.objects) : 0
         counts.copies = counts.objects * UInt64(keepers.count)
-        let absent = UInt64(keepers.count { $0 == .none }) * counts.objects
+        let absent = UInt64(keepers.count - Set(keepers).subtracting([.none]).count) * counts.objects
         let missing = absent + max(UInt64(shortfall.missing), shortfall.missing > 0 ? ahead : 0)
         counts.degraded = min(counts.copies, max(counts.degraded, missing))
         counts.misplaced = max(counts.misplaced, UInt64(shortfall.misplaced), shortfall.missing > 0 ? 0 : ahead)
@@ -166,7 +166,7 @@ extension PlacementGroup {
     /// True when every copy and shard is complete and on the right OSD.
     var isClean: Bool {
         phase == .active && !recovery.isWorking && acting == up && acting.count == Int(intervals.current.size)
-            && (!isErasureCoded || audit.isComplete && !keepers.contains(.none))
+            && (!isErasureCoded || audit.isComplete && hasAllKeepers)
     }
 
     /// True while a scrub window is being compared.

@@ -46,10 +46,14 @@ public final class PlacementGroup<Host: PGHost> {
     var backfills = Backfills()
     /// The pushes in progress, and paused background work.
     var transfers = Transfers()
+    /// The log's entries for the objects that members lack.
+    var missedChanges = MissedChanges()
     /// The `mark_unfound_lost` command in progress.
     var unfoundResolution: UnfoundResolution?
     /// Writes that some member has not committed, in version order.
     var writes: Deque<PendingWrite> = []
+    /// Replies to writes that too few members have the data of.
+    var heldReplies = HeldReplies()
     /// The log's head at recent times, from which the age of those writes is estimated.
     var logHeadSamples: Deque<LogHeadSample> = []
     /// The members that take part in writes: the acting set in its order, then members that are being backfilled.
@@ -275,6 +279,7 @@ public final class PlacementGroup<Host: PGHost> {
         backlog.removeAll()
         unconfirmed = UnconfirmedWrites()
         writes.removeAll()
+        heldReplies = HeldReplies()
         members.removeAll()
         others.removeAll()
         requests = ObjectQueue()
@@ -366,7 +371,7 @@ public final class PlacementGroup<Host: PGHost> {
             if from == primary, case .replica = phase { activate(activation, primary: from) }
         case .activated(let isFull):
             activationStored(by: from, isFull: isFull)
-        case .pull, .push, .partStored, .pushed, .cannotPush, .noRoom:
+        case .pull, .push, .partStored, .pushed, .cannotPush, .noRoom, .baseRefused:
             receivedTransfer(message.body, from: from)
         case .scrub(let message):
             receivedScrub(message, from: from)
@@ -403,6 +408,7 @@ public final class PlacementGroup<Host: PGHost> {
         switch body {
         case .scanned(let objects, let more): receivedScan(objects, more: more, from: from)
         case .backfillStored: backfillStored(by: from)
+        case .writeRefused(let version): writeRefused(version, by: from)
         case .queryCommitted: confirmWrites(to: from)
         case .readFailed(let object): replicaFailedToRead(object)
         case .reserved(let isGranted): receivedReservation(isGranted, from: from)

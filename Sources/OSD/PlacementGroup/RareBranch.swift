@@ -38,6 +38,18 @@ public enum RareBranch: String, CaseIterable, Sendable {
     case unfound
     /// A member had no space for an object that it lacked.
     case recoveryTooFull
+    /// A member had no space for a write, and got only its log entry.
+    case writeRefused
+    /// The reply to a write waited until enough members had the object.
+    case awaitedCopies
+    /// A primary without space for an object let a complete copy lead.
+    case handedOver
+    /// A push sent only what differs from an older clone.
+    case pushedOntoClone
+    /// A push sent only what the log names as changed since the receiver's outdated copy.
+    case pushedOntoOutdated
+    /// A receiver could not use the base of a push.
+    case baseRefused
     /// A read or the service waited for a lease.
     case waitedForLease
     /// A write took the fast path.
@@ -100,6 +112,8 @@ public enum RareBranch: String, CaseIterable, Sendable {
     case readFromFormerKeeper
     /// A keeper got a shard that it lacked, or that was bad.
     case shardRebuilt
+    /// A rebuilt shard shares chunks with the keeper's shard of another base.
+    case rebuiltOntoShard
     /// An audit dropped a base that no layout names.
     case orphanDropped
 }

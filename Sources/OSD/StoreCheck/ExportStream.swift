@@ -7,7 +7,7 @@ import Wire
 /// | bytes | what |
 /// |---|---|
 /// | 8 | `NACREEXP` |
-/// | 4 | version of the format: 2 with shards, otherwise 1; a reader refuses a newer one |
+/// | 4 | version of the format: 3 from level 11 on; before that 2 with shards, otherwise 1; a reader refuses a newer one |
 /// | 16, 4, 16 | cluster, OSD and store that it comes from |
 /// | 4 | CRC32C of the bytes before |
 /// | … | frames |
@@ -15,7 +15,10 @@ import Wire
 /// A frame is a kind (1 byte), the length of its payload (4), the payload, and a CRC32C (4) of all that. Each checksum
 /// continues the one before, so frames that are missing, repeated or in another order do not verify. A PG is its
 /// `group` frame, then for each object an `object` frame with `omap` and `data` frames, then one `keys` frame. The last
-/// frame of all is `end`; without it, the stream was cut off. Parts of an object that no `data` frame covers are zeros.
+/// frame of all is `end`; without it, the stream was cut off. Parts of an object that no `data` frame covers are holes.
+///
+/// From version 3 on, a `base` frame may precede an `object` frame. The object then begins as a clone of that earlier
+/// version, and has `data`, `zeros` and `hole` frames only where it differs.
 ///
 /// Shards of erasure-coded pools come before the first PG, each as an `object` frame with `data` frames. They are outside
 /// the PGs, because an OSD may have shards of a PG without a copy of it.
@@ -23,7 +26,7 @@ import Wire
 /// Little-endian. The checksums detect accidents; nothing authenticates a stream.
 package enum ExportStream {
     package static let magic: UInt64 = 0x5058_4545_5243_414e
-    package static let version: UInt32 = 2
+    package static let version: UInt32 = 3
     package static let headerBytes = 52
 
     /// Bytes of the largest payload: all keys of a PG, which go into a store in one transaction.
@@ -50,6 +53,12 @@ package enum ExportStream {
         case keys([KeyValue])
         /// The last frame: how many PGs there were, and how many objects and shards.
         case end(groups: UInt64, objects: UInt64)
+        /// The version whose data the next object begins with.
+        case base(ObjectID)
+        /// Zeros of the preceding object that take space.
+        case zeros(Range<UInt64>)
+        /// A range of the preceding object in which only its base has data.
+        case hole(Range<UInt64>)
 
         package var kind: UInt8 {
             switch self {
@@ -59,6 +68,9 @@ package enum ExportStream {
             case .omap: 4
             case .keys: 5
             case .end: 6
+            case .base: 7
+            case .zeros: 8
+            case .hole: 9
             }
         }
 
@@ -91,6 +103,13 @@ package enum ExportStream {
                 return .encoding(capacity: 16) { writer in
                     writer.writeU64(groups)
                     writer.writeU64(objects)
+                }
+            case .base(let id):
+                return .encoding { id.encode(into: &$0) }
+            case .zeros(let range), .hole(let range):
+                return .encoding(capacity: 16) { writer in
+                    writer.writeU64(range.lowerBound)
+                    writer.writeU64(UInt64(range.count))
                 }
             }
         }
@@ -128,6 +147,14 @@ package enum ExportStream {
                 }
                 self = kind == 4 ? .omap(entries) : .keys(entries)
             case 6: self = .end(groups: try reader.readU64(), objects: try reader.readU64())
+            case 7: self = .base(try ObjectID(from: &reader))
+            case 8, 9:
+                let (offset, length) = (try reader.readU64(), try reader.readU64())
+                try StorageLimits.check(offset: offset, length: length)
+                guard length > 0, kind == 9 || length <= ExportStream.dataBytes else {
+                    throw WireError("\(length) bytes of zeros in one frame")
+                }
+                self = kind == 8 ? .zeros(offset..<offset + length) : .hole(offset..<offset + length)
             default: throw WireError("frame of unknown kind \(kind)")
             }
             try reader.expectEnd()
@@ -139,16 +166,16 @@ package enum ExportStream {
         private let write: (Bytes) throws(StoreError) -> Void
         private var checksum: UInt32 = 0
 
-        /// Writes the header. Earlier releases can read a stream without shards.
+        /// Writes the header. It names the oldest version that has all frames of the stream.
         package init(
-            from identity: StoreIdentity, hasShards: Bool = false,
+            from identity: StoreIdentity, hasShards: Bool = false, hasDeltas: Bool = false,
             _ write: @escaping (Bytes) throws(StoreError) -> Void
         ) throws(StoreError) {
             self.write = write
             try emit(
                 .encoding(capacity: ExportStream.headerBytes) { writer in
                     writer.writeU64(ExportStream.magic)
-                    writer.writeU32(hasShards ? ExportStream.version : 1)
+                    writer.writeU32(hasDeltas ? 3 : hasShards ? 2 : 1)
                     identity.cluster.encode(into: &writer)
                     writer.writeI32(identity.osd.rawValue)
                     identity.store.encode(into: &writer)

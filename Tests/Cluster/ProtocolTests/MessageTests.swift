@@ -14,13 +14,19 @@ import Wire
     /// One sample of every message.
     var samples: [Message] {
         let entry = LogEntry(
-            kind: .modify, object: object, version: v(2), prior: v(1), request: RequestID(client: 1, number: 2))
+            kind: .modify, object: object, version: v(2), prior: v(1), request: RequestID(client: 1, number: 2),
+            changed: BlockSpan(touching: 4000..<9000))
         var info = PGInfo(group: group, cutAt: Epoch(8))
         info.lastUpdate = v(2)
         var part = ObjectPart(object: object, version: v(2), exists: true, size: 100)
-        part.data = Bytes(repeating: 7, count: 50)
+        part.pieces = [.data(offset: 0, Bytes(repeating: 7, count: 50))]
         part.attributes = [Attribute("_", Bytes("x"))]
         part.omap = [KeyValue(Bytes("k"), Bytes("v"))]
+        let base = PushBase(snap: SnapID(4), version: v(1))
+        var (delta, options) = (part, PushOptions(rights: .reserve))
+        delta.pieces += [.zeros(60..<70), .hole(80..<100)]
+        delta.plan = PushPlan(base: base, units: [0..<100], rights: .repairFromBase)
+        (options.clones, options.outdated) = ([base], (base, [0..<4096, 8192..<12288]))
         let transaction = Transaction([
             .touch(object), .write(object, offset: 5, data: Bytes("data")), .zero(object, offset: 0, length: 9),
             .truncate(object, size: 3), .remove(object), .setAttribute(object, name: "a", value: Bytes("b")),
@@ -51,6 +57,8 @@ import Wire
                 ),
                 .activated(isFull: true), .pull(object, need: v(2), isOnlyCopy: false),
                 .pull(object, need: v(2), isOnlyCopy: true), .push(part), .pushed(object, v(2)),
+                .pull(object, need: v(2), isOnlyCopy: true, options: options), .push(delta),
+                .baseRefused(object, base: SnapID(4)), .writeRefused(v(2)),
                 .cannotPush(object, need: v(2)), .noRoom(object), .scan(after: object, limit: 10),
                 .scanned([ObjectVersion(object, v(2))], more: true), .backfillProgress(object, lacking: missing),
                 .backfilled(lacking: missing),

@@ -25,11 +25,11 @@ import Wire
             put { $0.purpose = .move }, .get(shard, offset: 3, length: ShardLimits.read),
             .check(shard, readsData: true),
             .list(after: nil, limit: 1), .list(after: object, limit: Int(PGLimits.scan)), .drop([shard, partial]),
-            .namedBases([object]),
+            .namedBases([object]), .compare(shard, with: base),
         ]
         let replies: [ShardReply] = [
             .done, .absent, .unreadable, .noSpace, .data(Bytes("data")), .checksums(Bytes("sums")),
-            .listed([shard, partial], hasMore: true), .bases([base]),
+            .listed([shard, partial], hasMore: true), .bases([base]), .differences([0..<4096]),
         ]
         return requests.map { .request(4, $0) } + replies.map { .reply(.max, $0) } + [.stray]
     }

@@ -174,8 +174,8 @@ def test_gateway_of_an_earlier_release_leaves_a_bucket_with_versions_alone(works
     old.process.kill()
     new.start()
 
-    assert "0.10" in former.refused("s3", "serve", "--listen", workspace.address())
-    assert "0.10" in former.refused("s3", "sweep")
+    assert "0.11" in former.refused("s3", "serve", "--listen", workspace.address())
+    assert "0.11" in former.refused("s3", "sweep")
     assert all_versions(s3, "history") == before
     for entry, data in zip(before[0], reversed(contents), strict=True):
         assert_same(read(s3, "history", "k", VersionId=entry["VersionId"]), data)

@@ -54,9 +54,10 @@ import Wire
         ]
     }
 
-    private func submit(_ path: String, _ transactions: [Transaction]) throws {
+    private func submit(_ path: String, _ transactions: [Transaction], level: FormatLevel? = nil) throws {
         let directory = try StoreDirectory(path)
         let store = try directory.openStore(options: options())
+        if let level { store.remember(Epoch(1), checksum: 0, level: level) }
         for (n, transaction) in transactions.enumerated() { store.submit(transaction, token: UInt64(n)) }
         store.endOfTurn()
         let deadline = Date() + 20
@@ -157,6 +158,42 @@ import Wire
             #expect(summary.shards == shards && summary.groups == copies)
             #expect(try importing(stream, into: paths[1]) == summary)
             #expect(throws: StoreError.self) { try export(paths[0], only: PGID(pool: PoolID(3), seed: 1)) }
+        }
+    }
+
+    /// Earlier releases must be able to import what a cluster of their level exports.
+    @Test(arguments: [FormatLevel(rawValue: 10), .newest]) func importTakesTheSpaceOfTheExportedStore(
+        level: FormatLevel
+    ) throws {
+        try withStores(2) { paths in
+            let (head, clone) = (objects[3].0, objects[4].0), unit = UInt64(StoreLimits.unitSize)
+            let (old, new) = (
+                shard(6, position: 2), ShardID(object(3, 6, "coded"), BaseID(rawValue: 8 << 32), position: 2).stored
+            )
+            let data = Bytes(repeating: 7, count: 4 * Int(unit))
+            let history: [Transaction.Operation] = [
+                .write(head, offset: 0, data: data),
+                .write(head, offset: 8 * unit, data: Bytes(repeating: 0, count: 8192)),
+                .setAttribute(head, name: "old", value: Bytes([1])),
+                .setOmap(head, entries: [KeyValue(Bytes("k"), .empty)]),
+                .clone(head, to: clone), .removeAttribute(head, name: "old"), .clearOmap(head),
+                .write(head, offset: 4096, data: Bytes("new")), .zero(head, offset: unit, length: unit),
+                .write(old, offset: 0, data: data), .clone(old, to: new), .write(new, offset: 0, data: Bytes("new")),
+                .setGroupKeys(groups[1], entries: [KeyValue(Bytes("i"), Bytes("info"))]),
+            ]
+            try submit(paths[0], history.map { Transaction([$0]) }, level: level)
+            let (stream, summary) = try export(paths[0])
+            #expect(stream[8] == (level == .newest ? 3 : 2))
+            #expect(try importing(stream, into: paths[1]) == summary)
+            #expect(try contents(paths[0]) == contents(paths[1]))
+            let layouts = try paths.map { path in
+                let directory = try StoreDirectory(path),
+                    store = try directory.openStore(options: options(withoutRing: true))
+                defer { withExtendedLifetime(directory) {} }
+                return (used: store.usage.used / unit, extents: try [head, clone, new].map { try store.extents($0) })
+            }
+            #expect(layouts[0].extents == layouts[1].extents)
+            #expect(layouts.map(\.used) == [11, level == .newest ? 11 : 17])
         }
     }
 

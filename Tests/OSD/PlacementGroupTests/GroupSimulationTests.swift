@@ -18,13 +18,14 @@ import Wire
         return Array(first...last)
     }
 
-    /// Branches that need a clock, a failing disk, a cache, snapshots, another pg_num, the fifth level or an
+    /// Branches that need a clock, a failing disk, a cache, snapshots, another pg_num, whole blocks or an
     /// erasure code, which these runs do not have. The simulation of the whole cluster must take them.
     static let elsewhere: Set<RareBranch> = [
         .waitedForLease, .readRepaired, .scrubbedClean, .scrubFoundDamage, .scrubPreempted, .scrubResumed,
         .waitedForScrub, .copyReplaced, .nothingToRepairFrom,
-        .recoveryTooFull, .cloned, .whiteout, .cloneTrimmed, .cloneRecovered, .rolledBack, .split,
-        .splitWhileRecovering, .merged, .mergedOutOfStep, .waitedForLoad, .flatWrite, .readFromReplica,
+        .pushedOntoClone, .handedOver, .rebuiltOntoShard, .cloned, .whiteout, .cloneTrimmed, .cloneRecovered,
+        .rolledBack, .split,
+        .splitWhileRecovering, .merged, .mergedOutOfStep, .waitedForLoad, .flatWrite, .baseRefused, .readFromReplica,
         .refusedByReplica, .directWrite, .folded, .foldedPastWrite, .foldCancelled, .shardRefused, .decodedRead,
         .readFromFormerKeeper, .shardRebuilt, .orphanDropped, .baseStoredAhead,
     ]
@@ -34,6 +35,7 @@ import Wire
         var branches: [RareBranch: Int] = [:]
         for seed in Self.seeds {
             let cluster = PGCluster(seed: seed, osds: seed % 2 == 0 ? 3 : 5)
+            if seed % 5 < 3 { cluster.level = .newest }
             for step in 0..<12000 { cluster.step(faults: step % 10 == 0) }
             cluster.heal()
             cluster.checkEnd(seed: seed)

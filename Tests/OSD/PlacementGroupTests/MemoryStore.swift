@@ -15,9 +15,13 @@ struct MemoryStore {
     struct Content {
         var objects: [ObjectID: Object] = [:]
         var groups: [PGID: [Bytes: Bytes]] = [:]
+        var blocks = BlockLocations()
 
         mutating func apply(_ transaction: Transaction) {
-            for operation in transaction.operations { apply(operation) }
+            for operation in transaction.operations {
+                blocks.apply(operation, size: operation.object.flatMap { objects[$0]?.data.count } ?? 0)
+                apply(operation)
+            }
             if let (group, entry) = transaction.logEntry { apply(.setGroupKeys(group, entries: [entry])) }
         }
 
@@ -33,7 +37,7 @@ struct MemoryStore {
                 content.data.replaceSubrange(Int(offset)..<end, with: data.array)
                 objects[object] = content
             case .zero(let object, let offset, let length):
-                guard var content = objects[object] else { return }
+                guard var content = objects[object], offset < content.data.count else { return }
                 for index in Int(offset)..<min(content.data.count, Int(offset + length)) { content.data[index] = 0 }
                 objects[object] = content
             case .truncate(let object, let size):
@@ -94,8 +98,9 @@ struct MemoryStore {
             guard var value = current.objects[object]?.attributes["_"]?.array else { return }
             value[value.count - 1] ^= 1
             both { $0.objects[object]?.attributes["_"] = Bytes(value) }
-        case .missing: both { $0.objects[object] = nil }
-        case .extra: both { $0.objects[object] = Object(data: [1, 2, 3]) }
+        case .missing: both { $0.apply(Transaction([.remove(object)])) }
+        case .extra:
+            both { $0.apply(Transaction([.remove(object), .write(object, offset: 0, data: Bytes([1, 2, 3]))])) }
         }
     }
 
@@ -122,7 +127,9 @@ struct MemoryStore {
             case .remove(let object), .truncate(let object, 0):
                 rotten.remove(object)
                 badRanges[object] = nil
-            case .clone(let source, let target): badRanges[target] = badRanges[source]
+            case .clone(let source, let target):
+                badRanges[target] = badRanges[source]
+                if !rotten.contains(source) { rotten.remove(target) }
             default: break
             }
         }
@@ -140,6 +147,50 @@ struct MemoryStore {
         for (transaction, _) in pending.prefix(count) { durable.apply(transaction) }
         pending.removeAll()
         current = durable
+    }
+}
+
+/// Where the blocks of objects are. A clone shares the locations of its source, and each write takes new ones.
+struct BlockLocations {
+    private var locations: [ObjectID: [UInt64: Int]] = [:]
+    private var last = 0
+
+    subscript(object: ObjectID) -> [UInt64: Int] { locations[object] ?? [:] }
+
+    /// The number of blocks in use.
+    var count: Int { Set(locations.values.flatMap(\.values)).count }
+
+    func isOwn(_ block: UInt64, by object: ObjectID) -> Bool {
+        self[object][block].map { location in locations.values.count { $0[block] == location } == 1 } ?? false
+    }
+
+    static func blocks(of range: Range<UInt64>) -> Range<UInt64> {
+        range.isEmpty ? 0..<0 : range.lowerBound / 4096..<(range.upperBound + 4095) / 4096
+    }
+
+    /// - Parameter size: of the operation's object before it.
+    mutating func apply(_ operation: Transaction.Operation, size: Int) {
+        switch operation {
+        case .write(let object, let offset, let data):
+            for block in Self.blocks(of: offset..<offset + UInt64(data.count)) { move(block, of: object) }
+        case .zero(let object, let offset, let length): clear(offset..<offset + length, of: object, size: UInt64(size))
+        case .truncate(let object, let cut): clear(cut..<max(cut, UInt64(size)), of: object, size: UInt64(size))
+        case .remove(let object): locations[object] = nil
+        case .clone(let source, let target): locations[target] = locations[source]
+        default: break
+        }
+    }
+
+    private mutating func move(_ block: UInt64, of object: ObjectID) {
+        last += 1
+        locations[object, default: [:]][block] = last
+    }
+
+    private mutating func clear(_ range: Range<UInt64>, of object: ObjectID, size: UInt64) {
+        for block in Self.blocks(of: range.clamped(to: 0..<size)) where self[object][block] != nil {
+            let isWhole = range.lowerBound <= block * 4096 && range.upperBound >= min(size, (block + 1) * 4096)
+            if isWhole { locations[object]?[block] = nil } else { move(block, of: object) }
+        }
     }
 }
 

@@ -18,6 +18,10 @@ extension PGCluster {
             for content in contents.dropFirst() {
                 #expect(content == contents[0], "copies of \(group) differ, seed \(seed)")
             }
+            for object in contents[0].keys where level.supports(.deltaTransfers) {
+                let extents = acting.map { hosts[Int($0.rawValue)].extents(of: object, offset: 0, length: 1 << 20) }
+                #expect(Set(extents).count == 1, "the holes of \(object) differ, seed \(seed)")
+            }
             for (object, value) in acknowledged where pool.group(ofHash: object.hash) == group {
                 guard value != 0 else {
                     #expect(contents.first?[object] == nil, "\(object) was removed, seed \(seed)")

@@ -82,6 +82,10 @@ final class PGCluster {
     let copies = 3
     /// Whether objects are sent in several parts.
     var sendsParts: Bool
+    /// Whether a part has two blocks instead.
+    var sendsBlocks = false
+    /// The cluster's level, unless a host's flags have a higher one.
+    var level = FormatLevel.oldest
     /// Whether several OSDs crash at once. Off when copies are also damaged, because one good copy must remain.
     var hasMultipleCrashes: Bool
 
@@ -139,10 +143,12 @@ final class PGCluster {
         case 69: grantTurn()
         case 70..<78: deliverRequest()
         case 78..<84: advanceOneOSD()
-        case 84..<95: startOperation()
+        case 84..<94: startOperation()
         case 95..<97 where faults: crashOrRestart()
         case 97 where faults: changePlacement()
         case 98 where faults: resetSession()
+        case 94 where faults && level.supports(.writeRefusals): exhaustSpace()
+        case 94: startOperation()
         case 99: Bool.random(using: &random) ? commitUpThru() : commitActing()
         default: handleReplies()
         }
@@ -240,6 +246,10 @@ final class PGCluster {
         for reply in arrived {
             guard let (object, operation) = pending.first(where: { $0.value.request.id.number == reply.number })
             else { continue }
+            if reply.outcome == .done(errno: Errno.noSpace), level.supports(.writeRefusals) {
+                repeatAsNewRequest(operation)
+                continue
+            }
             pending[object] = nil
             completed += 1
             if let history {
@@ -253,6 +263,15 @@ final class PGCluster {
                 check(reply, of: object)
             }
         }
+    }
+
+    /// A write that was refused has had no effect. But a snapshot may count on it.
+    private func repeatAsNewRequest(_ operation: Operation) {
+        var operation = operation
+        operation.request.id.number = nextNumber
+        nextNumber += 1
+        pending[operation.request.object] = operation
+        send(operation.request)
     }
 
     /// With one operation at a time on an object, a read gives exactly the last acknowledged value.
@@ -361,6 +380,15 @@ final class PGCluster {
         return hasGranted || !paused.isEmpty || (!starved.isEmpty && host.starved.isEmpty)
     }
 
+    /// One OSD has no space for what its primaries send, or all OSDs have space again.
+    private func exhaustSpace() {
+        guard random.chance(50) else { return freeSpace() }
+        let host = hosts.randomElement(using: &random)!
+        host.lacksSpace = { [unowned host, pool] in !host.groups[Int(pool.group(ofHash: $0.hash).seed)].isPrimary }
+    }
+
+    private func freeSpace() { for host in hosts { host.lacksSpace = { _ in false } } }
+
     private func changePlacement() {
         let group = groups.randomElement(using: &random)!
         let chosen = hosts.map(\.osd).shuffled(using: &random).prefix(copies)
@@ -383,6 +411,7 @@ final class PGCluster {
 
     /// Ends the faults, lets everything settle, and checks that nothing acknowledged is lost and all copies are equal.
     func heal() {
+        freeSpace()
         for host in hosts where !host.isRunning { restart(host, epochs[epochs.count - 1]) }
         var quiet = 0
         for _ in 0..<200_000 {

@@ -109,6 +109,8 @@ import Wire
                 snap: snap),
             version: version, prior: isOdd ? .zero : Version(epoch: Epoch(1), counter: version.counter / 2),
             request: isOdd ? .none : RequestID(client: UInt64.max / 3 * UInt64(client + 1), number: number),
-            errno: isOdd ? .random(in: .min ... .max, using: &random) : 0)
+            errno: isOdd ? .random(in: .min ... .max, using: &random) : 0,
+            changed: Bool.random(using: &random)
+                ? nil : BlockSpan(first: UInt16(version.counter % 200), count: isOdd ? .max : 0))
     }
 }

@@ -71,7 +71,7 @@ import Wire
         let steps: [ObjectOperation] = [.read(offset: 0, length: 10), .stat]
         let numbers = (0..<2).map { _ in script.send(script.request(steps, on: object)) }
         func isHalfReplaced() -> Bool {
-            script.host(0).store.current.objects[object].map { $0.data.count < 10 } ?? false
+            script.host(0).store.current.objects[object].map { $0.attributes["_"] == nil } ?? false
         }
         script.host(0).completeRead(at: 0)
         for _ in 0..<100 where !isHalfReplaced() {

@@ -521,6 +521,7 @@ import Wire
             let cluster = PGCluster(seed: seed, osds: seed % 2 == 0 ? 3 : 5)
             let history = SnapshotHistory(seed: seed)
             cluster.history = history
+            if seed % 5 < 3 { (cluster.level, cluster.sendsBlocks) = (.newest, true) }
             for step in 0..<8000 {
                 if step % 250 == 249 { history.change(in: cluster) }
                 cluster.step(faults: step % 4 == 0)
@@ -552,7 +553,11 @@ import Wire
             rollbacks += history.rollbacks
         }
         guard Self.seeds.count > 1 else { return }
-        for branch in [RareBranch.cloned, .whiteout, .cloneTrimmed, .cloneRecovered, .rolledBack, .backfillFinished] {
+        let expected: [RareBranch] = [
+            .cloned, .whiteout, .cloneTrimmed, .cloneRecovered, .rolledBack, .backfillFinished, .pushedOntoClone,
+            .pushedOntoOutdated, .writeRefused,
+        ]
+        for branch in expected {
             #expect(branches[branch, default: 0] > 0, "\(branch) never happened")
         }
         #expect(reads > Self.seeds.count && rollbacks > Self.seeds.count)

@@ -80,6 +80,17 @@ final class SnapshotHistory {
             id: RequestID(client: 1, number: number), epoch: cluster.clientEpoch,
             group: cluster.pool.group(ofHash: object.hash), object: object, steps: [])
         switch action {
+        case .write(let value) where cluster.sendsBlocks:
+            // Further blocks are changed, too. Only the comparison of copies checks them.
+            let offset = UInt64.random(in: 8..<40_000, using: &cluster.random), byte = UInt8(value % 4)
+            let others: [ObjectOperation] = [
+                .write(offset: offset, data: Bytes(repeating: byte, count: 5000)), .zero(offset: offset, length: 9000),
+                .write(offset: offset, data: Bytes(repeating: byte, count: 300)), .truncate(size: offset),
+            ]
+            request.steps = [.write(offset: 0, data: .encoding { $0.writeU64(value) })]
+            if let other = others.randomElement(using: &cluster.random), cluster.random.chance(70) {
+                request.steps.append(other)
+            }
         case .write(let value): request.steps = [.writeFull(data: .encoding { $0.writeU64(value) })]
         case .remove: request.steps = [.remove]
         case .rollback(let snap): request.steps = [.rollback(to: snap)]
@@ -94,7 +105,7 @@ final class SnapshotHistory {
     }
 
     func ended(_ operation: PGCluster.Operation, _ reply: OperationReply) {
-        guard let (object, action) = actions.removeValue(forKey: operation.request.id.number) else { return }
+        guard let (object, action) = actions.removeValue(forKey: operation.value) else { return }
         let was = head[object]
         switch action {
         case .write, .rollback:

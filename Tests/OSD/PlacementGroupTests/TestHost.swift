@@ -47,12 +47,36 @@ final class TestHost: PGHost, KeeperHost {
     var failingReads = 0
     var isFull = false
     /// The flags of this OSD's map.
-    var flags: MapFlags = []
+    var flags: MapFlags {
+        get {
+            var flags = ownFlags
+            flags.level = max(flags.level, cluster.level)
+            return flags
+        }
+        set { ownFlags = newValue }
+    }
+    private var ownFlags: MapFlags = []
     var takesOverwrites = true
     var hasStopped: Bool { false }
     /// True if the OSD is full but has a reserve for log-based recovery.
     var hasReserve = false
-    func mayRecover(withData: Bool) -> Bool { !isFull || hasReserve || !withData }
+    func mayRecover(_ bytes: Int, usingReserve: Bool) -> Bool { !isFull || hasReserve && usingReserve || bytes == 0 }
+    func spaceNeeded(toWrite ranges: [Range<UInt64>], of object: ObjectID) -> Int {
+        4096 * ranges.flatMap(BlockLocations.blocks).count { !store.current.blocks.isOwn($0, by: object) }
+    }
+    /// Selects the objects for whose data the store has no space at all.
+    var lacksSpace: (ObjectID) -> Bool = { _ in false }
+    func hasSpace(for transaction: Transaction) -> Bool {
+        !transaction.operations.contains { if case .write(let object, _, _) = $0 { lacksSpace(object) } else { false } }
+    }
+    func hasSpace(for change: Overwrite) -> Bool { hasSpace(for: change.transaction) }
+    /// The bytes of data that pushes and rebuilds have brought.
+    var receivedBytes = 0
+    /// The calls of `shareEqualData`.
+    var reshared: [(version: ObjectID, older: ObjectID, ranges: [Range<UInt64>])] = []
+    func shareEqualData(of version: ObjectID, with older: ObjectID, in ranges: [Range<UInt64>]) {
+        reshared.append((version, older, ranges))
+    }
     /// False if the remaining space is reserved for clients.
     var takesCopies = true
     var acceptsBackfill: Bool { takesCopies && !isFull }
@@ -100,6 +124,7 @@ final class TestHost: PGHost, KeeperHost {
         (tuning.logCut, tuning.logKept, tuning.requestsKept, tuning.scan) = (16, 8, 24, 2)
         tuning.scrubObjects = 3
         if cluster.sendsParts { tuning.part = 3 } else { tuning.scan = 1 }
+        if cluster.sendsBlocks { tuning.part = 8192 }
         if cluster.pool.erasure != nil { (tuning.erasure, tuning.part) = (.small, 4096) }
         return tuning
     }
@@ -129,8 +154,11 @@ final class TestHost: PGHost, KeeperHost {
     }
 
     func reply(_ reply: OperationReply, to client: SessionID) { cluster.replies.append(reply) }
-    func commit(_ transaction: Transaction, for group: PGSlot) { store.submit(transaction, for: group) }
-    func commit(_ change: Overwrite, for group: PGSlot) { store.submit(change.transaction, for: group) }
+    func commit(_ transaction: Transaction, for group: PGSlot) {
+        precondition(hasSpace(for: transaction), "\(osd) stops for lack of space")
+        store.submit(transaction, for: group)
+    }
+    func commit(_ change: Overwrite, for group: PGSlot) { commit(change.transaction, for: group) }
     func read(_ object: ObjectID, offset: UInt64, length: Int, number: UInt32, for group: PGSlot) {
         reads.append((object, offset, length, number, group))
     }
@@ -154,12 +182,18 @@ final class TestHost: PGHost, KeeperHost {
     func widened(_ object: ObjectID, offset: UInt64, data: Bytes) -> (offset: UInt64, data: Bytes)? { nil }
     func size(of object: ObjectID) -> UInt64? { store.current.objects[object].map { UInt64($0.data.count) } }
     func extents(of object: ObjectID, offset: UInt64, length: UInt64) -> [Range<UInt64>] {
-        let data = store.current.objects[object]?.data ?? []
-        let end = min(UInt64(data.count), offset + length)
-        return stride(from: offset / 4096 * 4096, to: max(offset, end), by: 4096).compactMap { start in
-            let part = max(start, offset)..<min(start + 4096, end)
-            return data[Int(start)..<min(Int(start) + 4096, data.count)].allSatisfy { $0 == 0 } ? nil : part
-        }
+        let end = max(offset, min(size(of: object) ?? 0, offset + length))
+        return ranges(of: store.current.blocks[object].keys, within: offset..<end)
+    }
+    private func ranges(of blocks: some Sequence<UInt64>, within bounds: Range<UInt64>) -> [Range<UInt64>] {
+        Array(RangeSet(blocks.map { ($0 * 4096..<($0 + 1) * 4096).clamped(to: bounds) }).ranges)
+    }
+    func delta(of object: ObjectID, fromClosestOf candidates: [ObjectID]) -> ObjectDelta? {
+        let blocks = store.current.blocks, own = blocks[object]
+        func shared(_ other: ObjectID) -> Int { own.count { blocks[other][$0.key] == $0.value } }
+        guard let base = candidates.max(by: { shared($0) < shared($1) }), shared(base) > 0 else { return nil }
+        let different = Set(own.keys).union(blocks[base].keys).filter { own[$0] != blocks[base][$0] }
+        return ObjectDelta(base: base, differences: ranges(of: different, within: 0..<(size(of: object) ?? 0)))
     }
     func attribute(_ name: Name, of object: ObjectID) -> Bytes? {
         store.current.objects[object]?.attributes[name]
@@ -247,7 +281,13 @@ final class TestHost: PGHost, KeeperHost {
 
     func receive(_ message: PGMessage, from: OSDID) {
         guard isServing, message.interval <= epoch else { return early.append((from, message)) }
+        if case .push(let part) = message.body {
+            for case .data(_, let data) in part.pieces { receivedBytes += data.count }
+        }
         if case .shards(.request(let number, let request)) = message.body {
+            if case .put(let put) = request, put.purpose == .rebuild || put.purpose == .move {
+                receivedBytes += put.chunks.reduce(0) { $0 + $1.data.count }
+            }
             return keeper.received(request, number: number, in: message.group, interval: message.interval, from: from)
         }
         groups[Int(message.group.seed)].received(message, from: from)
@@ -294,9 +334,9 @@ final class TestHost: PGHost, KeeperHost {
     }
     func canStore(_ transaction: Transaction, for purpose: ShardPut.Purpose) -> Bool {
         switch purpose {
-        case .write: !isFull
+        case .write, .rebuild: !isFull
         case .move: acceptsBackfill
-        case .reclaim, .rebuild: !isFull || hasReserve
+        case .reclaim: !isFull || hasReserve
         }
     }
     func send(_ message: PGMessage, toPrimary osd: OSDID) { send(message, to: osd) }

@@ -17,6 +17,8 @@ public struct LogEntry: Hashable, Sendable, CustomStringConvertible {
     }
 
     public var kind: Kind
+    /// The blocks outside of which the object's stored data is the same as in the prior version; nil if unknown.
+    public var changed: BlockSpan?
     public var object: ObjectID
     public var version: Version
     /// The object's previous version; zero when it did not exist.
@@ -26,9 +28,11 @@ public struct LogEntry: Hashable, Sendable, CustomStringConvertible {
     public var errno: Int32
 
     public init(
-        kind: Kind, object: ObjectID, version: Version, prior: Version, request: RequestID, errno: Int32 = 0
+        kind: Kind, object: ObjectID, version: Version, prior: Version, request: RequestID, errno: Int32 = 0,
+        changed: BlockSpan? = nil
     ) {
         self.kind = kind
+        self.changed = changed
         self.object = object
         self.version = version
         self.prior = prior
@@ -44,24 +48,28 @@ public struct LogEntry: Hashable, Sendable, CustomStringConvertible {
     public var description: String { "\(version) \(kind) \(object) (prior \(prior), \(request))" }
 
     public init(from reader: inout ByteReader) throws(WireError) {
-        self = try reader.versioned("log entry", supported: 1) { r, _ throws(WireError) in
+        self = try reader.versioned("log entry", supported: 2) { r, format throws(WireError) in
             let raw = try r.readU8()
             guard let kind = Kind(rawValue: raw) else { throw WireError("unknown kind of log entry \(raw)") }
             return LogEntry(
                 kind: kind, object: try ObjectID(from: &r), version: try Version(from: &r),
                 prior: try Version(from: &r),
-                request: try RequestID(from: &r), errno: try r.readI32())
+                request: try RequestID(from: &r), errno: try r.readI32(),
+                changed: format < 2 ? nil : BlockSpan(first: try r.readU16(), count: try r.readU16()))
         }
     }
 
     public func encode(into writer: inout ByteWriter) {
-        writer.versioned(1) { w in
+        writer.versioned(changed == nil ? 1 : 2) { w in
             w.writeU8(kind.rawValue)
             object.encode(into: &w)
             version.encode(into: &w)
             prior.encode(into: &w)
             request.encode(into: &w)
             w.writeI32(errno)
+            guard let changed else { return }
+            w.writeU16(changed.first)
+            w.writeU16(changed.count)
         }
     }
 }

@@ -8,7 +8,7 @@ extension PGMessage {
         case cannotPush, scan, scanned, backfillProgress, backfilled, backfillStored, reserve, reserved, started, clean
         case remove, scrub
         case replicateTogether = 64, partStored, noRoom, pullOnlyCopy, queryCommitted, committed, readFailed, flatWrite
-        case shards
+        case shards, writeRefused, pullWithOptions, pushPieces, baseRefused
     }
 
     public func encode(into writer: inout ByteWriter) {
@@ -33,6 +33,9 @@ extension PGMessage {
             tag(.replicated, &writer)
             version.encode(into: &writer)
             writer.writeBool(isFull)
+        case .writeRefused(let version):
+            tag(.writeRefused, &writer)
+            version.encode(into: &writer)
         case .queryCommitted: tag(.queryCommitted, &writer)
         case .committed(let confirmation):
             tag(.committed, &writer)
@@ -61,12 +64,21 @@ extension PGMessage {
         case .activated(let isFull):
             tag(.activated, &writer)
             writer.writeBool(isFull)
-        case .pull(let object, let need, let isOnlyCopy):
+        case .pull(let object, let need, let isOnlyCopy, let options?):
+            tag(.pullWithOptions, &writer)
+            ObjectVersion(object, need).encode(into: &writer)
+            writer.writeBool(isOnlyCopy)
+            options.encode(into: &writer)
+        case .pull(let object, let need, let isOnlyCopy, nil):
             tag(isOnlyCopy ? .pullOnlyCopy : .pull, &writer)
             ObjectVersion(object, need).encode(into: &writer)
         case .push(let part):
-            tag(.push, &writer)
+            tag(part.isPlain ? .push : .pushPieces, &writer)
             part.encode(into: &writer)
+        case .baseRefused(let object, let base):
+            tag(.baseRefused, &writer)
+            object.encode(into: &writer)
+            writer.writeU64(base.rawValue)
         case .partStored(let object):
             tag(.partStored, &writer)
             object.encode(into: &writer)
@@ -140,6 +152,7 @@ extension PGMessage {
                 entries: entries, operations: try Transaction(from: &reader), trimTo: trimTo)
         case .flatWrite: return .flatWrite(try FlatWrite(from: &reader, in: group))
         case .replicated: return .replicated(try Version(from: &reader), isFull: try reader.readBool())
+        case .writeRefused: return .writeRefused(try Version(from: &reader))
         case .queryCommitted: return .queryCommitted
         case .committed:
             let (committed, epoch) = (try Version(from: &reader), Epoch(try reader.readU32()))
@@ -162,7 +175,13 @@ extension PGMessage {
         case .pull, .pullOnlyCopy:
             let wanted = try ObjectVersion(from: &reader)
             return .pull(wanted.object, need: wanted.version, isOnlyCopy: tag == .pullOnlyCopy)
-        case .push: return .push(try ObjectPart(from: &reader))
+        case .pullWithOptions:
+            let wanted = try ObjectVersion(from: &reader)
+            return .pull(
+                wanted.object, need: wanted.version, isOnlyCopy: try reader.readBool(),
+                options: try PushOptions(from: &reader))
+        case .push, .pushPieces: return .push(try ObjectPart(from: &reader, isPlain: tag == .push))
+        case .baseRefused: return .baseRefused(try ObjectID(from: &reader), base: SnapID(try reader.readU64()))
         case .partStored: return .partStored(try ObjectID(from: &reader))
         case .noRoom: return .noRoom(try ObjectID(from: &reader))
         case .pushed:
@@ -224,39 +243,6 @@ extension Activation {
         writer.writeArray(missing) { $1.encode(into: &$0) }
         writer.writeArray(removals) { $1.encode(into: &$0) }
         writer.writeArray(requests) { $1.encode(into: &$0) }
-    }
-}
-
-extension ObjectPart {
-    public init(from reader: inout ByteReader) throws(WireError) {
-        object = try ObjectID(from: &reader)
-        version = try Version(from: &reader)
-        isFirst = try reader.readBool()
-        isLast = try reader.readBool()
-        exists = try reader.readBool()
-        size = try reader.readU64()
-        offset = try reader.readU64()
-        data = try reader.readBytes(atMost: PGLimits.partSize)
-        attributes = try reader.readArray(atMost: StorageLimits.operations) { r throws(WireError) in
-            try Attribute(from: &r)
-        }
-        omap = try reader.readArray(atMost: PGLimits.partEntries) { r throws(WireError) in try KeyValue(from: &r) }
-        try StorageLimits.check(offset: size, length: 0)
-        try StorageLimits.check(offset: offset, length: UInt64(data.count))
-        guard offset + UInt64(data.count) <= size else { throw WireError("part of \(object) beyond its size \(size)") }
-    }
-
-    public func encode(into writer: inout ByteWriter) {
-        object.encode(into: &writer)
-        version.encode(into: &writer)
-        writer.writeBool(isFirst)
-        writer.writeBool(isLast)
-        writer.writeBool(exists)
-        writer.writeU64(size)
-        writer.writeU64(offset)
-        writer.writeBytes(data)
-        writer.writeArray(attributes) { $1.encode(into: &$0) }
-        writer.writeArray(omap) { $1.encode(into: &$0) }
     }
 }
 

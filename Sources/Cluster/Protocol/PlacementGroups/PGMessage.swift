@@ -26,6 +26,8 @@ public struct PGMessage: Sendable {
         /// Member → primary: the entry, and all before it, are on this member's disk; `isFull` when it has no space for
         /// more.
         case replicated(Version, isFull: Bool)
+        /// Member → primary: no space for this write. The member ignores later writes until it gets this one again.
+        case writeRefused(Version)
         /// Replica → primary: which writes are committed on every member?
         case queryCommitted
         /// Primary of an active PG → replica: the reply to `queryCommitted`.
@@ -49,15 +51,17 @@ public struct PGMessage: Sendable {
         case activated(isFull: Bool)
         /// Primary → member: send me this object at this version. If yours is the only copy, check first that it can be
         /// read: I have an older version, and your first part destroys it.
-        indirect case pull(ObjectID, need: Version, isOnlyCopy: Bool)
+        indirect case pull(ObjectID, need: Version, isOnlyCopy: Bool, options: PushOptions? = nil)
         /// A part of an object; see `ObjectPart`.
         indirect case push(ObjectPart)
         /// Receiver of a push → sender: this part, which is not the last, is on my disk; send the next one.
         case partStored(ObjectID)
         /// Receiver of a push → sender: the last part is stored, so the object is on my disk at this version.
         case pushed(ObjectID, Version)
-        /// Member → primary: no space for the object now; nothing of it was stored.
+        /// Receiver of a push → sender: no space for the object now.
         case noRoom(ObjectID)
+        /// Member → primary: the base of this push cannot be used here; nothing of the push was stored.
+        case baseRefused(ObjectID, base: SnapID)
         /// The reply to `pull` if the member does not have the object at that version.
         case cannotPush(ObjectID, need: Version)
         /// Primary → backfill target: which objects do you have after this one?
@@ -121,35 +125,6 @@ public struct Activation: Sendable {
         self.entries = entries
         self.missing = missing
         self.removals = removals
-    }
-}
-
-/// A part of an object that is being sent to a member. The first part replaces what the member has. The object counts
-/// as present only when the member has stored the last part.
-public struct ObjectPart: Sendable {
-    public var object: ObjectID
-    public var version: Version
-    public var isFirst: Bool
-    public var isLast: Bool
-    /// False: the object does not exist at this version, remove it.
-    public var exists: Bool
-    public var size: UInt64
-    public var offset: UInt64
-    public var data: Bytes
-    public var attributes: [Attribute]
-    public var omap: [KeyValue]
-
-    public init(object: ObjectID, version: Version, exists: Bool, size: UInt64) {
-        self.object = object
-        self.version = version
-        self.exists = exists
-        self.size = size
-        isFirst = true
-        isLast = true
-        offset = 0
-        data = .empty
-        attributes = []
-        omap = []
     }
 }
 
@@ -217,9 +192,12 @@ public enum PGLimits {
     /// How many parts of an object are in flight while clients are idle or wait for that object. Otherwise each part
     /// waits for the one before.
     public static let partsInFlight = 4
-    /// The maximum number of ranges that are tracked as written during a push. If there are more, they are resent as
-    /// one range.
-    public static let rewrittenRanges = 64
+    /// The bytes in which a store allocates space.
+    public static let unitSize: UInt64 = 64 << 10
+    /// The maximum number of separate ranges of blocks in one object.
+    public static let objectRanges = Int(StorageLimits.objectSize / blockSize / 2)
+    /// The maximum number of older versions among which the base of a push is chosen.
+    public static let baseCandidates = 64
     /// The maximum number of omap entries in one part of an object.
     public static let partEntries = 2048
     /// The number of objects in one reply to a scan. This is the backfill window: writes to it wait for the pushes in

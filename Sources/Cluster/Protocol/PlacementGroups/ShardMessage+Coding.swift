@@ -29,7 +29,7 @@ extension ShardMessage {
 }
 
 extension ShardRequest {
-    private enum Tag: UInt8 { case put = 1, get, check, list, drop, namedBases }
+    private enum Tag: UInt8 { case put = 1, get, check, list, drop, namedBases, compare }
 
     fileprivate func encode(into writer: inout ByteWriter) {
         switch self {
@@ -55,6 +55,10 @@ extension ShardRequest {
         case .namedBases(let objects):
             writer.writeU8(Tag.namedBases.rawValue)
             writer.writeArray(objects) { $1.encode(into: &$0) }
+        case .compare(let shard, let other):
+            writer.writeU8(Tag.compare.rawValue)
+            shard.stored.encode(into: &writer)
+            writer.writeU64(other.rawValue)
         }
     }
 
@@ -74,12 +78,13 @@ extension ShardRequest {
         case .namedBases:
             self = .namedBases(
                 try reader.readArray(atMost: ShardLimits.names) { r throws(WireError) in try ObjectID(from: &r) })
+        case .compare: self = .compare(try reader.readShard(), with: BaseID(rawValue: try reader.readU64()))
         }
     }
 }
 
 extension ShardReply {
-    private enum Tag: UInt8 { case done = 1, absent, unreadable, noSpace, data, checksums, listed, bases }
+    private enum Tag: UInt8 { case done = 1, absent, unreadable, noSpace, data, checksums, listed, bases, differences }
 
     fileprivate func encode(into writer: inout ByteWriter) {
         switch self {
@@ -100,6 +105,9 @@ extension ShardReply {
         case .bases(let bases):
             writer.writeU8(Tag.bases.rawValue)
             writer.writeArray(bases) { $0.writeU64($1.rawValue) }
+        case .differences(let ranges):
+            writer.writeU8(Tag.differences.rawValue)
+            writer.writeObjectRanges(ranges)
         }
     }
 
@@ -114,6 +122,7 @@ extension ShardReply {
         case .listed:
             let shards = try reader.readArray(atMost: ShardLimits.names) { r throws(WireError) in try r.readShard() }
             self = .listed(shards, hasMore: try reader.readBool())
+        case .differences: self = .differences(try reader.readObjectRanges())
         case .bases:
             self = .bases(
                 try reader.readArray(atMost: ShardLimits.names) { r throws(WireError) in

@@ -26,6 +26,9 @@ public enum ShardRequest: Sendable {
     case drop([ShardID])
     /// Asks a copy which `bases` the versions of these objects name.
     case namedBases([ObjectID])
+    /// Asks for the `differences` between a shard and that of another base: the ranges in which they share no blocks.
+    /// Needs `ClusterFeature.deltaTransfers`.
+    case compare(ShardID, with: BaseID)
 }
 
 /// A keeper's answer.
@@ -39,6 +42,7 @@ public enum ShardReply: Sendable {
     case checksums(Bytes)
     case listed([ShardID], hasMore: Bool)
     case bases([BaseID])
+    case differences([Range<UInt64>])
 }
 
 /// A new shard, as changes to an existing one.
@@ -57,9 +61,10 @@ public struct ShardPut: Sendable {
         case write = 1
         /// A fold that frees more space than it takes. It may use the reserve.
         case reclaim
-        /// A shard that was lost or damaged. It may use the reserve, and replaces a shard of the same name.
+        /// A shard that the keeper has missed or lost. It must not make the store full, unless it replaces a shard of
+        /// the same name.
         case rebuild
-        /// A shard that another OSD still has. Like `rebuild`, but it takes only space that a backfill would.
+        /// A shard for a new keeper. Like `rebuild`, but it takes only space that a backfill would.
         case move
     }
 
@@ -85,6 +90,8 @@ public enum ShardLimits {
     public static let names = 1 << 17
     /// The most bytes of one `get`.
     public static let read = 4 << 20
+    /// The most shards among which the source of a rebuilt shard is chosen.
+    public static let sourceCandidates = 16
     /// The number of folds that an OSD runs at a time, apart from those that writes wait for.
     public static let folds = 8
     /// The most objects that a PG remembers for a later fold. The next audit finds the others.

@@ -23,9 +23,10 @@ extension OSDCore {
         }
     }
 
-    /// Stops after a store failure. Reports the reason to the monitors, so that they do not blame the network.
+    /// Stops after a store failure. Reports the reason to the monitors, so that they do not blame the network. A
+    /// disk without space has not failed.
     func stop(after error: StoreError) {
-        sendToMonitor(DiskFault(.failed, error.description))
+        if error.code != .noSpace { sendToMonitor(DiskFault(.failed, error.description)) }
         stop(because: error.description)
     }
 

@@ -23,21 +23,6 @@ extension OSDCore: PGHost {
         send(.watchEvent(event), to: client)
     }
 
-    public var isFull: Bool { !environment.store.canAccept(OSDLimits.headroomBytes, as: .client) }
-
-    public var takesOverwrites: Bool { environment.store.canAccept(0, writes: 0) }
-
-    /// Whether there is space for recovery. Objects being pushed to this OSD count too, because they may exceed the
-    /// reserve.
-    public func mayRecover(withData: Bool) -> Bool {
-        guard isFull else { return true }
-        guard withData else { return environment.store.canAccept(0, writes: 0, as: .recovery) }
-        let arrivals = hosted.all.reduce(0) { $0 + $1.arrivals }
-        return environment.store.canAccept(OSDLimits.headroomBytes * (arrivals + 1), as: .recovery)
-    }
-
-    public var acceptsBackfill: Bool { !isFull && environment.store.fullness < .backfillfull }
-
     public func reportSoon() { isReportDue = true }
 
     public func requestUpThru(_ epoch: Epoch) { wantUpThru(epoch) }
@@ -132,6 +117,14 @@ extension OSDCore: PGHost {
     public func extents(of object: ObjectID, offset: UInt64, length: UInt64) -> [Range<UInt64>] {
         readOrStop { () throws(StoreError) in try environment.store.extents(object, offset: offset, length: length) }
             ?? []
+    }
+
+    public func delta(of object: ObjectID, fromClosestOf candidates: [ObjectID]) -> ObjectDelta? {
+        readOrStop { () throws(StoreError) in try environment.store.delta(of: object, fromClosestOf: candidates) }
+    }
+
+    public func shareEqualData(of version: ObjectID, with older: ObjectID, in ranges: [Range<UInt64>]) {
+        environment.store.shareEqualUnits(of: version, with: older, in: ranges)
     }
 
     public func attribute(_ name: Name, of object: ObjectID) -> Bytes? {

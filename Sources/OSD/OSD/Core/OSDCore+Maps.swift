@@ -81,7 +81,9 @@ extension OSDCore {
         if !isServing, isUpInMap { beginService() }
         // Record the epoch, because an epoch that moves no PG leaves no other trace on disk. While the OSD is catching
         // up, the disk may already record a newer epoch.
-        if isServing { environment.store.remember(epoch, checksum: KnownEpoch(next).checksum) }
+        if isServing {
+            environment.store.remember(epoch, checksum: KnownEpoch(next).checksum, level: next.flags.level)
+        }
         sendUpThruRequest()
         updateSessions(next)
         if !lifted.isEmpty { for group in hosted.all { group.recoveryMayResume() } }

@@ -25,14 +25,6 @@ extension OSDCore: KeeperHost {
         return ObjectRange(pool: group.pool, seed: group.seed, bits: Int(current.bits))
     }
 
-    public func canStore(_ transaction: Transaction, for purpose: ShardPut.Purpose) -> Bool {
-        switch purpose {
-        case .write: !isFull && environment.store.canAccept(transaction)
-        case .move: acceptsBackfill && environment.store.canAccept(transaction)
-        case .reclaim, .rebuild: environment.store.canAccept(transaction, as: .recovery)
-        }
-    }
-
     public func send(_ message: PGMessage, toPrimary osd: OSDID) {
         guard osd != id else { return shards.localReplies.append(message) }
         if let session = sessions.sessionForReplies(to: osd) ?? session(to: osd) { send(.group(message), to: session) }

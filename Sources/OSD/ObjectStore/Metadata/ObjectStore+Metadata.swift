@@ -88,9 +88,11 @@ extension ObjectStore {
 
     // MARK: - The owner's epoch
 
-    /// Remembers the newest epoch that the owner knows, and the checksum of its content. No write waits for this: the
-    /// next record includes it, or after a second (`secondPassed`) a record of its own.
-    public func remember(_ epoch: Epoch, checksum: UInt32) { unloggedEpoch = (epoch, checksum) }
+    /// Remembers the newest epoch that the owner knows, the checksum of its content, and its level. No write waits for
+    /// this: the next record includes it, or after a second (`secondPassed`) a record of its own.
+    public func remember(_ epoch: Epoch, checksum: UInt32, level: FormatLevel) {
+        unloggedEpoch = (epoch, checksum, level)
+    }
 
     /// The LSN of the newest journal record that is on disk with all earlier ones. It never decreases, so a store with
     /// a lower value than it once reported is an older copy.
@@ -110,13 +112,20 @@ extension ObjectStore {
         }
     }
 
+    /// The cluster's level in the newest stored epoch. Only levels from 11 on are stored; before that, the oldest.
+    public func rememberedLevel() throws(StoreError) -> FormatLevel {
+        guard let stored = try value(StoreKeys.epoch), stored.count > 8 else { return .oldest }
+        return FormatLevel(rawValue: stored[8])
+    }
+
     /// Adds the epoch to the current batch.
     func logEpoch() {
-        guard let (epoch, checksum) = unloggedEpoch else { return }
+        guard let (epoch, checksum, level) = unloggedEpoch else { return }
         unloggedEpoch = nil
-        let value = Bytes.encoding(capacity: 8) { writer in
+        let value = Bytes.encoding(capacity: 9) { writer in
             writer.writeU32(epoch.rawValue)
             writer.writeU32(checksum)
+            if level.supports(.deltaTransfers) { writer.writeU8(level.rawValue) }
         }
         log { _, writer in writer.put(StoreKeys.epoch, value) }
     }

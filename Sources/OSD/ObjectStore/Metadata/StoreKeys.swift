@@ -17,7 +17,7 @@ import Wire
 /// | `D` number of a block in the file (u64) | nothing: its newest content is lost |
 /// | `C` number of a block in the file (u64) | nothing: the file was cut off there |
 /// | `S` | `Binding`: the store that these keys belong to |
-/// | `E` | the newest epoch that the owner has known (u32), and its checksum (u32) |
+/// | `E` | the newest epoch that the owner has known (u32), its checksum (u32), and from level 11 on its level (u8) |
 /// | `G` pool, seed, key | value of a PG |
 ///
 /// Objects are in the order of `ObjectID`, so a PG is one range. In names, the byte 0 is written as 0 255 and the end

@@ -73,6 +73,12 @@ package struct UnitRecord: Equatable {
         unit == extent.unit ? ownBlocks : layers.first { $0.unit == unit }?.blocks ?? 0
     }
 
+    /// The mask of the blocks that both records have at the same location.
+    func blocks(sharedWith other: UnitRecord) -> UInt16 {
+        guard !extent.isPart, !other.extent.isPart else { return extent == other.extent ? present & other.present : 0 }
+        return layers.reduce(ownBlocks & other.blocks(in: extent.unit)) { $0 | $1.blocks & other.blocks(in: $1.unit) }
+    }
+
     /// Passes each extent to `body`. The record holds one reference to each.
     package func forEachExtent<Failure: Error>(_ body: (UnitExtent) throws(Failure) -> Void) throws(Failure) {
         try body(extent)

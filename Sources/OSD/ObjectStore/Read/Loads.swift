@@ -8,6 +8,7 @@ final class Load {
         case owner(StoreNeed, token: UInt64)
         case read(ReadOperation)
         case coalescing
+        case resharing
     }
 
     let purpose: Purpose

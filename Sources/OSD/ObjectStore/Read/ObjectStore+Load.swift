@@ -39,6 +39,8 @@ extension ObjectStore {
             _ = try gather(read.object, offset: read.offset, length: UInt64(read.length), load)
         case .coalescing:
             try coalesce(with: load)
+        case .resharing:
+            try reshare(with: load)
         }
         return load.outstanding == 0
     }
@@ -57,7 +59,7 @@ extension ObjectStore {
         case .read(let read):
             begin(read)
             loads.release(load)
-        case .coalescing:
+        case .coalescing, .resharing:
             loads.release(load)
         }
     }

@@ -174,7 +174,7 @@ extension ObjectStore {
     }
 
     /// Shares a unit with another object, and returns that object's record for it.
-    private func share(_ unit: UnitRecord, of owner: UInt64, _ index: Int, with other: UInt64, _ otherIndex: Int)
+    func share(_ unit: UnitRecord, of owner: UInt64, _ index: Int, with other: UInt64, _ otherIndex: Int)
         throws(StoreError) -> UnitRecord
     {
         try unit.forEachExtent { extent throws(StoreError) in try share(extent) }

@@ -21,6 +21,7 @@ import Wire
 /// | 8, 8 ? | pool and snapshot |
 /// | 4 | hash |
 /// | varint, varint, … | the name: length of the prefix shared with the first entry's, suffix length, suffix |
+/// | varint, varint | the first changed block and their number, unless the entry ends before |
 ///
 /// Varints are LEB128; signed ones are zigzag-encoded first.
 package struct PackedEntries: Sendable {
@@ -139,7 +140,7 @@ extension PackedEntries.Chunk {
     fileprivate init(_ entries: [LogEntry]) {
         first = entries[0]
         // Names come on top of the other fields, and can have any length up to their limit.
-        let most = entries.reduce(0) { $0 + 96 + $1.object.name.bytes.count }
+        let most = entries.reduce(0) { $0 + 104 + $1.object.name.bytes.count }
         ends.reserveCapacity(entries.count)
         let packed = [UInt8](unsafeUninitializedCapacity: most) { buffer, count in
             var to = PackedWriter(target: UnsafeMutableRawBufferPointer(buffer))
@@ -181,6 +182,9 @@ extension PackedEntries.Chunk {
         to.varint(UInt64(shared))
         to.varint(UInt64(name.count - shared))
         name.withUnsafeBytes { to.bytes(UnsafeRawBufferPointer(rebasing: $0[shared...])) }
+        guard let changed = entry.changed else { return }
+        to.varint(UInt64(changed.first))
+        to.varint(UInt64(changed.count))
     }
 
     func version(at index: Int) -> Version {
@@ -227,9 +231,13 @@ extension PackedEntries.Chunk {
                 preconditionFailure("packed log entry \(index) of kind \(mark & HeaderBits.kinds)")
             }
             let (record, prior) = head(mark, &from)
+            let object = object(mark, &from)
+            let changed =
+                from.position < ends[index]
+                ? BlockSpan(first: UInt16(from.varint()), count: UInt16(from.varint())) : nil
             return LogEntry(
-                kind: kind, object: object(mark, &from), version: record.version, prior: prior, request: record.request,
-                errno: record.errno)
+                kind: kind, object: object, version: record.version, prior: prior, request: record.request,
+                errno: record.errno, changed: changed)
         }
     }
 

@@ -30,6 +30,8 @@ public enum Authority {
     /// authority's. If there are fewer than `size`, members of the acting set with such a log follow, and then other
     /// OSDs that have a copy. The rest of the up set has to be backfilled.
     ///
+    /// A primary that has every object keeps the lead while the first of the up set lacks some.
+    ///
     /// The choice is stable: if it becomes the acting set of the next interval, the same infos give the same result.
     public static func actingCandidates(
         _ infos: [OSDID: PGInfo], authority: OSDID, interval: Interval
@@ -40,7 +42,13 @@ public enum Authority {
             return info.isComplete && info.lastUpdate >= best.logTail
         }
         let size = Int(interval.size)
-        var result: [OSDID] = [interval.up.first.flatMap { isUsable($0) ? $0 : nil } ?? authority]
+        var leader = interval.up.first.flatMap { isUsable($0) ? $0 : nil } ?? authority
+        if let present = interval.primary, isUsable(present), infos[present]?.missingCount == 0,
+            infos[leader]?.missingCount != 0
+        {
+            leader = present
+        }
+        var result = [leader]
         func add(_ osds: [OSDID]) {
             for osd in osds where result.count < size && isUsable(osd) && !result.contains(osd) { result.append(osd) }
         }

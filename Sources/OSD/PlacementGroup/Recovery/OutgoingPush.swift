@@ -14,11 +14,14 @@ struct OutgoingPush {
     /// How far the object was read to check that it is readable; nil when no check is needed, or it is complete.
     /// Nothing is sent before that.
     private(set) var checked: UInt64?
-    /// Everything before this offset has been read.
-    private(set) var offset: UInt64 = 0
-    /// The range that is being read, and whether it is being resent.
-    private(set) var reading: Range<UInt64>?
-    private(set) var isReadAgain = false
+    /// What the first chunk tells the member; nil below the level that has plans.
+    let plan: PushPlan?
+    /// The ranges in which the member's copy may still differ from the object.
+    private var unsent: RangeSet<UInt64>
+    /// Ranges before this offset are resent only when the object is locked.
+    private var offset: UInt64 = 0
+    /// The ranges of the chunk that is being read.
+    private(set) var reading = RangeSet<UInt64>()
     private(set) var omapAfter = Bytes.empty
     /// Digest of the omap entries sent so far.
     private(set) var omapDigest: UInt32 = 0
@@ -30,14 +33,17 @@ struct OutgoingPush {
     private(set) var sentAt: UInt64 = 0
     /// True once writes to the object are blocked.
     private(set) var isLocked: Bool
-    /// Ranges that were written after they had been read.
-    private var rewritten: [Range<UInt64>] = []
     private(set) var hasNewAttributes = false
 
     enum Stage { case sending, awaitingConfirmation, paused, awaitingWrites }
 
     /// - Parameter isChecked: true when the whole object is read before anything is sent.
-    init(version: Version, size: UInt64, serial: UInt32, isLocked: Bool, isChecked: Bool) {
+    init(
+        version: Version, size: UInt64, sending ranges: RangeSet<UInt64>, plan: PushPlan?, serial: UInt32,
+        isLocked: Bool, isChecked: Bool
+    ) {
+        unsent = ranges
+        self.plan = plan
         self.version = version
         self.size = size
         self.serial = serial
@@ -107,49 +113,35 @@ struct OutgoingPush {
 
     /// Marks a range for resending, widened to whole blocks because the store keeps whole blocks.
     private mutating func markForResend(_ range: Range<UInt64>) {
-        let end = min(range.upperBound, offset)
-        guard range.lowerBound < end else { return }
-        let block: UInt64 = 4096
-        var added = range.lowerBound / block * block..<(end + block - 1) / block * block
-        rewritten.removeAll { known in
-            guard known.lowerBound <= added.upperBound, added.lowerBound <= known.upperBound else { return false }
-            added = min(known.lowerBound, added.lowerBound)..<max(known.upperBound, added.upperBound)
-            return true
-        }
-        rewritten.append(added)
-        if rewritten.count > PGLimits.rewrittenRanges {
-            let first = rewritten.map(\.lowerBound).min() ?? 0
-            let last = rewritten.map(\.upperBound).max() ?? 0
-            rewritten = [first..<last]
-        }
+        unsent.insert(contentsOf: BlockSpan(touching: range).bytes)
     }
 
-    /// Returns the next range to read, at most `limit` bytes; nil when all data has been sent.
+    /// Takes the ranges of the next chunk, and returns what has to be read for them: at most `limit` bytes. Nil when all
+    /// data has been sent.
     mutating func read(limit: UInt64) -> Range<UInt64>? {
         stage = .sending
-        isReadAgain = offset >= size
-        reading = next(limit: limit)
-        return reading
+        reading = RangeSet()
+        guard let window = window(from: offset, limit) ?? (isLocked ? window(from: 0, limit) : nil) else { return nil }
+        reading = unsent.intersection(RangeSet(window))
+        unsent.remove(contentsOf: window)
+        offset = max(offset, window.upperBound)
+        return reading.ranges.last.map { window.lowerBound..<$0.upperBound }
     }
 
-    private mutating func next(limit: UInt64) -> Range<UInt64>? {
-        if offset < size {
-            let range = offset..<min(size, offset + limit)
-            offset = range.upperBound
-            return range
-        }
-        while isLocked, let range = rewritten.popLast() {
-            let end = min(range.upperBound, size)
-            guard range.lowerBound < end else { continue }
-            let part = range.lowerBound..<min(end, range.lowerBound + limit)
-            if part.upperBound < end { rewritten.append(part.upperBound..<end) }
-            return part
-        }
-        return nil
+    /// From the first unsent byte at or after `start` to the next multiple of `limit`, so that units stay whole.
+    private func window(from start: UInt64, _ limit: UInt64) -> Range<UInt64>? {
+        guard let next = unsent.ranges.first(where: { $0.upperBound > start }) else { return nil }
+        let first = max(start, next.lowerBound)
+        return first < size ? first..<min(size, (first / limit + 1) * limit) : nil
     }
 
-    var isRewritten: Bool { !rewritten.isEmpty }
+    /// True if no chunk follows the next one, apart from those that are resent.
+    func isNearEnd(limit: UInt64) -> Bool {
+        window(from: offset, limit).flatMap { window(from: $0.upperBound, limit) } == nil
+    }
+
+    var isRewritten: Bool { unsent.ranges.first.map { $0.lowerBound < offset } ?? false }
 
     /// True when all data has been read.
-    var isFullyRead: Bool { offset >= size && rewritten.isEmpty }
+    var isFullyRead: Bool { window(from: 0, 1) == nil }
 }

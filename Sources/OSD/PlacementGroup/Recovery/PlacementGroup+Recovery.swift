@@ -23,6 +23,7 @@ extension PlacementGroup {
         recovery = Recovery()
         backfills = Backfills()
         transfers = Transfers()
+        missedChanges = MissedChanges()
         unfoundResolution = nil
         if isErasureCoded { cancelShardWork() }
     }
@@ -39,15 +40,20 @@ extension PlacementGroup {
         // running loop. Otherwise the stack would grow with each object that was removed since it was queued.
         guard isActivated, recovery.isWorking, recovery.beginStarting() else { return }
         defer { recovery.endStarting() }
-        while let object = recovery.next {
-            guard isMissingOnAnyMember(object), recovery.mayStart(object) else {
+        while let queued = recovery.next() {
+            guard isMissingOnAnyMember(queued), recovery.mayStart(queued) else {
                 recovery.dequeue()
+                continue
+            }
+            let object = olderVersion(toRecoverBefore: queued) ?? queued
+            guard recovery.mayStart(object) else {
+                recovery.parkNext()
                 continue
             }
             guard !isStopped(backfill: !recovery.missing.contains(object)), host.beginRecovery(for: slot) else {
                 return
             }
-            recovery.dequeue()
+            if object == queued { recovery.dequeue() }
             recover(object, isCounted: true)
         }
         guard recovery.isExhausted, backfills.current == nil else { return }
@@ -57,6 +63,13 @@ extension PlacementGroup {
         } else if let next = backfills.next, mayBeginBackfill {
             beginBackfill(of: next)
         }
+    }
+
+    /// An older version that is being recovered, or else the oldest one that can be. It may become the object's base.
+    private func olderVersion(toRecoverBefore object: ObjectID) -> ObjectID? {
+        guard host.flags.level.supports(.deltaTransfers) else { return nil }
+        return recovery.busyVersions(of: object).filter { $0.snap < object.snap }.min()
+            ?? recovery.queuedClones(before: object).first { isMissingOnAnyMember($0) && recovery.mayStart($0) }
     }
 
     /// True while an administrator has stopped this kind of work. Objects that clients wait for are still recovered.
@@ -90,12 +103,8 @@ extension PlacementGroup {
         if let work = recovery.inProgress[object], work.source != nil || work.isLocked || !isPlainDataWrite(request) {
             return true
         }
-        // Each new clone adds to a member's missing set, which must fit into a message.
         return !hasEnoughCopies(object) || isBackfillEnding(without: object)
-            || members.contains { member in
-                member.isMissing(object)
-                    && member.missing.count + PGLimits.entriesPerWrite > PGLimits.missingObjects
-            }
+            || members.contains { $0.isMissing(object) && !$0.mayMissAnotherWrite }
     }
 
     /// True when a request only writes data to an existing object: such data can be sent again. Writes to a layout do more.
@@ -110,14 +119,24 @@ extension PlacementGroup {
             && (request.context.isNone || request.context.sequence <= snapSet(of: request.object).sequence)
     }
 
-    /// True when enough members of the acting set have the object: as many as the PG needs to serve, and at least
+    /// How many members of the acting set must have the data of a write: as many as the PG needs to serve, and at least
     /// two if there are two. In an erasure-coded pool, at least m + 1 if there are so many.
-    private func hasEnoughCopies(_ object: ObjectID) -> Bool {
-        guard recovery.missing.contains(object) else { return true }
-        let holders = members.count { $0.isComplete && !$0.isMissing(object) && acting.contains($0.osd) }
+    var copiesNeeded: Int {
         // One copy is not enough, whatever the pool's `min_size` is: the acknowledged write would depend on one disk.
         let needed = erasure.map { $0.scheme.parityShards + 1 } ?? 2
-        return holders >= min(acting.count, max(needed, Int(intervals.current.minSize)))
+        return min(acting.count, max(needed, Int(intervals.current.minSize)))
+    }
+
+    /// How many members of the acting set have the object.
+    func copyCount(of object: ObjectID) -> Int {
+        members.count { member in
+            member.isComplete && acting.contains(member.osd)
+                && !(member.osd == me ? missing[object] != nil : member.isMissing(object))
+        }
+    }
+
+    func hasEnoughCopies(_ object: ObjectID) -> Bool {
+        !recovery.missing.contains(object) || copyCount(of: object) >= copiesNeeded
     }
 
     /// True while requests may have to wait for objects that are being recovered or compared.
@@ -156,14 +175,17 @@ extension PlacementGroup {
             || members.contains { $0.isMissing(clone) && takesData($0, of: clone.head) }
     }
 
-    /// A client waits for an object: it is recovered before all others.
+    /// A client waits for an object: it is recovered before all others, together with its older versions.
     func expedite(_ request: OperationRequest) {
-        guard let object = blockingObject(request) else { return host.occurred(.waitedForScrub) }
-        host.occurred(.waitedForObject)
-        guard recovery.inProgress[object] == nil else { return expediteTransfer(of: object) }
-        if recovery.awaitsWrites(of: object) { return }
-        if !recovery.unfound.isSearchExhausted(object), !recovery.lacksSpace(for: object) {
-            recover(object, isCounted: false)
+        host.occurred(blockingObject(request) == nil ? .waitedForScrub : .waitedForObject)
+        while let object = blockingObject(request) {
+            guard recovery.inProgress[object] == nil else { return expediteTransfer(of: object) }
+            guard !recovery.awaitsWrites(of: object), !recovery.unfound.isSearchExhausted(object),
+                !recovery.lacksSpace(for: object)
+            else { return }
+            guard let older = olderVersion(toRecoverBefore: object) else { return recover(object, isCounted: false) }
+            guard recovery.mayStart(older) else { return expediteTransfer(of: older) }
+            recover(older, isCounted: false)
         }
     }
 
@@ -180,20 +202,12 @@ extension PlacementGroup {
 
     /// Pulls an object that this member lacks, or pushes it to the members that lack it.
     private func recover(_ object: ObjectID, isCounted: Bool) {
+        recovery.noteStarted(object)
         if copy.missing[object] != nil, isWritten(object) {
             if recovery.delay(object, isCounted: isCounted) { host.endRecovery() }
             return
         }
         if let lacking = copy.missing[object] {
-            guard host.mayRecover(withData: true) else {
-                if isCounted { host.endRecovery() }
-                if recovery.unfound.isSearching(object) {
-                    recovery.cancelSearch(for: object)
-                } else {
-                    deferForSpace(object, without: me)
-                }
-                return finishWindow()
-            }
             guard let source = source(of: object) else {
                 host.occurred(.unfound)
                 if isCounted { host.endRecovery() }
@@ -212,8 +226,8 @@ extension PlacementGroup {
             }
             recovery.fetch(object, from: source, isCounted: isCounted, now: host.nowMilliseconds)
             let isOnlyCopy = lacking.have != .zero && !isHeld(object, besides: source)
-            send(.pull(object, need: lacking.need, isOnlyCopy: isOnlyCopy), to: source)
-            return
+            let options = pushOptions(for: object, to: me)
+            return send(.pull(object, need: lacking.need, isOnlyCopy: isOnlyCopy, options: options), to: source)
         }
         let targets = members.filter { member in
             member.osd != me && (member.isMissing(object) || backfills.isPending(object, on: member.osd))
@@ -224,11 +238,13 @@ extension PlacementGroup {
     }
 
     /// Pushes this member's version of an object.
-    private func pushOwnCopy(_ object: ObjectID, to osd: OSDID) {
+    func pushOwnCopy(_ object: ObjectID, to osd: OSDID) {
         let hasOlder =
             (members[osd]?.missing[object]?.have ?? .zero) != .zero
             || backfills.current?.target == osd && (backfills.current?.reportedVersions[object] ?? .zero) != .zero
-        startPush(of: object, at: nil, isOnlyCopy: hasOlder && !isHeld(object, besides: osd), to: osd)
+        startPush(
+            of: object, at: nil, isOnlyCopy: hasOlder && !isHeld(object, besides: osd),
+            options: pushOptions(for: object, to: osd), to: osd)
     }
 
     /// Whether a member other than this one and `osd` should have the object, and has not failed to send it.
@@ -267,7 +283,7 @@ extension PlacementGroup {
     }
 
     /// Finishes an object's recovery, or pushes it to the members that still lack it.
-    private func objectDone(_ object: ObjectID) {
+    func objectDone(_ object: ObjectID) {
         guard let work = recovery.end(object) else { return }
         if recovery.lacksSpace(for: object) {
             // The object is here, and could be read.
@@ -302,10 +318,17 @@ extension PlacementGroup {
     }
 
     func pullFailed(_ object: ObjectID, from osd: OSDID) {
-        guard isActivated, let work = recovery.inProgress[object], work.source == osd else { return }
-        recovery.end(object)
+        guard isActivated, recovery.inProgress[object]?.source == osd else { return }
         recovery.fail(object, from: osd)
+        restartPull(of: object)
+    }
+
+    /// Pulls the object again, from the best source now.
+    func restartPull(of object: ObjectID) {
+        guard let work = recovery.end(object) else { return }
         recover(object, isCounted: work.isCounted)
+        // A client may wait for a newer version.
+        if object.snap != .head { wake(object.head) }
         continueRecovery()
     }
 
@@ -322,41 +345,8 @@ extension PlacementGroup {
         backfills.have(object, on: osd)
         // Members accept an object without data even if they are full.
         if size > 0 { recovery.spaceFound(on: osd) }
+        sendHeldReplies(for: object.head)
         if recovery.isSent(object) { objectDone(object) }
-    }
-
-    // MARK: Space
-
-    /// A member has no space for an object that it lacks. The others get the object; this member is asked again from
-    /// time to time.
-    func pushRefused(_ key: PushKey) {
-        guard isActivated, recovery.endSending(key.object, to: key.target) else { return }
-        // The transfer of a single-chunk push has already been removed.
-        transfers.end(key)
-        deferForSpace(key.object, without: key.target)
-        pauseBackfill(of: key.target)
-        if recovery.isSent(key.object) { objectDone(key.object) }
-    }
-
-    private func deferForSpace(_ object: ObjectID, without osd: OSDID) {
-        host.occurred(.recoveryTooFull)
-        recovery.deferForSpace(object, without: osd)
-    }
-
-    /// Retries pushes and backfills to members that were full.
-    func retryFullMembers() {
-        backfills.retryAll()
-        recovery.retryFullMembers()
-        // Clients may have removed the data of such objects, which need no space now.
-        for object in recovery.nextDeferredForSpace()
-        where host.size(of: object) == 0 && !recovery.lacksSpace(for: object, on: me) {
-            recovery.retry(object)
-        }
-        // If an object was being sent only to other members when backfill reached it, it still has to be sent to the
-        // member that is being backfilled.
-        if let backfill = backfills.current {
-            recovery.retryFullMembers(for: backfill.pending, on: backfill.target, from: me)
-        }
     }
 
     /// Handles a failure to read an object that this member has to push. The members' copies are compared before any
@@ -427,22 +417,26 @@ extension PlacementGroup {
         precondition(
             members.allSatisfy { $0.withheld == nil }, "PG \(id) withholds writes from whole members: \(summary)")
         recovery.finish()
+        missedChanges = MissedChanges()
         if isErasureCoded { audit.objectsSettled() }
         startCounting()
         rechooseActingSet()
         if isClean { becomeClean() }
     }
 
-    /// Chooses the acting set again, after some members have become complete.
-    func rechooseActingSet() {
+    /// Chooses the acting set again, after some members have become complete, or so that another member leads.
+    func rechooseActingSet(ledBy leader: OSDID? = nil) {
         var infos = peering.infos.filter { osd, _ in host.isUp(osd) && !acting.contains(osd) && !up.contains(osd)
         }
         for member in members {
             var theirs = info
             theirs.lastBackfill = member.position
+            if member.osd != me { theirs.missingCount = UInt32(member.missing.count) }
             infos[member.osd] = theirs
         }
-        let candidates = Authority.actingCandidates(infos, authority: me, interval: intervals.current)
+        var interval = intervals.current
+        interval.primary = leader ?? me
+        let candidates = Authority.actingCandidates(infos, authority: me, interval: interval)
         if !isServedBy(candidates) { requestActingChange(for: candidates) }
     }
 }

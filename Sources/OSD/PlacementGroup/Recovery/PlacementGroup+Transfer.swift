@@ -2,18 +2,19 @@ import Protocol
 import Storage
 import Wire
 
-/// Pushes and pulls of whole objects between members.
+/// The sending side of pushes and pulls between members.
 extension PlacementGroup {
     func receivedTransfer(_ body: PGMessage.Body, from: OSDID) {
         switch body {
-        case .pull(let object, let need, let isOnlyCopy):
+        case .pull(let object, let need, let isOnlyCopy, let options):
             guard from == primary, range.contains(object) else { return }
-            startPush(of: object, at: need, isOnlyCopy: isOnlyCopy, to: from)
+            startPush(of: object, at: need, isOnlyCopy: isOnlyCopy, options: options, to: from)
         case .push(let part): if range.contains(part.object) { store(part, from: from) }
         case .partStored(let object): partStored(PushKey(target: from, object: object))
         case .pushed(let object, let version): pushStored(object, version, by: from)
         case .cannotPush(let object, _): pullFailed(object, from: from)
         case .noRoom(let object): pushRefused(PushKey(target: from, object: object))
+        case .baseRefused(let object, let base): baseRefused(object.at(base), for: object, by: from)
         default: preconditionFailure("\(body) moves no object")
         }
     }
@@ -23,7 +24,7 @@ extension PlacementGroup {
     /// Pushes an object. `need` is nil when the primary pushes its current state, which may be that the object does not
     /// exist. With `isOnlyCopy`, it sends nothing before it has read the whole object, because the target's older
     /// version may be all that is left.
-    func startPush(of object: ObjectID, at need: Version?, isOnlyCopy: Bool, to target: OSDID) {
+    func startPush(of object: ObjectID, at need: Version?, isOnlyCopy: Bool, options: PushOptions?, to target: OSDID) {
         let version = version(of: object)
         if let need, need != version || missing[object] != nil {
             send(.cannotPush(object, need: need), to: target)
@@ -32,10 +33,11 @@ extension PlacementGroup {
         nextRead &+= 1
         let key = PushKey(target: target, object: object)
         let size = host.size(of: object) ?? 0
+        let (ranges, plan) = planPush(of: object, size: size, options)
         // An object is not written while the primary pulls it. An object that fits into one part needs no check: it is
         // not sent if it cannot be read.
         let push = OutgoingPush(
-            version: version, size: size, serial: nextRead, isLocked: !isPrimary,
+            version: version, size: size, sending: ranges, plan: plan, serial: nextRead, isLocked: !isPrimary,
             isChecked: isOnlyCopy && size > host.tuning.part)
         transfers.update(key, push)
         continuePush(key)
@@ -58,7 +60,7 @@ extension PlacementGroup {
         let limit = UInt64(host.tuning.part)
         if !push.isLocked {
             push.resize(to: host.size(of: key.object) ?? 0)
-            if push.size - min(push.size, push.offset) <= limit {
+            if push.isNearEnd(limit: limit) {
                 if !lock(key, &push) { return }
             } else if push.isFirst, isWithheld(key) {
                 return awaitWrites(key, push)
@@ -139,14 +141,29 @@ extension PlacementGroup {
         return info
     }
 
+    /// The content of the chunk whose data was read. A write that has changed its holes since is sent again.
+    private func pieces(of object: ObjectID, for push: OutgoingPush, _ read: Bytes) -> [ObjectPart.Piece] {
+        guard let start = push.reading.ranges.first?.lowerBound, let end = push.reading.ranges.last?.upperBound else {
+            return []
+        }
+        let data = read.padded(to: Int(end - start))
+        guard push.plan != nil else { return [.data(offset: start, data)] }
+        let stored = RangeSet(host.extents(of: object, offset: start, length: end - start))
+        let written = push.reading.intersection(stored).ranges.map { range -> ObjectPart.Piece in
+            let isAll = range.count == data.count
+            let bytes = isAll ? data : data[Int(range.lowerBound - start)..<Int(range.upperBound - start)]
+            return bytes.isAllZero ? .zeros(range) : .data(offset: range.lowerBound, bytes)
+        }
+        // Holes come last. Otherwise they could free a unit that the data needs again.
+        return written + push.reading.subtracting(stored).ranges.map { .hole($0) }
+    }
+
     private func sendPart(_ key: PushKey, data: Bytes) {
         guard var push = transfers[key] else { return }
         var part = ObjectPart(object: key.object, version: push.version, exists: true, size: push.size)
         part.isFirst = push.isFirst
-        part.offset = push.reading?.lowerBound ?? push.offset
-        // Data that is all zeros need not be sent: if nothing else was sent for this range, the object's size makes it
-        // read as zeros.
-        if push.isReadAgain || !data.isAllZero { part.data = data }
+        if push.isFirst { part.plan = push.plan }
+        part.pieces = pieces(of: key.object, for: push, data)
         let page = host.omap(
             of: key.object, after: push.omapAfter, prefix: .empty, limit: PGLimits.partEntries)
         part.omap = page.entries
@@ -226,76 +243,5 @@ extension PlacementGroup {
         case .confirmation(let object, let osd):
             if recovery.inProgress[object]?.source == osd { requestPart(of: object, from: osd) }
         }
-    }
-
-    // MARK: Receiving
-
-    /// False if the chunk has an internal attribute that this PG cannot decode.
-    private func isReadable(_ part: ObjectPart) -> Bool {
-        part.attributes.allSatisfy { attribute in
-            switch attribute.name {
-            case ObjectInfo.attribute: (try? ObjectInfo(decoding: attribute.value)) != nil
-            case Self.snapshotsAttribute where part.object.snap == .head:
-                (try? SnapSet(decoding: attribute.value)) != nil
-            case Self.snapshotsAttribute: (try? CloneRecord(decoding: attribute.value)) != nil
-            case ObjectLayout.attribute where isErasureCoded:
-                (try? ObjectLayout.Summary(decoding: attribute.value)) != nil
-            default: true
-            }
-        }
-    }
-
-    /// The number of objects that are being pushed to this copy.
-    public var arrivals: Int {
-        isPrimary ? recovery.inProgress.values.count { $0.source != nil } : copy.arriving.count
-    }
-
-    /// Whether this copy has space for an object. An incomplete copy takes nothing from the reserve, and accepts
-    /// objects beyond its backfill position only while it may be backfilled. Objects without data need no space.
-    private func canStore(for part: ObjectPart) -> Bool {
-        if info.isComplete || part.size == 0 { return host.mayRecover(withData: part.size > 0) }
-        return info.lastBackfill.covers(part.object) ? !host.isFull : mayBeBackfilled
-    }
-
-    /// Stores a part of an object. The object counts as present only with the last part. Until then it has no version,
-    /// and is recorded as missing with no version here.
-    func store(_ part: ObjectPart, from osd: OSDID) {
-        if isPrimary {
-            guard isActivated, recovery.inProgress[part.object]?.source == osd else { return }
-        } else {
-            guard phase == .replica(activated: true), osd == primary else { return }
-        }
-        guard part.isFirst || copy.arriving.contains(part.object), isReadable(part) else { return }
-        let object = part.object
-        if part.isFirst, part.exists, !isPrimary, !canStore(for: part) {
-            copy.abortArrival(of: object)
-            return send(.noRoom(object), to: osd)
-        }
-        // The info comes with the last part, and must have the version that the part names.
-        let description = part.attributes.last { $0.name == ObjectInfo.attribute }?.value ?? .empty
-        if part.isLast, part.exists, (try? ObjectInfo(decoding: description))?.version != part.version { return }
-        var steps: [Transaction.Operation] = []
-        if part.isFirst {
-            steps += removalFromIndex(of: object)
-            steps.append(.remove(object))
-            if part.exists { steps.append(.touch(object)) }
-            steps += additionToIndex(of: part)
-        }
-        for attribute in part.attributes where attribute.name != ObjectInfo.attribute && part.exists {
-            steps.append(.setAttribute(object, name: attribute.name, value: attribute.value))
-        }
-        if !part.data.isEmpty { steps.append(.write(object, offset: part.offset, data: part.data)) }
-        if !part.omap.isEmpty { steps.append(.setOmap(object, entries: part.omap)) }
-        guard part.isLast else {
-            if part.isFirst { steps += copy.beginArrival(of: object, need: part.version) }
-            commit(Transaction(steps), .partStored(object, interval: interval, from: osd))
-            return
-        }
-        if part.exists {
-            steps.append(.truncate(object, size: part.size))
-            steps.append(.setAttribute(object, name: ObjectInfo.attribute, value: description))
-        }
-        steps += copy.have(object)
-        commit(Transaction(steps), .objectStored(object, part.version, interval: interval, from: osd))
     }
 }

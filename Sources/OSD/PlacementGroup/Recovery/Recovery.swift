@@ -1,4 +1,3 @@
-import DequeModule
 import Protocol
 import Storage
 import Wire
@@ -15,7 +14,7 @@ struct Recovery {
     /// Objects that some member lacks according to its log.
     private(set) var missing: Set<ObjectID> = []
     /// Objects to recover, in order; those that are done already are skipped.
-    private var queue: Deque<ObjectID> = []
+    private var queue = RecoveryQueue()
     /// True while the loop that starts objects is running.
     private var isStarting = false
     private(set) var inProgress: [ObjectID: Work] = [:]
@@ -33,6 +32,10 @@ struct Recovery {
     private var fullMembers: Set<OSDID> = []
     /// OSDs that could not send an object.
     private var failed: [ObjectID: Set<OSDID>] = [:]
+    /// Damaged objects whose other versions a deep scrub has read.
+    private var scrubbed: Set<ObjectID> = []
+    /// Objects whose base a member has refused.
+    private var withoutBase: Set<ObjectID> = []
 
     /// An object that is being recovered.
     struct Work {
@@ -58,7 +61,7 @@ struct Recovery {
     init(of lacking: Set<ObjectID>) {
         isWorking = true
         self.missing = lacking
-        queue = Deque(lacking.sorted())
+        for object in lacking.sorted() { queue.append(object) }
     }
 
     // MARK: Queries
@@ -71,6 +74,14 @@ struct Recovery {
 
     /// True when the OSD could not send the object.
     func hasFailed(_ osd: OSDID, toSend object: ObjectID) -> Bool { failed[object]?.contains(osd) == true }
+
+    func mayUseBase(for object: ObjectID) -> Bool { !withoutBase.contains(object) }
+    func mayRepairFromBase(_ object: ObjectID) -> Bool { scrubbed.contains(object) }
+
+    /// The versions of an object that are being recovered, or will be when its writes have finished.
+    func busyVersions(of object: ObjectID) -> [ObjectID] {
+        inProgress.keys.filter { $0.isSameObject(as: object) } + delayed.keys.filter { $0.isSameObject(as: object) }
+    }
 
     /// True when some member has no space for some object.
     var lacksSpace: Bool { !noSpace.isEmpty }
@@ -117,7 +128,21 @@ struct Recovery {
     mutating func endStarting() { isStarting = false }
 
     /// The next object in the queue, unless too many are being recovered.
-    var next: ObjectID? { inProgress.count < PGLimits.recoveriesInFlight ? queue.first : nil }
+    mutating func next() -> ObjectID? {
+        guard inProgress.count < PGLimits.recoveriesInFlight else { return nil }
+        let busy = Array(inProgress.keys) + delayed.keys
+        queue.unpark { head in busy.contains { $0.isSameObject(as: head) } }
+        return queue.first
+    }
+
+    /// The clones that are queued and older than this version, oldest first.
+    func queuedClones(before object: ObjectID) -> [ObjectID] { queue.clones(before: object) }
+
+    /// The next object waits until no other version of it is being recovered.
+    mutating func parkNext() { queue.parkFirst() }
+
+    /// The recovery of an object begins, perhaps before its turn.
+    mutating func noteStarted(_ object: ObjectID) { queue.noteStarted(object) }
 
     /// False when the object is being recovered, or cannot be recovered at present.
     func mayStart(_ object: ObjectID) -> Bool {
@@ -152,9 +177,9 @@ struct Recovery {
     mutating func markMissing(unavailable objects: some Sequence<ObjectID>) { missing.formUnion(objects) }
 
     /// Queues an object to replace a bad copy. It must not be pulled from any OSD in `bad`.
-    mutating func replace(_ object: ObjectID, bad: Set<OSDID>) {
-        if !isWorking { self = Recovery() }
-        isWorking = true
+    mutating func replace(_ object: ObjectID, bad: Set<OSDID>, afterDeepScrub: Bool) {
+        if !isWorking { self = Recovery(of: []) }
+        if afterDeepScrub { scrubbed.insert(object) }
         missing.insert(object)
         _ = unfound.remove(object)
         failed[object] = bad
@@ -188,6 +213,8 @@ struct Recovery {
     /// No member lacks the object any more. True when some member did.
     mutating func recovered(_ object: ObjectID) -> Bool {
         failed[object] = nil
+        scrubbed.remove(object)
+        withoutBase.remove(object)
         return missing.remove(object) != nil
     }
 
@@ -240,6 +267,9 @@ struct Recovery {
 
     /// Records when the next chunk of the object was requested.
     mutating func partRequested(of object: ObjectID, now: UInt64) { inProgress[object]?.partRequestedAt = now }
+
+    /// The object is sent whole from now on.
+    mutating func avoidBases(for object: ObjectID) { withoutBase.insert(object) }
 
     /// The OSD cannot send the object.
     mutating func fail(_ object: ObjectID, from osd: OSDID) { failed[object, default: []].insert(osd) }

@@ -70,8 +70,10 @@ extension PlacementGroup {
                 }
             }
         }
+        let logsBlocks = host.flags.level.supports(.deltaTransfers)
         let entry = LogEntry(
-            kind: .modify, object: object, version: nextVersion(), prior: before.version, request: request.id)
+            kind: .modify, object: object, version: nextVersion(), prior: before.version, request: request.id,
+            changed: logsBlocks ? BlockSpan(touching: offset..<offset + UInt64(data.count)) : nil)
         let info = ObjectInfo(
             version: entry.version, modified: request.dialect?.modified ?? host.wallNanoseconds, digests: digests,
             flags: before.flags)
@@ -85,6 +87,7 @@ extension PlacementGroup {
         let version = write.entry.version
         guard isNext(CollectionOfOne(write.entry), from: osd), PGKeys.isLog(write.change.logEntry.key, of: version)
         else { return }
+        guard host.hasSpace(for: write.change) || !refuseWrite(version, from: osd) else { return }
         let span = ObjectSpan(offset: write.change.offset, length: UInt64(write.change.data.count))
         unconfirmed.add(version, to: write.entry.object, span: span)
         if !reads.isEmpty { invalidateReads(of: write.entry.object) }

@@ -201,9 +201,9 @@ extension PlacementGroup {
         return .done(.empty)
     }
 
-    /// True for a write over data that no snapshot shares. Every member has already allocated that space, so the write
-    /// succeeds however full the member is. Also true for creating an object that exists. An overwrite of an object with
-    /// a layout may need slots. So it passes a quota, but not a full OSD.
+    /// True for a write over data that no snapshot shares, which needs no space here. A member whose copy is allocated
+    /// differently may still refuse it. Also true for creating an object that exists. An overwrite of an object with a
+    /// layout may need slots. So it passes a quota, but not a full OSD.
     private func overwrites(_ step: ObjectOperation, in execution: Execution) -> Bool {
         let draft = execution.draft
         if case .create = step { return draft.exists }
@@ -214,11 +214,20 @@ extension PlacementGroup {
         case .writeFull(let data) where size(in: draft) == UInt64(data.count): range = 0..<UInt64(data.count)
         default: return false
         }
-        guard !range.isEmpty, summary(of: draft.object) == nil || !isFull, draft.keepsBlocks,
-            execution.request.context.snaps.isEmpty, host.takesOverwrites,
-            !draft.flags.contains(.hasSnapshots) || snapSet(of: draft.object).clones.isEmpty
+        guard !range.isEmpty, summary(of: draft.object) == nil || !isFull, draft.keepsBlocks, host.takesOverwrites,
+            !isShared(range, of: draft.object, under: execution.request.context)
         else { return false }
         return extents(of: draft.object, offset: range.lowerBound, length: UInt64(range.count)) == [range]
+    }
+
+    /// True if a clone shares blocks of the head's range, or will after a write with this context.
+    private func isShared(_ range: Range<UInt64>, of head: ObjectID, under context: SnapContext) -> Bool {
+        var set = snapSet(of: head)
+        if context.snaps.contains(where: { $0 > set.sequence && !isRemoved($0) }) { return true }
+        guard !set.clones.isEmpty else { return false }
+        // After a rollback, the head shares blocks with a clone that is not the newest.
+        return isErasureCoded || set.changed(offset: range.lowerBound, length: UInt64(range.count))
+            || host.spaceNeeded(toWrite: [range], of: head) > 0
     }
 
     /// Writes whose offset or content has to be computed.

@@ -31,7 +31,8 @@ struct PendingWrite {
 extension PlacementGroup {
     /// Orders a write: logs and applies it here, has the other members do the same, and replies when all have
     /// committed. A write that fails, or has nothing to change, is logged too, because a resend must get the same
-    /// result. If the store has to load something first, the request begins again instead.
+    /// result. If the store has to load something first, the request begins again instead. If the store has no space
+    /// for it, it fails.
     ///
     /// - Parameters:
     ///   - object: the object of the log entry; by default, the request's.
@@ -45,12 +46,20 @@ extension PlacementGroup {
         guard isLoaded(.operations(operations), for: request, client) else { return }
         var operations = operations
         widenWrite(of: request, in: &operations)
+        let transaction = Transaction(operations)
+        guard request.id == .none || host.hasSpace(for: transaction) else { return refuseForSpace(request, client) }
         let version = nextVersion(after: earlier.count)
-        let entry = LogEntry(
+        var earlier = earlier
+        var entry = LogEntry(
             kind: kind, object: object ?? request.object, version: version, prior: prior, request: request.id,
             errno: errno)
+        if host.flags.level.supports(.deltaTransfers) {
+            entry.changed = BlockSpan(of: entry.object, changedBy: operations)
+            for index in earlier.indices {
+                earlier[index].changed = BlockSpan(of: earlier[index].object, changedBy: operations)
+            }
+        }
         let trimTo = copy.log.trimTarget(committed: leastCommitted, host.tuning)
-        let transaction = Transaction(operations)
         let message = PGMessage(
             group: id, interval: interval,
             body: earlier.isEmpty
@@ -131,7 +140,7 @@ extension PlacementGroup {
     package var isWithholding: Bool { recovery.isWorking && members.contains { $0.withheld != nil } }
 
     /// Sends the writes that were withheld from members until others have the data.
-    private func sendWithheld() {
+    func sendWithheld() {
         for index in members.indices {
             guard let first = members[index].withheld else { continue }
             let osd = members[index].osd
@@ -147,6 +156,8 @@ extension PlacementGroup {
                 }
                 send(write.message.body.withoutOperations, to: osd)
             }
+            // The member has ignored any backfill position that named a withheld version.
+            if members[index].withheld == nil, backfills.current?.target == osd { repeatBackfill() }
         }
     }
 
@@ -157,10 +168,11 @@ extension PlacementGroup {
 
     /// A member did not get the data of a write, so the object has to be sent to it: by recovery, or with the window of
     /// its backfill.
-    private func noteMissing(_ entry: LogEntry, by index: Int) {
+    func noteMissing(_ entry: LogEntry, by index: Int) {
         let object = entry.object
         recovery.changed(object)
-        if members[index].position.covers(object) || members[index].isMissing(object) {
+        let isFilled = backfills.current(of: members[index].osd, at: .storing) != nil
+        if members[index].position.covers(object) || members[index].isMissing(object) || isFilled {
             if entry.kind == .delete {
                 members[index].have(object)
                 recovery.removed(object)
@@ -191,7 +203,7 @@ extension PlacementGroup {
 
     /// True if the member can apply the entries' changes: it has the same state of their objects as the primary, and
     /// has the space.
-    private func takesData(_ member: Member, of entries: [LogEntry]) -> Bool {
+    func takesData(_ member: Member, of entries: [LogEntry]) -> Bool {
         entries.allSatisfy { entry in
             guard entry.kind == .error else { return takesData(member, of: entry.object) }
             return member.isMissing(entry.object) || isBackfilled(member, upTo: entry.object)
@@ -204,7 +216,7 @@ extension PlacementGroup {
     }
 
     /// True if the member's backfill has passed the object, or the member needs no backfill.
-    private func isBackfilled(_ member: Member, upTo object: ObjectID) -> Bool {
+    func isBackfilled(_ member: Member, upTo object: ObjectID) -> Bool {
         member.position.covers(object)
             || (backfills.current.map { $0.target == member.osd && $0.has(object) } ?? false)
     }
@@ -280,6 +292,7 @@ extension PlacementGroup {
         guard isNext(entries, from: osd), let last = entries.last?.version, trimTo <= copy.info.lastUpdate,
             operations.operations.allSatisfy({ mayApply($0) })
         else { return }
+        guard host.hasSpace(for: operations) || !refuseWrite(last, from: osd) else { return }
         for entry in entries where entry.kind != .error {
             unconfirmed.add(entry.version, to: entry.object, span: .whole)
         }
@@ -347,11 +360,19 @@ extension PlacementGroup {
                     number: write.request.number, outcome: .done(errno: write.errno), version: write.version,
                     outputs: write.outputs)
                 reply.times.last = osd
-                host.reply(reply, to: write.client)
+                if write.loggedOnly.isEmpty || acting.count(where: { !write.loggedOnly.contains($0) }) >= copiesNeeded {
+                    host.reply(reply, to: write.client)
+                } else {
+                    host.occurred(.awaitedCopies)
+                    heldReplies.add(reply, to: write.client, for: write.object)
+                }
             }
             for listing in write.listings { host.reply(listing.reply, to: listing.client) }
             if write.request == .none { lostEntryCommitted(write.version) }
             if write.watch != nil { renewed(by: write) }
+            if !heldReplies.isEmpty, !writes.contains(where: { $0.object == write.object }) {
+                sendHeldReplies(for: write.object)
+            }
             release(.write(write.span), of: write.object)
             if write.request == .none { trimCompleted(write.version) }
         }
@@ -382,9 +403,20 @@ extension PlacementGroup {
 
 extension PGMessage.Body {
     /// The store operations of a write.
-    fileprivate var operations: [Transaction.Operation] {
+    var operations: [Transaction.Operation] {
         switch self {
+        case .flatWrite(let write): write.change.transaction.operations
         case .replicate(_, let transaction, _), .replicateTogether(_, let transaction, _): transaction.operations
+        default: preconditionFailure("\(self) is no write")
+        }
+    }
+
+    /// The log entries of a write.
+    var entries: [LogEntry] {
+        switch self {
+        case .flatWrite(let write): [write.entry]
+        case .replicate(let entry, _, _): [entry]
+        case .replicateTogether(let entries, _, _): entries
         default: preconditionFailure("\(self) is no write")
         }
     }
@@ -392,6 +424,8 @@ extension PGMessage.Body {
     /// The write's message with only its log entries.
     fileprivate var withoutOperations: PGMessage.Body {
         switch self {
+        case .flatWrite(let write):
+            .replicate(entry: write.entry, operations: Transaction(), trimTo: .zero)
         case .replicate(let entry, _, let trimTo):
             .replicate(entry: entry, operations: Transaction(), trimTo: trimTo)
         case .replicateTogether(let entries, _, let trimTo):

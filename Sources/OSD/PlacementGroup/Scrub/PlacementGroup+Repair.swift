@@ -41,7 +41,7 @@ extension PlacementGroup {
     func repairListed(comparedSince begin: Version, where isChosen: (InconsistentObject) -> Bool) {
         for finding in damage.objects.values.sorted(by: { $0.object < $1.object }) where isChosen(finding) {
             if log.tail <= begin {
-                repair(finding)
+                repair(finding, afterDeepScrub: true)
             } else {
                 scrub.retryReads(of: finding.object)
                 _ = beginReadErrorCheck(finding.object)
@@ -52,7 +52,7 @@ extension PlacementGroup {
 
     /// Replaces bad copies with the good one, or removes them. Anything written since the finding is also in the good
     /// copy.
-    private func repair(_ finding: InconsistentObject) {
+    private func repair(_ finding: InconsistentObject, afterDeepScrub: Bool) {
         let object = finding.object
         let bad = finding.shards.filter { !$0.errors.isEmpty }.map(\.osd)
         if finding.isUnexpected {
@@ -62,7 +62,7 @@ extension PlacementGroup {
             {
                 return
             }
-            return replace(bad, of: object, need: .zero, bad: [])
+            return replace(bad, of: object, need: .zero, bad: [], afterDeepScrub: afterDeepScrub)
         }
         var need = finding.version ?? .zero
         if let newest = log.entries.last(where: { $0.object == object && $0.kind != .error }) {
@@ -70,11 +70,11 @@ extension PlacementGroup {
             need = newest.version
         }
         guard finding.good != nil, need != .zero else { return }
-        replace(bad, of: object, need: need, bad: Set(bad))
+        replace(bad, of: object, need: need, bad: Set(bad), afterDeepScrub: afterDeepScrub)
     }
 
     /// Marks the object missing on these members. Recovery restores it from other members, but not from `bad`.
-    private func replace(_ osds: [OSDID], of object: ObjectID, need: Version, bad: Set<OSDID>) {
+    private func replace(_ osds: [OSDID], of object: ObjectID, need: Version, bad: Set<OSDID>, afterDeepScrub: Bool) {
         var isMissingOnAnyMember = false
         for osd in osds {
             if osd == me {
@@ -91,7 +91,7 @@ extension PlacementGroup {
         guard isMissingOnAnyMember else { return }
         scrub.repair(object)
         let isIdle = !recovery.isWorking
-        recovery.replace(object, bad: bad)
+        recovery.replace(object, bad: bad, afterDeepScrub: afterDeepScrub)
         if isIdle { pauseScrub() }
     }
 
@@ -137,7 +137,7 @@ extension PlacementGroup {
     /// Takes back this copy's bad object when no OSD could send another. If it is still unchanged here, it counts as
     /// present again, so that its readable parts can be read. False if it has changed.
     func restoreOwnCopy(of object: ObjectID) -> Bool {
-        guard let lacking = missing[object], lacking.need == version(of: object), !copy.arriving.contains(object) else {
+        guard let lacking = missing[object], lacking.need == version(of: object), copy.arriving[object] == nil else {
             return false
         }
         commit(Transaction(copy.have(object)), .note)
@@ -214,7 +214,7 @@ extension PlacementGroup {
     func finishReadErrorCheck(_ object: ObjectID) {
         guard let examination = scrub.endReadErrorCheck(of: object) else { return }
         let found = isGone(object, examination) ? nil : findings(of: examination, in: examination.window).first
-        let finding = withoutBadStrays(found)
+        let (finding, wasListed) = (withoutBadStrays(found), damage.objects[object] != nil)
         if let finding {
             noteDamage([finding], forget: [])
             host.occurred(finding.isRepairable ? .readRepaired : .nothingToRepairFrom)
@@ -225,7 +225,7 @@ extension PlacementGroup {
         }
         if let finding, finding.isRepairable {
             scrub.retryReads(of: object)
-            repair(finding)
+            repair(finding, afterDeepScrub: wasListed)
         } else if isMissingOnAnyMember(object), recovery.inProgress[object] == nil {
             // A member waits for the object. It is pushed when it can be read, or when another copy turns up.
             if finding == nil {

@@ -163,7 +163,10 @@ extension PlacementGroup {
                 scrubMaps.beginReading(for: number)
                 let read = newRead(PendingRead(purpose: .scrub(number)))
                 return host.read(object, offset: offset, length: ScrubLimits.readSize, number: read, for: slot)
-            case .data(let object, _), .attributes(let object):
+            case .data(let object, _):
+                restoreSharing(of: object)
+                fallthrough
+            case .attributes(let object):
                 scrubMaps.add(host.attributes(of: object), size: host.size(of: object) ?? 0, to: number)
             case .finish: return sendScrubMap(number)
             }

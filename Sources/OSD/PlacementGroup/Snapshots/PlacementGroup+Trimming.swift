@@ -34,8 +34,12 @@ extension PlacementGroup {
     }
 
     /// True while every copy is complete and on the right OSD. An erasure-coded PG also trims while OSDs are down, because
-    /// overwrites need space there.
-    var mayTrimSnapshots: Bool { isErasureCoded ? phase == .active && !recovery.isWorking : isClean }
+    /// overwrites need space there. A PG that is short of space may never become clean without trimming, so it trims
+    /// whenever this copy has all objects.
+    var mayTrimSnapshots: Bool {
+        if isErasureCoded ? phase == .active && !recovery.isWorking : isClean { return true }
+        return phase == .active && missing.isEmpty && (isFull || recovery.lacksSpace || !backfills.full.isEmpty)
+    }
 
     /// Trims a few more clones, with ordinary writes.
     func continueTrimming() {
@@ -86,7 +90,20 @@ extension PlacementGroup {
 
     private func mayTrim(_ clone: ObjectID) -> Bool {
         guard !trimming.inProgress.values.contains(clone), !scrub.isBeingCompared(clone.head) else { return false }
-        return !requests.isInUse(clone.head) && !requests.isAwaited(clone.head)
+        guard !requests.isInUse(clone.head), !requests.isAwaited(clone.head) else { return false }
+        return !recovery.isWorking || mayTrimDuringRecovery(clone.head)
+    }
+
+    /// A member that lacks one of the versions that a trim changes gets only the log entries. Enough others must remain.
+    private func mayTrimDuringRecovery(_ head: ObjectID) -> Bool {
+        guard recovery.busyVersions(of: head).isEmpty, backfills.current?.isEnding != true,
+            members.allSatisfy(\.mayMissAnotherWrite)
+        else { return false }
+        let versions = listedVersions(of: head)
+        let whole = members.count { member in
+            member.isComplete && acting.contains(member.osd) && !versions.contains(where: member.isMissing)
+        }
+        return whole >= copiesNeeded
     }
 
     /// Records snapshots as trimmed, once every member has removed their clones.

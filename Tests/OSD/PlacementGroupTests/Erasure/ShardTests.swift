@@ -234,6 +234,19 @@ import Wire
         script.expectShardsInPlace()
     }
 
+    @Test func keeperWithTwoPositionsIsNotCleanAndReplacesNoShard() {
+        let script = Script.erasureCoded(with: "abcd")
+        script.place([0, 1, 2, 2])
+        script.drain()
+        script.reportStray(3)
+        #expect(script.holders(of: script.base) == [0, 1, 2, 2, 3])
+        #expect(script.primary.statistics.state == [.active, .undersized, .degraded], script.summary)
+        script.place([0, 1, 2, 4])
+        script.drain()
+        script.tick()
+        script.expectShardsInPlace()
+    }
+
     /// Each PG numbers its own bases.
     @Test func basesWithEqualNumbersAreRebuiltAfterAMerge() {
         let script = Script.erasureCoded(with: "abcd"), cluster = script.cluster, other = cluster.objects[0]

@@ -185,6 +185,12 @@ extension SimulatedCluster {
                 if let difference = first.flatMap({ copy.difference(from: $0) }) {
                     problems.append("copies of \(group) differ on \(osd) in \(difference)")
                 }
+                if let first,
+                    let object = copy.objects.keys.sorted().first(where: { copy.extents[$0] != first.extents[$0] }),
+                    level.supports(.deltaTransfers)
+                {
+                    problems.append("copies of \(object) have different holes on \(osd)")
+                }
                 problems += copy.problems(removed: pool.snapshots?.removed ?? SnapIntervals()).map {
                     "\(group) on \(osd): \($0)"
                 }
@@ -251,6 +257,7 @@ struct PGCopy: CustomStringConvertible {
     }
 
     var objects: [ObjectID: Object] = [:]
+    var extents: [ObjectID: [Range<UInt64>]] = [:]
     /// Log entries by key.
     var log: [Bytes: Bytes] = [:]
     var keys: [KeyValue] = []
@@ -294,6 +301,7 @@ private struct StoreReader {
         var result = PGCopy()
         for object in try store.list(range, after: nil, limit: 10_000) {
             guard let size = try store.stat(object) else { continue }
+            result.extents[object] = try store.extents(object)
             result.objects[object] = PGCopy.Object(
                 data: read(object, size),
                 attributes: try store.attributes(object).map { Attribute($0.name, $0.value) },

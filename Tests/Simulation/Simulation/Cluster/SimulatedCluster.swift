@@ -135,6 +135,9 @@ public final class SimulatedCluster {
         return ErasureScheme(dataShards: k, parityShards: m, profile: "default")
     }
 
+    /// Some clusters have the level of the last release, as after an upgrade.
+    var level: FormatLevel { seed / 8 % 4 == 3 ? FormatLevel(rawValue: 10) : .newest }
+
     /// The OSDs of each PG.
     var poolSize: Int { erasure?.positions ?? 3 }
     /// The least `min_size` that the pool accepts, and the one that it has at first.
@@ -166,8 +169,8 @@ public final class SimulatedCluster {
         var rule = map.crush.rules.first?.id.rawValue ?? 0
         if erasure != nil {
             rule = try map.crush.addErasureRule(named: "erasure", failureDomain: .osd).rawValue
-            map.flags.level = .newest
         }
+        map.flags.level = level
         map.pools[Self.pool] = Pool(
             id: Self.pool, name: "rbd", size: UInt8(poolSize), minSize: UInt8(minSizes.usual), groupCount: 4,
             rule: rule, created: map.epoch,

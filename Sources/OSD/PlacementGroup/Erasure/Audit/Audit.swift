@@ -158,9 +158,10 @@ struct Audit {
         queue.prepend(job)
     }
 
-    /// The next job, if it may begin.
+    /// The next job, if it may begin. The bases of an object take turns, because each may be rebuilt from another.
     var next: Job? {
-        running.count < PGLimits.recoveriesInFlight ? queue.first.flatMap { running[$0.key] == nil ? $0 : nil } : nil
+        guard running.count < PGLimits.recoveriesInFlight, let job = queue.first else { return nil }
+        return running.keys.contains { $0.head == job.head } ? nil : job
     }
 
     mutating func skipNext() { noteIncomplete(queue.removeFirst().shortfall) }

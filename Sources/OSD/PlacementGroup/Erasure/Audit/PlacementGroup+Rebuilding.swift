@@ -5,17 +5,6 @@ import Wire
 /// The jobs of the audit. Each checks the shards of one base, and rebuilds those that are missing or bad. Jobs use recovery's
 /// slots, flags and pauses.
 extension PlacementGroup {
-    /// A shard that is being rebuilt.
-    private struct Rebuild {
-        let shard: ShardID
-        let table: ChunkChecksums
-        /// The OSD to read from at each position.
-        let holders: [OSDID]
-        let purpose: ShardPut.Purpose
-    }
-
-    private enum RebuildFailure { case noSpace, tooFewShards, interrupted }
-
     /// A keeper lacks its shard of the base, or cannot read it.
     func repairShards(of base: BaseID, _ head: ObjectID, readsData: Bool) {
         audit.addUrgent(Audit.Job(head: head, base: base, readsData: readsData))
@@ -81,15 +70,20 @@ extension PlacementGroup {
                 return end(job, failure: .tooFewShards)
             }
             let rebuilds = positions.map { position in
-                let isMove = absent.contains(position) && holders[position] != .none
+                let isMove = absent.contains(position) && (holders[position] != .none || isForNewKeeper(job.base))
                 let shard = ShardID(job.head, job.base, position: position)
-                return Rebuild(shard: shard, table: decoded, holders: holders, purpose: isMove ? .move : .rebuild)
+                return ShardRebuild(
+                    shard: shard, table: decoded, holders: holders, purpose: isMove ? .move : .rebuild,
+                    replacesBadShard: bad.contains(position))
             }
             pause(after: job.readsData ? .scrub : .recovery, since: start) { [unowned self, job] in
                 rebuild(rebuilds[...], for: job, inPlace: inPlace, bad: bad)
             }
         }
     }
+
+    /// True for a base that all keepers had when the PG was last clean. A keeper that lacks it has joined since.
+    private func isForNewKeeper(_ base: BaseID) -> Bool { intervals.past.first.map { base.epoch <= $0.last } ?? false }
 
     /// The table of checksums that most shards have; empty if none has one.
     private static func commonTable(in replies: [ShardReply?]) -> Bytes {
@@ -99,15 +93,15 @@ extension PlacementGroup {
     }
 
     private func rebuild(
-        _ rebuilds: ArraySlice<Rebuild>, for job: Audit.Job, inPlace: Set<Int>, bad: [Int],
-        failure: RebuildFailure? = nil
+        _ rebuilds: ArraySlice<ShardRebuild>, for job: Audit.Job, inPlace: Set<Int>, bad: [Int],
+        failure: ShardRebuild.Failure? = nil
     ) {
         guard let next = rebuilds.first else {
             if !bad.isEmpty { noteBadShards(at: bad.filter { !inPlace.contains($0) }, of: job) }
             dropMisplaced(job.misplaced, inPlace: inPlace)
             return end(job, failure: failure)
         }
-        copyStripes(of: next, from: 0) { [unowned self] result in
+        copyShard(next) { [unowned self] result in
             let position = next.shard.position
             if result == nil {
                 host.occurred(.shardRebuilt)
@@ -120,7 +114,7 @@ extension PlacementGroup {
         }
     }
 
-    private func end(_ job: Audit.Job, failure: RebuildFailure?) {
+    private func end(_ job: Audit.Job, failure: ShardRebuild.Failure?) {
         audit.end(job)
         host.endRecovery()
         let versions = listedVersions(of: job.head).filter { summary(of: $0)?.base == job.base }
@@ -141,61 +135,8 @@ extension PlacementGroup {
         continueShardJobs()
     }
 
-    // MARK: One shard
-
-    /// Sends a shard to its keeper in parts. It has a temporary name until the last part, which also replaces a bad shard.
-    private func copyStripes(of rebuild: Rebuild, from first: Int, then completion: @escaping (RebuildFailure?) -> Void)
-    {
-        let (shard, table, start) = (rebuild.shard, rebuild.table, host.nowMilliseconds)
-        let stripes = first..<min(table.stripeCount, first + max(1, 2 * host.tuning.part / table.chunkSize))
-        let isLast = stripes.upperBound == table.stripeCount
-        readVerified(stripes, of: rebuild, distrusting: nil) { [unowned self] data in
-            guard let data else { return completion(.tooFewShards) }
-            let partial = ShardID(shard.object, shard.base, position: shard.position, isPartial: true)
-            var put = ShardPut(
-                isLast ? shard : partial, source: first == 0 ? nil : partial, purpose: rebuild.purpose,
-                chunkSize: table.chunkSize)
-            for (index, stripe) in stripes.enumerated() {
-                put.checksums.append((stripe, table[stripe]))
-                guard table.sum(ofStripe: stripe, at: shard.position) != 0 else { continue }
-                put.chunks.append(
-                    .init(stripe: stripe, data: data[index * table.chunkSize..<(index + 1) * table.chunkSize]))
-            }
-            ask(keepers[shard.position], .put(put)) { [unowned self] reply in
-                switch reply {
-                case .done?:
-                    pause(after: .recovery, since: start) { [unowned self] in
-                        isLast ? completion(nil) : copyStripes(of: rebuild, from: stripes.upperBound, then: completion)
-                    }
-                case .noSpace?: completion(.noSpace)
-                default: completion(.interrupted)
-                }
-            }
-        }
-    }
-
-    /// Reads or decodes stripes of a shard. If they do not match their checksums, each position is left out in turn.
-    private func readVerified(
-        _ stripes: Range<Int>, of rebuild: Rebuild, distrusting position: Int?,
-        then completion: @escaping (Bytes?) -> Void
-    ) {
-        let (table, wanted) = (rebuild.table, rebuild.shard.position)
-        guard stripes.contains(where: { table.sum(ofStripe: $0, at: wanted) != 0 }) else { return completion(.empty) }
-        var read = ShardRead(
-            rebuild.shard, stripes.lowerBound * table.chunkSize..<stripes.upperBound * table.chunkSize,
-            holders: rebuild.holders)
-        (read.distrusted, read.repairsDamage) = (position, false)
-        self.read(read) { [unowned self] result in
-            let data = try? result.get()
-            if let data, table.matches(data, stripes: stripes, at: wanted) { return completion(data) }
-            let next = position.map { $0 + 1 } ?? 0
-            guard next < keepers.count, data != nil || position != nil else { return completion(nil) }
-            readVerified(stripes, of: rebuild, distrusting: next, then: completion)
-        }
-    }
-
     /// Leaves busy clients their share of the time.
-    private func pause(after work: SharedWork, since start: UInt64, then resume: @escaping () -> Void) {
+    func pause(after work: SharedWork, since start: UInt64, then resume: @escaping () -> Void) {
         nextRead &+= 1
         guard host.pause(nextRead, after: work, for: slot, took: host.nowMilliseconds - start) else { return resume() }
         audit.pauses[nextRead] = resume

@@ -99,8 +99,8 @@ extension PlacementGroup {
                 return endFold(of: head)
             }
             let data = Bytes(joining: pieces)
-            // Without clones, the old base is dropped afterwards.
-            storeBase(plan, data: data, of: head, for: plan.newestClone == .none ? .reclaim : .write) {
+            // The overlay of a clone is probably shared with other versions, so its fold may free nothing.
+            storeBase(plan, data: data, of: head, for: version == head ? .reclaim : .write) {
                 [unowned self] base in
                 guard let base else { return endFold(of: head) }
                 folds.stored(base, for: head)

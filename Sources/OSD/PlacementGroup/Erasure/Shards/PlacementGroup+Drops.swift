@@ -6,7 +6,7 @@ import Wire
 ///
 /// - A write has released the base, all copies have committed that write, and no version names the base.
 /// - An audit finds a base that no copy names, and that is not being stored.
-/// - A shard is on the wrong OSD, and all shards of its base are in place.
+/// - A shard is on the wrong OSD, and all shards of its base are in place, each on another OSD.
 ///
 /// In the first two cases the object must be settled.
 extension PlacementGroup {
@@ -88,7 +88,7 @@ extension PlacementGroup {
     ///
     /// - Parameter inPlace: the positions whose keepers have a good shard on disk.
     func dropMisplaced(_ misplaced: [(osd: OSDID, shard: ShardID)], inPlace: Set<Int>) {
-        if inPlace.count == keepers.count { drop(misplaced) }
+        if inPlace.count == keepers.count, hasAllKeepers { drop(misplaced) }
     }
 
     /// Drops what interrupted rebuilds have left.

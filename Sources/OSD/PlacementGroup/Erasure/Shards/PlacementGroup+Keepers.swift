@@ -25,6 +25,9 @@ extension PlacementGroup {
     /// The OSD at each position; `.none` where there is none, or it is down.
     var keepers: [OSDID] { intervals.current.keepers }
 
+    /// True if each position has an OSD of its own. Some rules give one OSD two positions.
+    var hasAllKeepers: Bool { !keepers.contains(.none) && Set(keepers).count == keepers.count }
+
     /// The keepers, followed by the other OSDs that are up and may have shards.
     var shardHolders: [OSDID] {
         let others = keeperState.strays.union(intervals.formerKeepers.keys).union([me]).subtracting(keepers)

@@ -107,6 +107,13 @@ public final class ShardKeeper<Host: KeeperHost> {
             sendWhenDurable(list(range, after: after, limit: limit), for: job)
         case .namedBases(let objects):
             send(bases(namedBy: objects.filter(range.contains), in: range), for: job)
+        case .compare(let shard, let base):
+            guard range.contains(shard.object) else { return true }
+            let other = ShardID(shard.object, base, position: shard.position).stored
+            guard isLoaded(.operations([.clone(shard.stored, to: other)])) else { return false }
+            send(
+                host.delta(of: shard.stored, fromClosestOf: [other]).map { .differences($0.differences) } ?? .absent,
+                for: job)
         case .get, .check:
             preconditionFailure("reads are not queued")
         }
@@ -139,7 +146,10 @@ public final class ShardKeeper<Host: KeeperHost> {
         for (stripe, sums) in put.checksums { table[stripe] = sums }
         let transaction = Transaction(
             operations + [.setAttribute(target, name: ChunkChecksums.attribute, value: table.encoded)])
-        guard host.canStore(transaction, for: put.purpose) else {
+        // The repair of a bad shard frees that shard.
+        let final = ShardID(put.shard.object, put.shard.base, position: put.shard.position).stored
+        let isRepair = put.purpose == .rebuild && host.size(of: final) != nil
+        guard host.canStore(transaction, for: isRepair ? .reclaim : put.purpose) else {
             send(.noSpace, for: job)
             return true
         }
@@ -229,6 +239,7 @@ public final class ShardKeeper<Host: KeeperHost> {
 
     private func continueCheck(_ read: Read, _ table: ChunkChecksums, from stripe: Int) {
         guard case .check(_, readsData: true) = read.job.request, stripe < table.stripeCount else {
+            if stripe > 0 { restoreSharing(of: read.shard, for: read.job) }
             // The shard may have been rebuilt a moment ago.
             return sendWhenDurable(.checksums(table.encoded), for: read.job)
         }
@@ -236,6 +247,15 @@ public final class ShardKeeper<Host: KeeperHost> {
         host.read(
             read.shard.stored, offset: UInt64(stripe * table.chunkSize), length: stripes.count * table.chunkSize,
             number: add(Read(job: read.job, shard: read.shard, progress: (table, stripes))), for: .keeper)
+    }
+
+    /// Lets a shard that was read share its equal chunks with that of the next older base.
+    private func restoreSharing(of shard: ShardID, for job: Job) {
+        guard let range = host.range(of: job.group, in: job.interval) else { return }
+        let others = host.versions(of: shard.stored, in: range.shards).compactMap(ShardID.init(stored:))
+        guard let older = others.last(where: { $0.base < shard.base && $0.position == shard.position && !$0.isPartial })
+        else { return }
+        host.shareEqualData(of: shard.stored, with: older.stored, in: [0..<StorageLimits.objectSize])
     }
 
     public func readCompleted(_ number: UInt32, _ outcome: ReadOutcome) {

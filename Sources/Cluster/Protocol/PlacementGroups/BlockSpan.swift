@@ -1,0 +1,21 @@
+import Storage
+
+/// Consecutive blocks of an object.
+public struct BlockSpan: Hashable, Sendable {
+    public let first: UInt16
+    public let count: UInt16
+
+    public init(first: UInt16, count: UInt16) { (self.first, self.count) = (first, count) }
+
+    /// The blocks that these bytes of an object touch.
+    @inlinable
+    public init(touching bytes: Range<UInt64>) {
+        let end = min(bytes.upperBound, StorageLimits.objectSize), start = min(bytes.lowerBound, end)
+        let size = PGLimits.blockSize, first = start / size
+        self.init(first: UInt16(first), count: start == end ? 0 : UInt16((end + size - 1) / size - first))
+    }
+
+    public var bytes: Range<UInt64> {
+        UInt64(first) * PGLimits.blockSize..<(UInt64(first) + UInt64(count)) * PGLimits.blockSize
+    }
+}

@@ -1,0 +1,38 @@
+import ObjectStore
+import PlacementGroup
+import Protocol
+import Storage
+
+/// Who may take the store's remaining space.
+extension OSDCore {
+    public var isFull: Bool { !environment.store.canAccept(OSDLimits.headroomBytes, as: .client) }
+
+    public var takesOverwrites: Bool { environment.store.canAccept(0, writes: 0) }
+
+    public var acceptsBackfill: Bool { !isFull && environment.store.fullness < .backfillfull }
+
+    public func hasSpace(for transaction: Transaction) -> Bool { environment.store.hasSpace(for: transaction) }
+
+    public func hasSpace(for change: Overwrite) -> Bool { environment.store.hasSpace(for: change) }
+
+    public func spaceNeeded(toWrite ranges: [Range<UInt64>], of object: ObjectID) -> Int {
+        readOrStop { () throws(StoreError) in try environment.store.spaceNeeded(toWrite: ranges, of: object) } ?? 0
+    }
+
+    /// The rest of the objects that are being pushed to this OSD counts, too.
+    public func mayRecover(_ bytes: Int, usingReserve: Bool) -> Bool {
+        guard bytes > 0 else { return environment.store.admits(0, as: .recovery) }
+        let needed = hosted.all.reduce(bytes) { $0 + $1.arrivingBytes }
+        guard !usingReserve else { return environment.store.admits(needed, as: .recovery) }
+        return environment.store.admits(needed + OSDLimits.headroomBytes + 2 * StoreLimits.unitSize, as: .client)
+    }
+
+    public func canStore(_ transaction: Transaction, for purpose: ShardPut.Purpose) -> Bool {
+        switch purpose {
+        case .write: !isFull && environment.store.canAccept(transaction)
+        case .reclaim: environment.store.canAccept(transaction, as: .recovery)
+        case .rebuild: mayRecover(transaction.spaceNeeded.bytes, usingReserve: false) && hasSpace(for: transaction)
+        case .move: acceptsBackfill && canStore(transaction, for: .rebuild)
+        }
+    }
+}

@@ -1,0 +1,170 @@
+import ObjectStore
+import Storage
+import StoreCheck
+import Wire
+
+/// Reads a whole stream without writing anything, to find out whether it is complete and what it needs.
+struct ImportCheck {
+    let identity: StoreIdentity
+    let path: String
+    private(set) var groups: [PGID] = []
+    /// The object range of each PG.
+    private var ranges: [ObjectRange] = []
+    /// The disk space that the objects' data takes, in bytes.
+    private(set) var space: UInt64 = 0
+    private var objects: UInt64 = 0
+    /// Bytes of the largest set of keys that goes into the store in one step.
+    private var largestStep = 0
+    /// The last unit of the present object that has data.
+    private var lastUnit: UInt64?
+    /// The size of that object, if it is small enough to share a unit.
+    private var small: UInt64?
+
+    init(identity: StoreIdentity, path: String) {
+        self.identity = identity
+        self.path = path
+    }
+
+    mutating func read(_ stream: ExportStream.Reader) throws(StoreError) {
+        var stream = stream
+        guard stream.cluster == identity.cluster else {
+            throw StoreError(
+                .otherCluster,
+                "the export is of cluster \(stream.cluster), the store in \(path) belongs to \(identity.cluster)")
+        }
+        var group: PGID?
+        var object: ObjectID?
+        // The versions of that object so far, and the base of the next one.
+        var versions: Set<ObjectID> = []
+        var base: ObjectID?
+        // The number of low hash bits that all objects of the PG share with its seed. This is at least what its range
+        // requires.
+        var sharedBits = 0
+        while true {
+            let frame = try stream.next()
+            if let base = base.take() {
+                guard case .object(let next, _, _) = frame, next != base, next.isSameObject(as: base),
+                    versions.contains(base)
+                else { throw Self.outOfOrder("base \(base)") }
+            }
+            switch frame {
+            case .base(let found): base = found
+            case .group(let found):
+                guard group == nil, !groups.contains(found) else { throw Self.outOfOrder("group \(found)") }
+                (group, object) = (found, nil)
+                groups.append(found)
+                sharedBits = UInt32.bitWidth
+            case .object(let found, let size, _):
+                small = size <= UInt64(StoreLimits.maxSmallObjectBytes) ? size : nil
+                if object?.isSameObject(as: found) != true { versions.removeAll() }
+                versions.insert(found)
+                object = found
+                lastUnit = nil
+                objects += 1
+                if groups.isEmpty, let shard = ShardID(stored: found), !shard.isPartial, shard.stored == found {
+                    continue
+                }
+                guard let group, PGOwnership.mayHold(group, found) else { throw Self.outOfOrder("object \(found)") }
+                sharedBits = min(sharedBits, (found.hash ^ group.seed).trailingZeroBitCount)
+            case .data(let offset, let bytes):
+                guard object != nil else { throw Self.outOfOrder("data") }
+                measure(offset..<offset + UInt64(bytes.count))
+            case .zeros(let range):
+                guard object != nil else { throw Self.outOfOrder("zeros") }
+                measure(range)
+            case .hole:
+                guard object != nil else { throw Self.outOfOrder("a hole") }
+            case .omap(let entries):
+                guard object != nil, group != nil else { throw Self.outOfOrder("omap keys") }
+                measure(entries)
+            case .keys(let entries):
+                guard let found = group else { throw Self.outOfOrder("keys") }
+                measure(entries)
+                // Exports by earlier versions do not contain the range. The PG covers at least what its objects
+                // need.
+                let said = entries.first { $0.key == ObjectRange.groupKey }
+                ranges.append(
+                    try said.map { entry throws(StoreError) in try Self.range(of: found, entry.value) }
+                        ?? ObjectRange(pool: found.pool, seed: found.seed, bits: sharedBits))
+                group = nil
+                object = nil
+            case .end(let countedGroups, let countedObjects):
+                guard group == nil, countedGroups == UInt64(groups.count), countedObjects == objects else {
+                    throw Self.outOfOrder("the end")
+                }
+                return
+            }
+        }
+    }
+
+    /// Counts the space of a range of the present object.
+    private mutating func measure(_ range: Range<UInt64>) {
+        let unitSize = UInt64(StoreLimits.unitSize)
+        let first = range.lowerBound / unitSize, last = (range.upperBound - 1) / unitSize
+        if let small {
+            // Small objects of this size are packed into shared units. An object over half a unit takes a whole one.
+            let blocks = max(1, (small + UInt64(StoreLimits.blockSize) - 1) / UInt64(StoreLimits.blockSize))
+            space += lastUnit == nil ? unitSize / (UInt64(StoreLimits.blocksPerUnit) / blocks) : 0
+        } else {
+            space += (last - first + (first == lastUnit ? 0 : 1)) * unitSize
+        }
+        lastUnit = last
+    }
+
+    private mutating func measure(_ entries: [KeyValue]) {
+        // Each key also takes space for its length fields and the store's key prefix.
+        largestStep = max(largestStep, entries.reduce(0) { $0 + $1.key.count + $1.value.count + 32 })
+    }
+
+    private static func outOfOrder(_ what: String) -> StoreError {
+        StoreError(.foreign, "the export is invalid: \(what) is out of order")
+    }
+
+    static func range(of group: PGID, _ value: Bytes) throws(StoreError) -> ObjectRange {
+        do throws(WireError) {
+            return try ObjectRange(of: group, decoding: value)
+        } catch {
+            throw StoreError(.foreign, "\(error)")
+        }
+    }
+
+    /// Throws when a PG of the store covers objects of a PG to be imported, because the two PGs date from different
+    /// values of `pg_num`. These objects would be overwritten. And at the epoch of that change, the OSD would split or
+    /// merge the older PG once more, on top of the newer one. A PG that an earlier version has stored does not record
+    /// what it covers, and may cover everything that its seed allows.
+    private func compareRanges(with store: DiskStore, _ present: [PGID], _ path: String) throws(StoreError) {
+        for other in present {
+            let said = try store.recordedRange(of: other)
+            let covered = said ?? PGOwnership.range(of: other)
+            guard let index = ranges.firstIndex(where: { $0.overlaps(covered) }) else { continue }
+            let reason =
+                said == nil
+                ? "which may cover objects of PG \(groups[index]) of the export: start its OSD once, to find out"
+                : "which covers objects of PG \(groups[index]) of the export: pg_num was changed between the two"
+            throw StoreError(.exists, "the store in \(path) has group \(other), \(reason)")
+        }
+    }
+
+    /// Throws when the store cannot take the PGs.
+    func compare(with store: DiskStore, _ path: String) throws(StoreError) {
+        let present = try store.groups()
+        if let group = groups.first(where: { present.contains($0) }) {
+            throw StoreError(.exists, "the store in \(path) has group \(group) already")
+        }
+        try compareRanges(with: store, present, path)
+        let limit = StoreLimits.largestTransaction(journal: store.journalLength)
+        guard largestStep < limit else {
+            throw StoreError(
+                .noSpace,
+                "the export has \(largestStep >> 20) MiB of keys that belong together, the journal of the store in \(path) "
+                    + "takes \(limit >> 20) MiB in one step: format it with a larger one")
+        }
+        let usage = store.usage
+        let needed = space
+        guard Double(usage.used + needed) <= Double(usage.total) * StoreLimits.recoveryRatio else {
+            throw StoreError(
+                .noSpace,
+                "the export needs \(needed >> 20) MiB, the store in \(path) has \(usage.available >> 20) MiB left")
+        }
+    }
+}

@@ -1,0 +1,46 @@
+import Storage
+
+/// What the versions of an object share. Only the locations of blocks are compared, never their checksums.
+extension ObjectStore {
+    /// How the object differs from the candidate with which it shares the most blocks; nil if it shares none. The first
+    /// candidate wins a tie.
+    public func delta(of id: ObjectID, fromClosestOf candidates: [ObjectID]) throws(StoreError) -> ObjectDelta? {
+        guard !candidates.isEmpty, let size = try stat(id) else { return nil }
+        let own = try units(of: id)
+        var best: (id: ObjectID, units: [UnitRecord?], shared: Int)?
+        for candidate in candidates {
+            let theirs = try units(of: candidate)
+            var shared = 0
+            for index in 0..<min(own.count, theirs.count) {
+                if let unit = own[index], let other = theirs[index] {
+                    shared += unit.blocks(sharedWith: other).nonzeroBitCount
+                }
+            }
+            if shared > best?.shared ?? 0 { best = (candidate, theirs, shared) }
+        }
+        return best.map { ObjectDelta(base: $0.id, differences: Self.differences(own, $0.units, upTo: size)) }
+    }
+
+    private func units(of id: ObjectID) throws(StoreError) -> [UnitRecord?] {
+        let object = try cached(id, offset: 0, length: StorageLimits.objectSize)
+        return (0..<object.unitCount).map(object.unit)
+    }
+
+    private static func differences(_ own: [UnitRecord?], _ theirs: [UnitRecord?], upTo size: UInt64) -> [Range<UInt64>]
+    {
+        var ranges: [Range<UInt64>] = []
+        for index in 0..<max(own.count, theirs.count) {
+            let (unit, other) = (index < own.count ? own[index] : nil, index < theirs.count ? theirs[index] : nil)
+            var blocks = (unit?.present ?? 0) | (other?.present ?? 0)
+            if let unit, let other { blocks &= ~unit.blocks(sharedWith: other) }
+            while blocks != 0 {
+                let start = UInt64(index * StoreLimits.unitSize + blocks.trailingZeroBitCount * StoreLimits.blockSize)
+                guard start < size else { return ranges }
+                let first = ranges.last?.upperBound == start ? ranges.removeLast().lowerBound : start
+                ranges.append(first..<min(size, start + UInt64(StoreLimits.blockSize)))
+                blocks &= blocks - 1
+            }
+        }
+        return ranges
+    }
+}

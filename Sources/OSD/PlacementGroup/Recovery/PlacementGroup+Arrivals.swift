@@ -1,0 +1,149 @@
+import Protocol
+import Storage
+import Wire
+
+/// The receiving side of pushes and pulls between members.
+extension PlacementGroup {
+    /// The space that the rest of the objects being pushed to this copy may take.
+    public var arrivingBytes: Int { copy.arriving.values.reduce(0, +) }
+
+    /// Stores a part of an object. The object counts as present only with the last part. Until then it has no version,
+    /// and is recorded as missing with no version here.
+    func store(_ part: ObjectPart, from osd: OSDID) {
+        let object = part.object
+        if isPrimary {
+            guard isActivated, recovery.inProgress[object]?.source == osd else { return }
+        } else {
+            guard phase == .replica(activated: true), osd == primary else { return }
+        }
+        guard part.isFirst || copy.arriving[object] != nil, isReadable(part) else { return }
+        // The info comes with the last part, and must have the version that the part names.
+        let description = part.attributes.last { $0.name == ObjectInfo.attribute }?.value ?? .empty
+        if part.isLast, part.exists, (try? ObjectInfo(decoding: description))?.version != part.version { return }
+        var (steps, space) = ([Transaction.Operation](), 0)
+        if part.isFirst {
+            copy.abortArrival(of: object)
+            if let base = part.plan?.base, !isUsable(base, for: part) { return refuse(base, of: object, from: osd) }
+            space = spaceNeeded(for: part)
+            guard !part.exists || mayTake(space, for: part) else { return refuseForSpace(object, from: osd) }
+            steps = beginning(of: part)
+        }
+        if part.exists { steps += content(of: part, description: description) }
+        guard host.hasSpace(for: Transaction(steps)) else { return refuseForSpace(object, from: osd) }
+        if let head = replacedHead(by: part) { steps += copy.discardOutdated(head) }
+        guard !part.isLast else {
+            steps += copy.have(object)
+            return commit(Transaction(steps), .objectStored(object, part.version, interval: interval, from: osd))
+        }
+        if part.isFirst { steps += copy.beginArrival(of: object, need: part.version, taking: space) }
+        copy.continueArrival(of: object, taking: part.pieces.reduce(0) { $0 + $1.written })
+        commit(Transaction(steps), .partStored(object, interval: interval, from: osd))
+    }
+
+    // MARK: Checks
+
+    /// False if the chunk has an internal attribute that this PG cannot decode.
+    private func isReadable(_ part: ObjectPart) -> Bool {
+        part.attributes.allSatisfy { attribute in
+            switch attribute.name {
+            case ObjectInfo.attribute: (try? ObjectInfo(decoding: attribute.value)) != nil
+            case Self.snapshotsAttribute where part.object.snap == .head:
+                (try? SnapSet(decoding: attribute.value)) != nil
+            case Self.snapshotsAttribute: (try? CloneRecord(decoding: attribute.value)) != nil
+            case ObjectLayout.attribute where isErasureCoded:
+                (try? ObjectLayout.Summary(decoding: attribute.value)) != nil
+            default: true
+            }
+        }
+    }
+
+    /// True if this copy has the base in that version, and knows of no damage that the object would inherit from it.
+    private func isUsable(_ base: PushBase, for part: ObjectPart) -> Bool {
+        let (object, source) = (part.object, part.object.at(base.snap))
+        guard base.version != .zero, intactVersion(of: source) == base.version else { return false }
+        if source == object { return true }
+        // Only an outdated head may be replaced.
+        guard (source.snap == .head) == (missing[source] != nil),
+            host.omapSize(of: source, limit: SnapLimits.clonedOmap) <= SnapLimits.clonedOmap
+        else { return false }
+        // The bad blocks of a damaged object may be those that it shares with the base.
+        let isDamaged = host.attribute(ObjectInfo.attribute, of: object) != nil && intactVersion(of: object) == nil
+        return !isDamaged || part.plan?.rights.contains(.repairFromBase) == true
+    }
+
+    /// The version that this copy has of an object, which may be outdated; nil if it is absent or damaged.
+    private func intactVersion(of object: ObjectID) -> Version? {
+        guard let info = host.attribute(ObjectInfo.attribute, of: object).flatMap({ try? ObjectInfo(decoding: $0) })
+        else { return nil }
+        return (missing[object]?.have ?? info.version) == info.version ? info.version : nil
+    }
+
+    /// The outdated head that becomes the clone.
+    private func replacedHead(by part: ObjectPart) -> ObjectID? {
+        part.isFirst && part.plan?.base?.snap == .head && part.object.snap != .head ? part.object.head : nil
+    }
+
+    /// By how much the whole push makes the store grow. The units of the copy that it replaces are used again or freed.
+    private func spaceNeeded(for part: ObjectPart) -> Int {
+        guard let plan = part.plan else { return Int(part.size) }
+        return host.spaceNeeded(toWrite: plan.units, of: replacedHead(by: part) ?? part.object)
+    }
+
+    /// An incomplete copy takes nothing from the reserve, and accepts objects beyond its backfill position only while it
+    /// may be backfilled.
+    private func mayTake(_ space: Int, for part: ObjectPart) -> Bool {
+        guard !info.isComplete, space > 0 else {
+            return host.mayRecover(space, usingReserve: part.plan?.rights.contains(.reserve) ?? true)
+        }
+        return (info.lastBackfill.covers(part.object) || mayBeBackfilled) && host.mayRecover(space, usingReserve: false)
+    }
+
+    private func refuse(_ base: PushBase, of object: ObjectID, from osd: OSDID) {
+        isPrimary
+            ? baseRefused(object.at(base.snap), for: object, by: me)
+            : send(.baseRefused(object, base: base.snap), to: osd)
+    }
+
+    private func refuseForSpace(_ object: ObjectID, from osd: OSDID) {
+        copy.abortArrival(of: object)
+        isPrimary ? pullRefused(object) : send(.noRoom(object), to: osd)
+    }
+
+    // MARK: Operations
+
+    /// Replaces what this copy has of the object by the data of the base, or by holes.
+    private func beginning(of part: ObjectPart) -> [Transaction.Operation] {
+        let object = part.object
+        var steps = removalFromIndex(of: object)
+        if let base = part.plan?.base.map({ object.at($0.snap) }) {
+            if base != object { steps.append(.clone(base, to: object)) }
+            steps += host.attributes(of: base).map { .removeAttribute(object, name: $0.name) } + [.clearOmap(object)]
+        } else {
+            steps.append(.remove(object))
+        }
+        if let head = replacedHead(by: part) { steps.append(.remove(head)) }
+        // The size comes before the data, so that the store does not take the object for a small one.
+        if part.exists { steps.append(.truncate(object, size: part.size)) }
+        return steps + additionToIndex(of: part)
+    }
+
+    private func content(of part: ObjectPart, description: Bytes) -> [Transaction.Operation] {
+        let object = part.object
+        var steps: [Transaction.Operation] = part.attributes.filter { $0.name != ObjectInfo.attribute }.map {
+            .setAttribute(object, name: $0.name, value: $0.value)
+        }
+        steps += part.pieces.map { piece in
+            switch piece {
+            case .data(let offset, let data): .write(object, offset: offset, data: data)
+            case .zeros(let range):
+                .write(object, offset: range.lowerBound, data: Bytes(repeating: 0, count: range.count))
+            case .hole(let range): .zero(object, offset: range.lowerBound, length: UInt64(range.count))
+            }
+        }
+        if !part.omap.isEmpty { steps.append(.setOmap(object, entries: part.omap)) }
+        guard part.isLast else { return steps }
+        return steps + [
+            .truncate(object, size: part.size), .setAttribute(object, name: ObjectInfo.attribute, value: description),
+        ]
+    }
+}

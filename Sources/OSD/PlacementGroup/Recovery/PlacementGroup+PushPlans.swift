@@ -1,0 +1,91 @@
+import Protocol
+import Storage
+import Wire
+
+/// Chooses what a push sends, so that a copy takes the space of its source.
+///
+/// The versions of an object are recovered oldest first. Each begins as a clone of a version that the receiver has, its
+/// base, and gets only the blocks that differ. Two things prove that the other blocks are equal: the sender's store has
+/// them at the same locations, or the log says that nothing has changed them.
+extension PlacementGroup {
+    // MARK: The primary
+
+    /// What a member has of the object that it is about to get. The member may be this one.
+    func pushOptions(for object: ObjectID, to osd: OSDID) -> PushOptions? {
+        guard host.flags.level.supports(.deltaTransfers) else { return nil }
+        var options = PushOptions(rights: [])
+        if !hasEnoughCopies(object) || osd == me && successor == nil { options.rights.insert(.reserve) }
+        if recovery.mayRepairFromBase(object) { options.rights.insert(.repairFromBase) }
+        guard recovery.mayUseBase(for: object) else { return options }
+        let head = object.head
+        let clones =
+            missing[head] == nil ? snapSet(of: head).clones : host.versions(of: head, in: range).map(\.snap)
+        let usable = clones.reversed().lazy.map(head.at).filter { [self] clone in
+            clone.snap < object.snap && missing[clone] == nil && has(clone, on: osd) && damage.objects[clone] == nil
+        }
+        options.clones = usable.prefix(PGLimits.baseCandidates).map {
+            PushBase(snap: $0.snap, version: version(of: $0))
+        }
+        options.outdated = outdatedBase(for: object, on: osd)
+        return options
+    }
+
+    private func has(_ object: ObjectID, on osd: OSDID) -> Bool {
+        members[osd].map { !$0.isMissing(object) && isBackfilled($0, upTo: object) } ?? false
+    }
+
+    /// The member's outdated copy of the object. For a new clone, its outdated head, which the clone then replaces. That
+    /// head may be the last resort unless two members have the present one.
+    private func outdatedBase(for object: ObjectID, on osd: OSDID) -> (base: PushBase, changed: [Range<UInt64>])? {
+        let lacking = osd == me ? missing : members[osd]?.missing ?? [:]
+        guard let outdated = [object, object.head].compactMap({ lacking[$0] }).first(where: { $0.have != .zero }),
+            outdated.object == object || copyCount(of: object.head) >= 2
+        else { return nil }
+        missedChanges.read(log) { recovery.missing.contains($0) || recovery.missing.contains($0.head) }
+        let base = PushBase(snap: outdated.object.snap, version: outdated.have)
+        return missedChanges.changes(of: object, at: needed(object), since: base).map { (base, Array($0.ranges)) }
+    }
+
+    /// The receiver, which may be this member, cannot use the base. The push begins again without it.
+    func baseRefused(_ base: ObjectID, for object: ObjectID, by osd: OSDID) {
+        guard isActivated, let work = recovery.inProgress[object], osd == me || work.pushing.contains(osd) else {
+            return
+        }
+        host.occurred(.baseRefused)
+        if let index = members.index(of: osd), var lacking = members[index].missing[base], lacking.have != .zero {
+            // An earlier push has begun to replace that copy.
+            lacking.have = .zero
+            members[index].markMissing(lacking)
+        } else {
+            recovery.avoidBases(for: object)
+        }
+        osd == me ? restartPull(of: object) : pushOwnCopy(object, to: osd)
+    }
+
+    // MARK: The sender
+
+    /// The ranges to send, with the base that leaves the least data.
+    func planPush(of object: ObjectID, size: UInt64, _ options: PushOptions?) -> (RangeSet<UInt64>, PushPlan?) {
+        let stored = RangeSet(host.extents(of: object, offset: 0, length: size))
+        guard let options else { return (stored, nil) }
+        func cost(_ ranges: RangeSet<UInt64>) -> Int { ranges.intersection(stored).ranges.reduce(0) { $0 + $1.count } }
+        var best: (base: PushBase?, ranges: RangeSet<UInt64>) = (nil, stored)
+        let clones = options.clones.filter { clone in
+            missing[object.at(clone.snap)] == nil && version(of: object.at(clone.snap)) == clone.version
+        }
+        if let delta = host.delta(of: object, fromClosestOf: clones.map { object.at($0.snap) }) {
+            best = (clones.first { $0.snap == delta.base.snap }, RangeSet(delta.differences))
+        }
+        if let (base, changed) = options.outdated, !stored.isEmpty, cost(RangeSet(changed)) <= cost(best.ranges) {
+            best = (base, RangeSet(changed))
+            host.occurred(.pushedOntoOutdated)
+        } else if best.base != nil {
+            host.occurred(.pushedOntoClone)
+        }
+        let unit = PGLimits.unitSize
+        let units = best.ranges.intersection(stored).ranges.map { range in
+            range.lowerBound / unit * unit..<min(size, (range.upperBound + unit - 1) / unit * unit)
+        }
+        return (best.ranges, PushPlan(base: best.base, units: Array(RangeSet(units).ranges), rights: options.rights))
+    }
+}

@@ -1,0 +1,19 @@
+import Protocol
+import Storage
+import Wire
+
+/// Replies to writes that all members have logged, but that too few of them had space for.
+struct HeldReplies {
+    private var replies: [ObjectID: [(reply: OperationReply, client: SessionID)]] = [:]
+
+    var isEmpty: Bool { replies.isEmpty }
+
+    mutating func add(_ reply: OperationReply, to client: SessionID, for object: ObjectID) {
+        replies[object, default: []].append((reply, client))
+    }
+
+    /// Removes the replies for an object, oldest first.
+    mutating func take(for object: ObjectID) -> [(reply: OperationReply, client: SessionID)] {
+        replies.removeValue(forKey: object) ?? []
+    }
+}

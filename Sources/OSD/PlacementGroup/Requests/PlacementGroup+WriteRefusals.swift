@@ -1,0 +1,56 @@
+import Protocol
+import Storage
+import Wire
+
+/// Writes that a member has no space for, although the primary has accepted them. Many writes may be in flight before
+/// the primary learns that a member is full, and an overwrite on one copy may need new space on another.
+///
+/// The member refuses the write. It then gets only the log entry, like any member that lacks the object. If that leaves
+/// too few copies, the reply waits until the object has been recovered. Other objects are served meanwhile.
+extension PlacementGroup {
+    /// Refuses a request that the primary's own store has no space for. Nothing of it is applied.
+    func refuseForSpace(_ request: OperationRequest, _ client: SessionID) {
+        guard request.dialect?.waitsForSpace != true else { return postpone(request, client, errno: Errno.awaitsSpace) }
+        order(
+            [], kind: .error, prior: version(of: request.object), outputs: [], errno: Errno.noSpace, for: request,
+            from: client)
+    }
+
+    /// Tells the primary that this replica has no space for a write. False if the primary may not understand that.
+    func refuseWrite(_ version: Version, from primary: OSDID) -> Bool {
+        guard host.flags.level.supports(.writeRefusals) else { return false }
+        send(.writeRefused(version), to: primary)
+        return true
+    }
+
+    /// A member has refused a write, and ignored the later ones. It gets all of them again, but without data.
+    func writeRefused(_ version: Version, by osd: OSDID) {
+        guard phase == .active, osd != me, let index = members.index(of: osd), version > members[index].committed,
+            let first = writes.firstIndex(where: { $0.version == version }), !writes[first].loggedOnly.contains(osd)
+        else { return }
+        host.occurred(.writeRefused)
+        _ = members[index].note(isFull: true)
+        let wasIdle = !recovery.isWorking
+        if wasIdle { recovery = Recovery(of: []) }
+        missedChanges = MissedChanges()
+        for position in first..<writes.count {
+            let body = writes[position].message.body
+            if !writes[position].loggedOnly.contains(osd) {
+                let needsSpace = position == first || Transaction(body.operations).spaceNeeded.bytes > 0
+                guard needsSpace || !takesData(members[index], of: body.entries) else { continue }
+                writes[position].loggedOnly.append(osd)
+            }
+            for entry in body.entries where entry.kind != .error { noteMissing(entry, by: index) }
+        }
+        members[index].withhold(from: version)
+        sendWithheld()
+        if wasIdle { pauseScrub() }
+        continueRecovery()
+    }
+
+    /// Answers the writes to an object if enough members have it now. Call this when no write to it is in progress.
+    func sendHeldReplies(for head: ObjectID) {
+        guard !heldReplies.isEmpty, hasEnoughCopies(head) else { return }
+        for (reply, client) in heldReplies.take(for: head) { host.reply(reply, to: client) }
+    }
+}

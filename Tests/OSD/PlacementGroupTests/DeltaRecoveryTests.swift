@@ -1,0 +1,225 @@
+import ClusterMap
+import PlacementGroup
+import Protocol
+import Storage
+import Testing
+import Wire
+
+extension Script {
+    /// A replicated PG at the newest level, whose pushes have two blocks in each part.
+    static func newest(osds: Int = 4) -> Script {
+        let script = Script(osds: osds)
+        (script.cluster.level, script.cluster.sendsBlocks) = (.newest, true)
+        return script
+    }
+
+    /// The number of blocks that an OSD uses.
+    func blocks(on osd: Int32) -> Int { host(osd).store.durable.blocks.count }
+}
+
+/// A copy takes the space of its source, and gets only the data that it lacks.
+@Suite struct DeltaRecoveryTests {
+    typealias Setup = SnapshotGroupTests.Setup
+
+    /// Writes eight blocks, and then one block after each of six snapshots.
+    @discardableResult
+    private func writeHistory(_ setup: Setup) -> [SnapID] {
+        setup.script.store("abcdefgh")
+        return (0..<6).map { block in
+            let snap = setup.makeSnapshot()
+            setup.script.store("x", at: UInt64(block), setup.context)
+            return snap
+        }
+    }
+
+    @Test(arguments: [[Int32(0), 1, 3], [3, 0, 1]], [false, true])
+    func newCopySharesBlocksAsItsSourceDoes(placement: [Int32], isBackfill: Bool) {
+        let setup = Setup(.newest()), script = setup.script
+        writeHistory(setup)
+        if isBackfill { script.fillLog(script.objects[1]) }
+        script.place(placement)
+        script.drain()
+        #expect(script.isClean && script.count(.backfillFinished) == (isBackfill ? 1 : 0), script.summary)
+        script.expectEqual([0, 3])
+        #expect(script.blocks(on: 3) == script.blocks(on: 0))
+        #expect(script.host(3).receivedBytes / 4096 == 8 + 6)
+    }
+
+    @Test func headSharesWithTheCloneThatItWasRolledBackTo() {
+        let setup = Setup(.newest()), script = setup.script
+        script.store("abcdefgh")
+        let golden = setup.makeSnapshot()
+        script.store("wxyzwxyz", setup.context)
+        _ = setup.makeSnapshot()
+        setup.run([.rollback(to: golden)])
+        script.place([0, 1, 3])
+        script.drain()
+        script.expectEqual([0, 3])
+        #expect(script.blocks(on: 3) == 16 && script.host(3).receivedBytes == 16 * 4096)
+    }
+
+    @Test(arguments: [FormatLevel(rawValue: 10), .newest]) func holesAndReservedBlocksAreKept(level: FormatLevel) {
+        let script = Script.newest(), object = script.objects[0]
+        script.cluster.level = level
+        script.store("a", at: 1)
+        script.store("..", at: 4)
+        script.store("b", at: 9)
+        script.place([0, 1, 3])
+        script.drain()
+        script.expectEqual([0, 3])
+        #expect(Set(script.host(3).store.durable.blocks[object].keys) == [1, 4, 5, 9])
+        #expect(script.host(3).receivedBytes == (level == .newest ? 2 : 4) * 4096)
+    }
+
+    @Test(arguments: [Int32(0), 2], [0, 1, 2]) func returningCopyGetsOnlyWhatHasChanged(osd: Int32, snapshots: Int) {
+        let setup = Setup(.newest()), script = setup.script
+        script.store("abcdefgh")
+        script.kill(osd)
+        script.drain()
+        script.store("w", at: 1)
+        for index in 0..<snapshots {
+            _ = setup.makeSnapshot()
+            script.store("x", at: UInt64(4 + index), setup.context)
+        }
+        setup.run([.zero(offset: 7 * 4096, length: 4096)])
+        script.start(osd)
+        script.drain()
+        #expect(script.isClean, script.summary)
+        setup.checkMembersAgree()
+        #expect(script.host(osd).receivedBytes == (1 + snapshots) * 4096)
+        #expect(script.blocks(on: osd) == script.blocks(on: 1))
+    }
+
+    /// The log has no blocks for writes from before the level was raised.
+    @Test func writeOfAnEarlierLevelMakesTheWholeObjectUnknown() {
+        let script = Script.newest()
+        script.store("abcd")
+        script.kill(2)
+        script.cluster.level = FormatLevel(rawValue: 10)
+        script.drain()
+        script.store("w", at: 1)
+        script.cluster.level = .newest
+        script.store("x", at: 3)
+        script.start(2)
+        script.drain()
+        script.expectEqual()
+        #expect(script.host(2).receivedBytes == 4 * 4096)
+    }
+
+    @Test func clientThatWaitsForTheHeadDoesNotBreakTheSharing() {
+        let setup = Setup(.newest()), script = setup.script
+        writeHistory(setup)
+        script.host(3).flags = .noRecover
+        script.place([3, 0, 1])
+        script.drain()
+        #expect(script.blocks(on: 3) == 0 && script.placement.primary == OSDID(3), script.summary)
+        #expect(script.letters() == "xxxxxxgh")
+        #expect(script.blocks(on: 3) == script.blocks(on: 0) && script.host(3).receivedBytes == 14 * 4096)
+    }
+
+    /// The first attempt has changed the outdated copy, so the second must not build on it.
+    @Test(arguments: [false, true]) func interruptedUpdateIsNotContinued(crashes: Bool) {
+        let script = Script.newest()
+        script.store("abcdefgh")
+        script.kill(2)
+        script.drain()
+        for block: UInt64 in [0, 3, 6] { script.store("x", at: block) }
+        script.start(2)
+        script.drain { script.member(2).missing[script.objects[0]]?.have == .zero }
+        if crashes { script.cutPower([2]) } else { script.reset(0, 2) }
+        script.drain()
+        #expect(script.isClean && script.count(.baseRefused) == (crashes ? 0 : 1), script.summary)
+        script.expectEqual()
+    }
+
+    @Test func onlyOtherCopyOfTheHeadKeepsTheOutdatedOne() {
+        let setup = Setup(.newest()), script = setup.script
+        script.store("abcd")
+        script.kill(2)
+        script.drain()
+        _ = setup.makeSnapshot()
+        script.store("x", setup.context)
+        script.kill(1)
+        script.host(0).store.rot(script.objects[0], .data)
+        script.start(2)
+        script.drain()
+        #expect(script.read(2).map { Bytes($0).letters } == "abcd", script.summary)
+    }
+
+    // MARK: Damage
+
+    /// Damages the last block, which all versions share.
+    private func damageSharedBlock(_ script: Script, on osd: Int32) {
+        for version in script.content(osd).keys { script.host(osd).store.badRanges[version] = 7 * 4096..<8 * 4096 }
+    }
+
+    @Test(arguments: [Int32(0), 2]) func repairOfASharedBlockKeepsTheSharing(osd: Int32) {
+        let setup = Setup(.newest()), script = setup.script
+        writeHistory(setup)
+        damageSharedBlock(script, on: osd)
+        script.administer(.repair)
+        #expect(script.isClean && script.host(osd).store.badRanges.isEmpty, script.summary)
+        #expect(script.blocks(on: osd) == 14 && script.host(osd).receivedBytes == 14 * 4096)
+    }
+
+    @Test func repairAfterAReadDoesNotUseUnverifiedVersions() {
+        let setup = Setup(.newest()), script = setup.script
+        writeHistory(setup)
+        damageSharedBlock(script, on: 0)
+        #expect(script.letters() == "xxxxxxgh" && script.host(0).store.badRanges[script.objects[0]] == nil)
+    }
+
+    @Test func deepScrubOffersOnlyUnchangedBlocksForSharing() {
+        let setup = Setup(.newest()), script = setup.script, head = script.objects[0]
+        script.store("abcd")
+        let snap = setup.makeSnapshot()
+        script.store("b", at: 1, setup.context)
+        script.administer(.scrub)
+        #expect(script.host(2).reshared.isEmpty)
+        script.administer(.deepScrub)
+        for osd: Int32 in 0..<3 {
+            let calls = script.host(osd).reshared
+            #expect(calls.map(\.version) == [head] && calls.map(\.older) == [head.at(snap)])
+            #expect(calls.first?.ranges == [0..<4096, 8192..<StorageLimits.objectSize])
+        }
+    }
+
+    // MARK: Shards
+
+    /// A 2+2 PG with three stripes. One chunk was changed and folded after each of four snapshots.
+    private func erasureHistory(at level: FormatLevel) -> Script {
+        let script = Script.erasureCoded(with: "abcdefghabcd"), setup = Setup(script)
+        script.cluster.level = level
+        for (block, letters) in [(0, "wxcd"), (4, "efyz"), (8, "wwxx"), (0, "....")] {
+            _ = setup.makeSnapshot()
+            script.store(letters, at: UInt64(block), setup.context)
+        }
+        return script
+    }
+
+    @Test(arguments: [FormatLevel(rawValue: 10), .newest], 0..<4)
+    func rebuiltShardsShareTheirChunks(level: FormatLevel, position: Int32) {
+        for isMove in [false, true] {
+            let script = erasureHistory(at: level), before = script.blocks(on: position)
+            if isMove {
+                script.place(script.keepers.map { $0 == position ? 6 : $0 })
+                script.drain()
+            } else {
+                script.destroy([position])
+            }
+            script.expectShardsInPlace()
+            #expect(script.blocks(on: 6) <= before && script.host(6).receivedBytes <= before * 4096)
+            script.administer(.deepScrub)
+            #expect(script.inconsistent.isEmpty && script.letters() == "....efyzwwxx")
+            #expect(script.host(6).reshared.count { $0.version.pool.poolOfShards != nil } == 4)
+        }
+    }
+
+    @Test func repairedShardsDoNotInheritBadChunks() {
+        let script = erasureHistory(at: .newest), before = script.blocks(on: 1)
+        for shard in script.shards(on: 1) { script.host(1).store.badRanges[shard.stored] = 8192..<12288 }
+        script.administer(.repair)
+        #expect(script.host(1).store.badRanges.isEmpty && script.blocks(on: 1) <= before)
+        script.expectShardsInPlace()
+    }
+}
