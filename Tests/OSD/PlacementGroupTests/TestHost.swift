@@ -80,6 +80,8 @@ final class TestHost: PGHost, KeeperHost {
     /// False if the remaining space is reserved for clients.
     var takesCopies = true
     var acceptsBackfill: Bool { takesCopies && !isFull }
+    /// If true, short reads do not notice `badRanges`.
+    var hasAllBlocksCached = false
     /// The objects that the store reports as damaged at its next start.
     var damaged: [ObjectID] = []
     func requestUpThru(_ epoch: Epoch) { cluster.upThruWanted.append((osd, incarnation, epoch)) }
@@ -310,7 +312,8 @@ final class TestHost: PGHost, KeeperHost {
     }
 
     private func outcome(ofReading object: ObjectID, offset: UInt64, length: Int) -> ReadOutcome {
-        if store.badRanges[object]?.overlaps(offset..<offset + UInt64(length)) == true {
+        let isCached = hasAllBlocksCached && length <= 64 << 10
+        if !isCached, store.badRanges[object]?.overlaps(offset..<offset + UInt64(length)) == true {
             return .failed("bad checksum")
         }
         if store.rotten.contains(object), offset + UInt64(length) > store.soundBytes {

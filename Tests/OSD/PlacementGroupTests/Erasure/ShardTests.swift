@@ -88,6 +88,14 @@ import Wire
         #expect(script.inconsistent.isEmpty)
     }
 
+    @Test func deepScrubReadsAShortShardFromTheDisk() {
+        let script = Script.erasureCoded(with: "abcd")
+        script.host(1).store.badRanges[script.storedShard(at: 1)] = 0..<4096
+        script.host(1).hasAllBlocksCached = true
+        script.administer(.deepScrub)
+        #expect(script.inconsistent.count == 1)
+    }
+
     @Test(arguments: 0..<4) func deepScrubListsAWrongShardAndRepairRebuildsIt(position: Int) throws {
         let script = Script.erasureCoded(with: "abcdefgh")
         let (host, shard) = (script.host(Int32(position)), script.storedShard(at: position))

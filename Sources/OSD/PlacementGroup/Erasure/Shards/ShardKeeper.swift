@@ -244,8 +244,9 @@ public final class ShardKeeper<Host: KeeperHost> {
             return sendWhenDurable(.checksums(table.encoded), for: read.job)
         }
         let stripes = stripe..<min(table.stripeCount, stripe + max(1, ScrubLimits.readSize / table.chunkSize))
+        // A shorter read would be answered from the cache, and miss a bad sector.
         host.read(
-            read.shard.stored, offset: UInt64(stripe * table.chunkSize), length: stripes.count * table.chunkSize,
+            read.shard.stored, offset: UInt64(stripe * table.chunkSize), length: ScrubLimits.readSize,
             number: add(Read(job: read.job, shard: read.shard, progress: (table, stripes))), for: .keeper)
     }
 
