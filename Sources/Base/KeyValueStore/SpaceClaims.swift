@@ -12,6 +12,8 @@ final class SpaceClaims: Sendable {
     private let start: off_t
 
     private static let rangeSize: off_t = 1 << 40
+    /// The last byte of a range is for `join`. One more keeps that lock apart from the claim.
+    private static let claimLimit = rangeSize - 2
     /// F_OFD_GETLK and F_OFD_SETLK, which Glibc does not export to Swift. With these, each store of a process has its
     /// own locks.
     private static let getLock: Int32 = 36
@@ -23,7 +25,7 @@ final class SpaceClaims: Sendable {
         var top = open(directory, flags)
         var info = stat(), above = stat()
         fstat(top, &info)
-        start = off_t(UInt64(info.st_ino).quickHash(seed: 0) & 0x7f_ffff) * Self.rangeSize
+        start = off_t(UInt64(info.st_ino).quickHash(seed: 0).magnitude % 0x7f_ffff) * Self.rangeSize
         while top >= 0 {
             let parent = openat(top, "..", flags)
             guard parent >= 0 else { break }
@@ -42,23 +44,32 @@ final class SpaceClaims: Sendable {
 
     /// Claims this many bytes, in place of the previous claim.
     func claim(_ bytes: Int) {
-        let bytes = min(off_t(bytes), Self.rangeSize - 1)
+        let bytes = min(off_t(bytes), Self.claimLimit)
         // This order leaves no moment without a claim.
         if bytes > 0 { lock(F_RDLCK, from: start, count: bytes, Self.setLock) }
-        lock(F_UNLCK, from: start + bytes, count: Self.rangeSize - bytes, Self.setLock)
+        lock(F_UNLCK, from: start + bytes, count: Self.claimLimit + 1 - bytes, Self.setLock)
     }
 
-    var bytesClaimedByOthers: Int { claimed(from: 0, to: .max) }
+    var bytesClaimedByOthers: Int { locks(from: 0, to: .max).reduce(0) { Self.isMembership($1) ? $0 : $0 + $1.count } }
 
-    private func claimed(from lower: off_t, to upper: off_t) -> Int {
-        guard lower < upper else { return 0 }
+    /// Makes this store one of those that divide the free space among themselves, and returns their number.
+    func join() -> Int {
+        lock(F_RDLCK, from: start + Self.rangeSize - 1, count: 1, Self.setLock)
+        return 1 + locks(from: 0, to: .max).count(where: Self.isMembership)
+    }
+
+    private static func isMembership(_ lock: Range<off_t>) -> Bool { lock.lowerBound % rangeSize == rangeSize - 1 }
+
+    /// The locks of other stores in a range.
+    private func locks(from lower: off_t, to upper: off_t) -> [Range<off_t>] {
+        guard lower < upper else { return [] }
         // Finds any lock that conflicts with this range. No claim has the length 0, which would lock an unbounded
         // range.
         guard let found = lock(F_WRLCK, from: lower, count: upper - lower, Self.getLock),
             found.l_type != Int16(F_UNLCK), found.l_len > 0
-        else { return 0 }
+        else { return [] }
         let first = max(lower, found.l_start), end = min(upper, found.l_start + found.l_len)
-        return Int(end - first) + claimed(from: lower, to: first) + claimed(from: end, to: upper)
+        return [first..<end] + locks(from: lower, to: first) + locks(from: end, to: upper)
     }
 
     @discardableResult

@@ -179,6 +179,23 @@ struct SmallDiskTests {
         return Glibc.write(descriptor, [UInt8](repeating: 1, count: bytes), bytes) == bytes && fsync(descriptor) == 0
     }
 
+    @Test func storesOnOneFileSystemDivideItsFreeSpace() throws {
+        try withFileSystem(bytes: 600 << 20) { mount in
+            let directories = try ["a", "b", "c"].map { name in
+                #expect(mkdir(mount + "/" + name, 0o700) == 0 && mkdir(mount + "/" + name + "/osd", 0o700) == 0)
+                return try StoreDirectory(try newStore(on: mount + "/" + name))
+            }
+            let stores = try directories.map { try $0.openStore(options: options) }
+            for store in stores { store.secondPassed() }
+            var info = statvfs()
+            #expect(statvfs(mount, &info) == 0)
+            let free = UInt64(info.f_bavail) * UInt64(info.f_frsize)
+            let counted = stores.reduce(0) { $0 + $1.usage.total - $1.usage.allocated }
+            #expect((free / 2...free).contains(counted))
+            withExtendedLifetime(directories) {}
+        }
+    }
+
     /// Ballast that one store releases for a table must not be taken by another store's ballast or table.
     @Test func releasedMetadataReserveIsNotTakenByOtherStore() throws {
         try withFileSystem(bytes: 100 << 20) { mount in

@@ -104,11 +104,12 @@ struct Space {
     /// - Parameters:
     ///   - asked: bytes that the metadata store asks to be left free.
     ///   - elsewhere: what is left on the metadata store's file system, if that is another one.
-    mutating func apportionFileSystem(free all: UInt64, wanted asked: UInt64, elsewhere: UInt64?) {
+    ///   - stores: how many stores are on the file system. Each counts on an equal part of what is left.
+    mutating func apportionFileSystem(free all: UInt64, wanted asked: UInt64, elsewhere: UInt64?, stores: Int) {
         let wanted = elsewhere == nil ? asked : 0
         let share = min(
             StoreLimits.maxMetadataReserveBytes, (allocatedBytes + all) / StoreLimits.metadataReserveDivisor)
-        growable = all - min(all, max(share, wanted))
+        growable = (all - min(all, max(share, wanted))) / UInt64(stores)
         // Data leaves this much free. Any shortfall was taken by other programs or by the metadata store itself.
         let least = max(share / 4, wanted)
         missingForMetadata = elsewhere.map { asked - min($0, asked) } ?? least - min(all, least)
