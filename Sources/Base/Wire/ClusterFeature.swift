@@ -51,6 +51,10 @@ package enum ClusterFeature: String, CaseIterable, Sendable {
     case deltaTransfers = "a transfer of changed blocks"
     case writeRefusals = "a replica's refusal of a write"
     case primaryHandover = "the handover of a full primary"
+    /// Objects list the blocks that were given up, and a primary reads single blocks of other copies.
+    case lostBlocks = "a record of lost blocks"
+    case shardsPerDomain = "crush-osds-per-failure-domain"
+    case autoscaleFlag = "the flag noautoscale"
 
     /// The level that introduces the feature.
     package var level: FormatLevel { FormatLevel(rawValue: levelNumber) }
@@ -70,7 +74,7 @@ package enum ClusterFeature: String, CaseIterable, Sendable {
         case .backups, .mirroring: 8
         case .bucketSettings, .objectExtensions, .restrictedS3Keys, .swiftAPI: 9
         case .fileSystems: 10
-        case .deltaTransfers, .writeRefusals, .primaryHandover: 11
+        case .deltaTransfers, .writeRefusals, .primaryHandover, .lostBlocks, .shardsPerDomain, .autoscaleFlag: 11
         }
     }
 }

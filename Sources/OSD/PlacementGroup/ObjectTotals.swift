@@ -10,6 +10,8 @@ struct VersionBytes {
     var shared: UInt64 = 0
     /// In an erasure-coded pool, the bytes that are not in shards.
     var replicated: UInt64 = 0
+    /// In an erasure-coded pool, the bytes in shards, without those that a version shares with the next older one.
+    var coded: UInt64 = 0
 
     /// The bytes that are not shared.
     var own: UInt64 { whole - min(whole, shared) }
@@ -18,12 +20,14 @@ struct VersionBytes {
         whole &+= other.whole
         shared &+= other.shared
         replicated &+= other.replicated
+        coded &+= other.coded
     }
 
     mutating func subtract(_ other: VersionBytes) {
         whole -= min(whole, other.whole)
         shared -= min(shared, other.shared)
         replicated -= min(replicated, other.replicated)
+        coded -= min(coded, other.coded)
     }
 }
 
@@ -110,9 +114,17 @@ extension PlacementGroup {
     /// The size of a version; nil when it does not exist.
     func versionBytes(of object: ObjectID) -> VersionBytes? {
         guard var bytes = ownBytes(of: object) else { return nil }
+        let coded = layout(of: object)?.coded
+        bytes.coded = UInt64(coded?.count ?? 0) * PGLimits.blockSize
         guard host.attribute(Self.snapshotsAttribute, of: object) != nil else { return bytes }
         let shared = object.snap == .head ? snapSet(of: object).overlap : record(of: object)?.overlap ?? .nothing
         bytes.shared = shared.bytes(upTo: bytes.whole)
+        if let coded {
+            let blocks = shared.ranges(upTo: bytes.whole).reduce(0) {
+                $0 + coded.count(in: ObjectLayout.blocks(of: $1))
+            }
+            bytes.coded -= min(bytes.coded, UInt64(blocks) * PGLimits.blockSize)
+        }
         return bytes
     }
 
@@ -131,6 +143,6 @@ extension PlacementGroup {
         let changesVersions = operations.contains { operation in
             if case .setAttribute(_, Self.snapshotsAttribute, _) = operation { true } else { false }
         }
-        return changesVersions ? versionBytes(of: object) : ownBytes(of: object)
+        return changesVersions || isErasureCoded ? versionBytes(of: object) : ownBytes(of: object)
     }
 }

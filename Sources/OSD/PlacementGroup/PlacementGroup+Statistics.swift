@@ -81,6 +81,7 @@ extension PlacementGroup {
         counts.misplaced = max(counts.misplaced, UInt64(shortfall.misplaced), shortfall.missing > 0 ? 0 : ahead)
         counts.unfound += UInt64(audit.unfound.count)
         counts.replicatedBytes = min(counts.bytes, totals.reported.bytes.replicated)
+        counts.codedBytes = totals.reported.bytes.coded
     }
 
     /// Numbers of objects and copies; zeros until the PG is activated.
@@ -90,7 +91,8 @@ extension PlacementGroup {
         let (objects, bytes) = totals.reported
         (counts.objects, counts.bytes, counts.sharedBytes) = (objects, bytes.own, bytes.shared)
         counts.copies = counts.objects * UInt64(intervals.current.size)
-        counts.unfound = UInt64(recovery.unfound.count)
+        let others = salvage.partlyReadable.count { !recovery.unfound.all.contains($0) && audit.unfound[$0] == nil }
+        counts.unfound = UInt64(recovery.unfound.count + others)
         let absent = max(0, Int(intervals.current.size) - members.count)
         counts.degraded = UInt64(absent) * counts.objects
         for member in members {

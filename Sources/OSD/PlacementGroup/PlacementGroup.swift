@@ -50,6 +50,7 @@ public final class PlacementGroup<Host: PGHost> {
     var missedChanges = MissedChanges()
     /// The `mark_unfound_lost` command in progress.
     var unfoundResolution: UnfoundResolution?
+    var salvage = Salvage()
     /// Writes that some member has not committed, in version order.
     var writes: Deque<PendingWrite> = []
     /// Replies to writes that too few members have the data of.
@@ -427,6 +428,7 @@ public final class PlacementGroup<Host: PGHost> {
             if peering.awaiting.contains(osd) { startPeering() }
         case .peered, .leasing, .active:
             repeatShardRequests(to: osd)
+            repeatCopySearches(to: osd)
             guard others.contains(osd) || recovery.fetches(from: osd) else { break }
             if phase == .active, members.contains(osd) { send(.started(interval), to: osd) }
             resendWrites(to: osd)

@@ -193,6 +193,8 @@ import Wire
             .examine(serial: 3, .range(after: object, through: nil), isDeep: false),
             .examined(serial: 3, entries, through: object),
             .spoiled(MissingObject(object: object, need: v(2), have: v(1))), .state(record, [found]),
+            .readBlocks(BlockRead(serial: 4, object: object, version: v(2), blocks: BlockSpan(first: 3, count: 2))),
+            .blocks(serial: 4, Bytes("data")), .blocks(serial: 4, nil),
         ]
         return messages.map { .scrub($0) }
     }

@@ -127,6 +127,10 @@ struct MemoryStore {
             case .remove(let object), .truncate(let object, 0):
                 rotten.remove(object)
                 badRanges[object] = nil
+            case .zero(let object, let offset, let length):
+                guard let bad = badRanges[object], offset <= bad.lowerBound else { continue }
+                let end = offset + length
+                badRanges[object] = end < bad.upperBound ? max(end, bad.lowerBound)..<bad.upperBound : nil
             case .clone(let source, let target):
                 badRanges[target] = badRanges[source]
                 if !rotten.contains(source) { rotten.remove(target) }

@@ -106,7 +106,7 @@ struct SimulationCommand: Sendable {
 
     /// Branches that only the PG simulation takes, or that need failing disks.
     static let coveredElsewhere: Set<RareBranch> = [
-        .awaitedHolder, .unfound, .backfillResumed, .nothingToRepairFrom, .writeRefused, .awaitedCopies,
+        .awaitedHolder, .unfound, .backfillResumed, .nothingToRepairFrom, .writeRefused, .awaitedCopies, .baseRefused,
     ]
     /// With at least this many seeds, every rare branch must be taken.
     static let manySeeds = 40

@@ -252,7 +252,7 @@ public struct OSDStatistics: Sendable {
     }
 
     public init(from reader: inout ByteReader) throws(WireError) {
-        self = try reader.versioned("OSD statistics", supported: 19) { r, version throws(WireError) in
+        self = try reader.versioned("OSD statistics", supported: 20) { r, version throws(WireError) in
             var statistics = OSDStatistics(
                 id: OSDID(try r.readI32()), incarnation: try r.readU64(), epoch: Epoch(try r.readU32()),
                 capacity: try r.readU64(), used: try r.readU64(),
@@ -319,13 +319,20 @@ public struct OSDStatistics: Sendable {
                     statistics.groups[index].counts.replicatedBytes = try r.readU64()
                 }
             }
+            if version >= 20 {
+                for index in statistics.groups.indices {
+                    statistics.groups[index].counts.codedBytes = try r.readOptional { r throws(WireError) in
+                        try r.readU64()
+                    }
+                }
+            }
             return statistics
         }
     }
 
     public func encode(into writer: inout ByteWriter) {
-        let hasOverlays = groups.contains { $0.counts.replicatedBytes > 0 }
-        writer.versioned(!takesKey ? 6 : !changesKey ? 8 : hasOverlays ? 19 : 18, compatible: 3) { w in
+        let hasErasureCounts = groups.contains { $0.counts.replicatedBytes > 0 || $0.counts.codedBytes != nil }
+        writer.versioned(!takesKey ? 6 : !changesKey ? 8 : hasErasureCounts ? 20 : 18, compatible: 3) { w in
             w.writeI32(id.rawValue)
             w.writeU64(incarnation)
             w.writeU32(epoch.rawValue)
@@ -360,7 +367,9 @@ public struct OSDStatistics: Sendable {
             w.writeString(diskFault?.text ?? "")
             w.writeOptional(conversion) { $0.writeU8($1.code) }
             w.writeArray(classes) { $1.encode(into: &$0) }
-            if hasOverlays { for group in groups { w.writeU64(group.counts.replicatedBytes) } }
+            guard hasErasureCounts else { return }
+            for group in groups { w.writeU64(group.counts.replicatedBytes) }
+            for group in groups { w.writeOptional(group.counts.codedBytes) { $0.writeU64($1) } }
         }
     }
 }

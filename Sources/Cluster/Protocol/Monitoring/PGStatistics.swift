@@ -117,12 +117,15 @@ public struct PGStatistics: Hashable, Sendable {
         /// Objects, and their bytes.
         public var objects: UInt64 = 0
         public var bytes: UInt64 = 0
-        /// Bytes that versions of objects have in common. `bytes` counts them once, but a backfill sends each version whole.
-        /// `OSDStatistics` encodes this, because monitors of earlier releases can skip it there.
+        /// Bytes that versions of objects have in common. `bytes` counts them once. Below level 11, a backfill sends each
+        /// version whole. `OSDStatistics` encodes this, because monitors of earlier releases can skip it there.
         public var sharedBytes: UInt64 = 0
         /// In an erasure-coded pool, the part of `bytes` that is replicated: overlays and small objects. `OSDStatistics`
         /// encodes this, too.
         package var replicatedBytes: UInt64 = 0
+        /// In an erasure-coded pool, the data in shards, without holes; nil from OSDs of earlier releases. `OSDStatistics`
+        /// encodes this, too.
+        package var codedBytes: UInt64?
         /// Copies that should exist.
         public var copies: UInt64 = 0
         /// Copies that are missing.

@@ -1,4 +1,5 @@
 import Storage
+import Wire
 
 /// Consecutive blocks of an object.
 public struct BlockSpan: Hashable, Sendable {
@@ -13,6 +14,15 @@ public struct BlockSpan: Hashable, Sendable {
         let end = min(bytes.upperBound, StorageLimits.objectSize), start = min(bytes.lowerBound, end)
         let size = PGLimits.blockSize, first = start / size
         self.init(first: UInt16(first), count: start == end ? 0 : UInt16((end + size - 1) / size - first))
+    }
+
+    package init(from reader: inout ByteReader) throws(WireError) {
+        self.init(first: try reader.readU16(), count: try reader.readU16())
+    }
+
+    package func encode(into writer: inout ByteWriter) {
+        writer.writeU16(first)
+        writer.writeU16(count)
     }
 
     public var bytes: Range<UInt64> {

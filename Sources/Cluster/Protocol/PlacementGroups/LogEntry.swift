@@ -55,7 +55,7 @@ public struct LogEntry: Hashable, Sendable, CustomStringConvertible {
                 kind: kind, object: try ObjectID(from: &r), version: try Version(from: &r),
                 prior: try Version(from: &r),
                 request: try RequestID(from: &r), errno: try r.readI32(),
-                changed: format < 2 ? nil : BlockSpan(first: try r.readU16(), count: try r.readU16()))
+                changed: format < 2 ? nil : try BlockSpan(from: &r))
         }
     }
 
@@ -67,9 +67,7 @@ public struct LogEntry: Hashable, Sendable, CustomStringConvertible {
             prior.encode(into: &w)
             request.encode(into: &w)
             w.writeI32(errno)
-            guard let changed else { return }
-            w.writeU16(changed.first)
-            w.writeU16(changed.count)
+            changed?.encode(into: &w)
         }
     }
 }

@@ -169,8 +169,14 @@ public enum ScrubMessage: Sendable {
     case spoiled(MissingObject)
     /// The PG's scrub record and inconsistent objects. A receiver that has a newer record replies with that.
     case state(ScrubRecord, [InconsistentObject])
+    /// Primary → member or stray: read blocks of your copy. Needs `ClusterFeature.lostBlocks`.
+    case readBlocks(BlockRead)
+    /// The answer to `readBlocks`; nil if the read has failed.
+    case blocks(serial: UInt32, Bytes?)
 
-    private enum Tag: UInt8 { case reserve = 1, reserved, release, examine, examined, spoiled, state }
+    private enum Tag: UInt8 {
+        case reserve = 1, reserved, release, examine, examined, spoiled, state, readBlocks, blocks
+    }
 
     init(from reader: inout ByteReader) throws(WireError) {
         let raw = try reader.readU8()
@@ -197,6 +203,12 @@ public enum ScrubMessage: Sendable {
                 try reader.readArray(atMost: ScrubLimits.inconsistent) { r throws(WireError) in
                     try InconsistentObject(from: &r)
                 })
+        case .readBlocks: self = .readBlocks(try BlockRead(from: &reader))
+        case .blocks:
+            let serial = try reader.readU32()
+            self = .blocks(
+                serial: serial,
+                try reader.readOptional { r throws(WireError) in try r.readBytes(atMost: ScrubLimits.readSize) })
         }
     }
 
@@ -223,6 +235,13 @@ public enum ScrubMessage: Sendable {
             tag(.state, &writer)
             record.encode(into: &writer)
             writer.writeArray(inconsistent) { $1.encode(into: &$0) }
+        case .readBlocks(let read):
+            tag(.readBlocks, &writer)
+            read.encode(into: &writer)
+        case .blocks(let serial, let data):
+            tag(.blocks, &writer)
+            writer.writeU32(serial)
+            writer.writeOptional(data) { $0.writeBytes($1) }
         }
     }
 }

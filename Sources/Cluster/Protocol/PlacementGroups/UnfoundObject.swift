@@ -13,6 +13,8 @@ public struct UnfoundObject: Hashable, Sendable {
     public var holder: OSDID
     /// OSDs that may still have the object, and cannot be asked now.
     public var holders: [OSDID]
+    /// The blocks that cannot be read, if the others can. `UnfoundListing` encodes them.
+    package var unreadable: [BlockSpan] = []
 
     public init(object: ObjectID, need: Version, have: Version, holder: OSDID, holders: [OSDID]) {
         self.object = object
@@ -57,6 +59,11 @@ public struct UnfoundListing: Hashable, Sendable {
             try UnfoundObject(from: &r)
         }
         hasMore = try reader.readBool()
+        for index in objects.indices where reader.remaining > 0 {
+            objects[index].unreadable = try reader.readArray(atMost: UnfoundLimits.spans) { r throws(WireError) in
+                try BlockSpan(from: &r)
+            }
+        }
         try reader.expectEnd()
     }
 
@@ -64,11 +71,14 @@ public struct UnfoundListing: Hashable, Sendable {
         .encoding(capacity: 128 * objects.count + 16) { writer in
             writer.writeArray(objects) { $1.encode(into: &$0) }
             writer.writeBool(hasMore)
+            // Only clusters with `ClusterFeature.lostBlocks` know such blocks.
+            guard objects.contains(where: { !$0.unreadable.isEmpty }) else { return }
+            for object in objects { writer.writeArray(object.unreadable) { $1.encode(into: &$0) } }
         }
     }
 }
 
-/// What happens to unfound objects that are given up.
+/// What happens to unfound objects that are given up. A partly readable object only loses its unreadable blocks.
 public enum UnfoundDecision: UInt8, Hashable, Sendable {
     /// The objects revert to the older versions that the primary has. Objects that were created since are removed. If
     /// neither is possible, or another OSD has a newer version than the primary, objects stay unfound.
@@ -126,7 +136,7 @@ public enum UnfoundAnswer: Hashable, Sendable {
 public struct UnfoundCounts: Hashable, Sendable {
     /// Objects that were removed.
     public var removed: UInt32
-    /// Objects that were reverted to an older version.
+    /// Objects that were reverted to an older version, or have kept their readable blocks.
     public var reverted: UInt32
     /// Objects that stay unfound, because the primary does not have the newest older version of them.
     public var kept: UInt32
@@ -150,6 +160,10 @@ public enum UnfoundLimits {
     public static let batchSize = 128
     /// The maximum number of OSDs that are named in a message.
     public static let holders = 64
+    /// The most ranges of unreadable blocks that an object can have.
+    package static let spans = Int(StorageLimits.objectSize / PGLimits.blockSize) / 2
+    /// A reply ends with the object that takes it beyond this many such ranges.
+    package static let listedSpans = 4096
 }
 
 extension OSDID {

@@ -47,9 +47,15 @@ extension PlacementGroup {
     @inline(__always)
     func size(of object: ObjectID) -> UInt64? { summary(of: object)?.size ?? host.size(of: object) }
 
+    /// The parts of a range that are no holes. Lost blocks are among them, so that nobody takes them for zeros.
     func extents(of object: ObjectID, offset: UInt64, length: UInt64) -> [Range<UInt64>] {
-        layout(of: object)?.extents(in: offset..<offset + length, dataShards: coding.scheme.dataShards)
+        let range = offset..<offset + length
+        let stored =
+            layout(of: object)?.extents(in: range, dataShards: coding.scheme.dataShards)
             ?? host.extents(of: object, offset: offset, length: length)
+        guard let lost = lostBlocks(of: object) else { return stored }
+        let within = RangeSet(range.clamped(to: 0..<(size(of: object) ?? 0)))
+        return Array(lost.intersection(within).union(RangeSet(stored)).ranges)
     }
 
     /// The object's version, without its folds.

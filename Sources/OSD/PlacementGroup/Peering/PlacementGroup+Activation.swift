@@ -270,6 +270,7 @@ extension PlacementGroup {
             scrubTick()
             sampleLogHead()
             if isErasureCoded { erasureTick() }
+            salvageTick()
             if recovery.isWorking {
                 retryFullMembers()
                 recovery.searchForNextUnfound()

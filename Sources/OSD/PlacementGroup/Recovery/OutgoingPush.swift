@@ -37,7 +37,7 @@ struct OutgoingPush {
 
     enum Stage { case sending, awaitingConfirmation, paused, awaitingWrites }
 
-    /// - Parameter isChecked: true when the whole object is read before anything is sent.
+    /// - Parameter isChecked: true when all ranges are read before anything is sent.
     init(
         version: Version, size: UInt64, sending ranges: RangeSet<UInt64>, plan: PushPlan?, serial: UInt32,
         isLocked: Bool, isChecked: Bool
@@ -53,11 +53,15 @@ struct OutgoingPush {
 
     // MARK: Stages
 
-    /// Advances the readability check, which runs before anything is sent.
-    mutating func addChecked(_ length: UInt64) { checked = checked.map { $0 + length } }
-
-    /// Ends the check: the whole object is readable.
-    mutating func endCheck() { checked = nil }
+    /// The next range of the readability check, which runs before anything is sent; nil when it is complete. A bad block
+    /// that the member has already must not stop the push.
+    mutating func nextCheck(limit: UInt64) -> Range<UInt64>? {
+        let window = checked.flatMap { self.window(from: $0, limit) }
+        checked = window?.upperBound
+        return window.flatMap { window in
+            unsent.intersection(RangeSet(window)).ranges.last.map { window.lowerBound..<$0.upperBound }
+        }
+    }
 
     /// Updates the size after a write to the object.
     mutating func resize(to size: UInt64) { self.size = size }

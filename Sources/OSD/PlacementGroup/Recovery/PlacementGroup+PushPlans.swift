@@ -35,11 +35,13 @@ extension PlacementGroup {
     }
 
     /// The member's outdated copy of the object. For a new clone, its outdated head, which the clone then replaces. That
-    /// head may be the last resort unless two members have the present one.
+    /// head may be the last resort unless two members have the present one. But on a full member, the new head would
+    /// replace it, and the clone would find no space.
     private func outdatedBase(for object: ObjectID, on osd: OSDID) -> (base: PushBase, changed: [Range<UInt64>])? {
         let lacking = osd == me ? missing : members[osd]?.missing ?? [:]
         guard let outdated = [object, object.head].compactMap({ lacking[$0] }).first(where: { $0.have != .zero }),
             outdated.object == object || copyCount(of: object.head) >= 2
+                || (osd == me ? host.isFull : members[osd]?.isFull == true)
         else { return nil }
         missedChanges.read(log) { recovery.missing.contains($0) || recovery.missing.contains($0.head) }
         let base = PushBase(snap: outdated.object.snap, version: outdated.have)

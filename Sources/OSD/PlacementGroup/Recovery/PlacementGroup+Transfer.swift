@@ -22,7 +22,7 @@ extension PlacementGroup {
     // MARK: Sending
 
     /// Pushes an object. `need` is nil when the primary pushes its current state, which may be that the object does not
-    /// exist. With `isOnlyCopy`, it sends nothing before it has read the whole object, because the target's older
+    /// exist. With `isOnlyCopy`, it sends nothing before it has read all that it sends, because the target's older
     /// version may be all that is left.
     func startPush(of object: ObjectID, at need: Version?, isOnlyCopy: Bool, options: PushOptions?, to target: OSDID) {
         let version = version(of: object)
@@ -44,20 +44,19 @@ extension PlacementGroup {
     }
 
     /// Reads a chunk to check that the object is readable before it is sent.
-    private func check(_ key: PushKey, _ push: OutgoingPush, from offset: UInt64) {
+    private func check(_ key: PushKey, _ push: OutgoingPush, _ range: Range<UInt64>) {
         let number = newRead(PendingRead(purpose: .push(key, serial: push.serial)))
-        let length = min(UInt64(host.tuning.part), push.size - offset)
-        host.read(key.object, offset: offset, length: Int(length), number: number, for: slot)
+        host.read(key.object, offset: range.lowerBound, length: range.count, number: number, for: slot)
     }
 
     func continuePush(_ key: PushKey) {
         guard var push = transfers[key] else { return }
-        if let checked = push.checked {
-            if checked < push.size { return check(key, push, from: checked) }
-            push.endCheck()
+        let limit = UInt64(host.tuning.part)
+        if let range = push.nextCheck(limit: limit) {
+            transfers.update(key, push)
+            return check(key, push, range)
         }
         backfills.replace(key.object, on: key.target)
-        let limit = UInt64(host.tuning.part)
         if !push.isLocked {
             push.resize(to: host.size(of: key.object) ?? 0)
             if push.isNearEnd(limit: limit) {
@@ -111,12 +110,10 @@ extension PlacementGroup {
     }
 
     func pushRead(_ key: PushKey, serial: UInt32, _ outcome: ReadOutcome) {
-        guard var push = transfers[key], push.serial == serial else { return }
+        guard let push = transfers[key], push.serial == serial else { return }
         switch outcome {
         case .data(let data):
             guard push.checked != nil else { return sendPart(key, data: data) }
-            push.addChecked(UInt64(host.tuning.part))
-            transfers.update(key, push)
             continuePush(key)
         case .failed: handleUnsendablePush(key, push)
         }

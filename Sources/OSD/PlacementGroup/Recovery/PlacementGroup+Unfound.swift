@@ -12,7 +12,10 @@ struct UnfoundResolution {
     /// Entries that some member has not committed yet.
     private var ordered: Set<Version> = []
     /// For revert entries, the object whose local copy takes the entry's version once it is committed.
-    private var pendingObjects: [Version: ObjectID] = [:]
+    private var pendingObjects: [Version: Restoration] = [:]
+
+    /// An object, and the changes that give up its unreadable blocks, if it is partly readable.
+    typealias Restoration = (object: ObjectID, salvage: [Transaction.Operation]?)
 
     init(_ decision: UnfoundDecision, for request: RequestID, from client: SessionID) {
         (self.decision, self.request, self.client) = (decision, request, client)
@@ -34,17 +37,17 @@ struct UnfoundResolution {
     mutating func ordered(_ version: Version) { ordered.insert(version) }
 
     /// When every member has stored this version, the local copy of the object takes it.
-    mutating func make(_ object: ObjectID, at version: Version) { pendingObjects[version] = object }
+    mutating func make(_ object: Restoration, at version: Version) { pendingObjects[version] = object }
 
     /// Records that every member has stored the entry. False if it does not belong to this command.
     mutating func stored(_ version: Version) -> Bool { ordered.remove(version) != nil }
 
     /// The object that takes this version now, if any.
-    mutating func takeObject(at version: Version) -> ObjectID? { pendingObjects.removeValue(forKey: version) }
+    mutating func takeObject(at version: Version) -> Restoration? { pendingObjects.removeValue(forKey: version) }
 }
 
 /// Gives up unfound objects, which no reachable OSD has, at an administrator's command. They are removed, or reverted
-/// to the older version that this copy has.
+/// to the older version that this copy has. An object that is partly readable only loses its other blocks.
 ///
 /// A removal is a log entry that every member can apply. But only this copy has the data to which an object is
 /// reverted, so a revert takes two steps. First, a log-only entry makes the object missing on every member, at a new
@@ -55,20 +58,31 @@ extension PlacementGroup {
 
     /// Unfound objects after `after`, in storage order.
     func listUnfound(after: ObjectID?) -> UnfoundListing {
-        let listed = recovery.unfound.all.union(versionsWithoutBase).filter { object in
+        let listed = recovery.unfound.all.union(versionsWithoutBase + salvage.partlyReadable).filter { object in
             after.map { object > $0 } ?? true
         }
-        let page = listed.sorted().prefix(UnfoundLimits.listing)
-        let objects = page.map { object in
-            guard recovery.unfound.all.contains(object) else {
-                return UnfoundObject(
-                    object: object, need: version(of: object), have: .zero, holder: me, holders: absentKeepers)
-            }
-            let need = needed(object), (have, keeper) = newestAvailable(of: object)
-            return UnfoundObject(
-                object: object, need: need, have: have, holder: keeper, holders: absentHolders(since: need.epoch))
+        var (objects, spans) = ([UnfoundObject](), 0)
+        for object in listed.sorted().prefix(UnfoundLimits.listing) where spans <= UnfoundLimits.listedSpans {
+            objects.append(describeUnfound(object))
+            spans += objects[objects.count - 1].unreadable.count
         }
-        return UnfoundListing(objects: objects, hasMore: page.count < listed.count)
+        return UnfoundListing(objects: objects, hasMore: objects.count < listed.count)
+    }
+
+    private func describeUnfound(_ object: ObjectID) -> UnfoundObject {
+        let need = needed(object)
+        if let loss = salvage.losses[object], !loss.isTotal {
+            var found = UnfoundObject(
+                object: object, need: need, have: need, holder: me, holders: absentHolders(ofBlocksOf: object))
+            found.unreadable = loss.ranges.ranges.map { BlockSpan(touching: $0) }
+            return found
+        }
+        guard recovery.unfound.all.contains(object) else {
+            return UnfoundObject(object: object, need: need, have: .zero, holder: me, holders: absentKeepers)
+        }
+        let (have, holder) = newestAvailable(of: object)
+        return UnfoundObject(
+            object: object, need: need, have: have, holder: holder, holders: absentHolders(since: need.epoch))
     }
 
     func needed(_ object: ObjectID) -> Version { missing[object]?.need ?? version(of: object) }
@@ -97,7 +111,7 @@ extension PlacementGroup {
 
     /// Unreachable OSDs that may have data written in `epoch` or later. OSDs with invalid copies are included, because
     /// they are the last source for objects that no other OSD has.
-    private func absentHolders(since epoch: Epoch) -> [OSDID] {
+    func absentHolders(since epoch: Epoch) -> [OSDID] {
         var holders = Set(peering.infos.filter { !$1.isEmpty && !peering.lostOSDs.contains($0) }.keys)
         for (osd, last) in intervals.holders where last >= epoch { holders.insert(osd) }
         return holders.filter { peering.infos[$0] == nil || !host.isUp($0) }.sorted()
@@ -121,13 +135,20 @@ extension PlacementGroup {
         let lost = decision == .revert ? firstLost(of: recovery.unfound.all) : [:]
         let oldest = recovery.unfound.all.lazy.map { (lost[$0] ?? self.needed($0)).epoch }.min()
         var absent = oldest.map { absentHolders(since: $0) } ?? []
-        if !audit.unfound.isEmpty { absent = Set(absent + absentKeepers).sorted() }
-        guard absent.isEmpty else { return tell(.awaits(absent)) }
+        if !audit.unfound.isEmpty { absent += absentKeepers }
+        let salvaged = salvageableVersions
+        absent += salvaged.flatMap(absentHolders(ofBlocksOf:))
+        guard absent.isEmpty else { return tell(.awaits(Set(absent).sorted())) }
         guard unfoundResolution == nil, writes.count < PGLimits.writesInFlight / 2 else {
             let underway = unfoundResolution?.inProgress ?? 0
-            return tell(.done(UnfoundCounts(left: UInt32(recovery.unfound.count + underway))))
+            return tell(.done(UnfoundCounts(left: UInt32(recovery.unfound.all.union(salvaged).count + underway))))
         }
         unfoundResolution = UnfoundResolution(decision, for: request.id, from: client)
+        let prepared = salvaged.filter { isPreparedForLoss($0) && !isInUse($0.head) }.sorted().prefix(
+            UnfoundLimits.batchSize)
+        prepared.forEach(markBlocksLost)
+        let confirmed = confirmLosses(of: salvaged.subtracting(prepared))
+        unfoundResolution?.add(confirmed)
         // A disk that failed to read an object a while ago may work again: an object is given up only if it was
         // searched for recently.
         let now = host.nowMilliseconds
@@ -135,8 +156,8 @@ extension PlacementGroup {
         // The outcome for a version depends on its neighbours, which must be present and not in use.
         let coming = Set(
             recovery.missing.union(backfills.current?.pending ?? []).filter { !recovery.unfound.isSearchExhausted($0) }
-                .map(\.head))
-        let unfound = Dictionary(grouping: recovery.unfound.all, by: \.head)
+                .map(\.head) + salvaged.map(\.head))
+        let unfound = Dictionary(grouping: recovery.unfound.all.subtracting(salvaged), by: \.head)
         for (head, versions) in unfound.sorted(by: { $0.key < $1.key }) {
             let count = UInt32(versions.count)
             if coming.contains(head) || isInUse(head) {
@@ -147,7 +168,7 @@ extension PlacementGroup {
                 markLost(versions.sorted(), of: head)
             }
         }
-        if isErasureCoded { giveUpVersionsWithoutBase(decision) }
+        if isErasureCoded { giveUpVersionsWithoutBase(decision, except: salvaged) }
         endUnfoundResolution()
         continueRecovery()
     }
@@ -244,6 +265,15 @@ extension PlacementGroup {
         }
     }
 
+    /// Gives up the unreadable blocks of the only copy.
+    private func markBlocksLost(of object: ObjectID) {
+        forgetFindings(of: [object])
+        markMissingOnFailedSources(object)
+        salvage.losses[object] = nil
+        recreate(object, applying: salvage.prepared.removeValue(forKey: object)?.operations)
+        unfoundResolution?.add(UnfoundCounts(reverted: 1))
+    }
+
     /// Removes objects that were given up from the list of inconsistent objects.
     private func forgetFindings(of objects: some Collection<ObjectID>) {
         for object in objects {
@@ -294,9 +324,9 @@ extension PlacementGroup {
 
     /// Logs a new version that every member records as missing. Once all have committed the entry, the local object
     /// is stamped with the new version.
-    private func recreate(_ object: ObjectID) {
+    private func recreate(_ object: ObjectID, applying salvage: [Transaction.Operation]? = nil) {
         let version = submitInternalWrite(.modify, object)
-        unfoundResolution?.make(object, at: version)
+        unfoundResolution?.make((object, salvage), at: version)
     }
 
     /// Clears a clone's overlap, because it now follows a different older clone.
@@ -330,7 +360,9 @@ extension PlacementGroup {
     /// Handles an internal entry that every member has committed. Call this before requests for its object continue.
     func lostEntryCommitted(_ version: Version) {
         guard unfoundResolution?.stored(version) == true else { return }
-        if let object = unfoundResolution?.takeObject(at: version) { make(object, version) }
+        if let (object, salvage) = unfoundResolution?.takeObject(at: version) {
+            make(object, version, applying: salvage)
+        }
         endUnfoundResolution()
     }
 
@@ -340,13 +372,13 @@ extension PlacementGroup {
         sendUnfoundAnswer(.done(done.counts), done.request, done.client)
     }
 
-    /// Turns this copy's object into the version that every member lacks: its older data, or a whiteout for its clones.
-    private func make(_ object: ObjectID, _ version: Version) {
+    /// Turns this copy's object into the version that every member lacks: its older or readable data, or a whiteout for its clones.
+    private func make(_ object: ObjectID, _ version: Version, applying salvage: [Transaction.Operation]?) {
         guard let lacking = missing[object], lacking.need == version else { return }
         let before = objectInfo(of: object)
-        var steps: [Transaction.Operation] = []
+        var steps = salvage ?? []
         var (flags, modified) = (before.flags, before.modified)
-        let isOlder = unfoundResolution?.decision == .revert
+        let isOlder = unfoundResolution?.decision == .revert || salvage != nil
         if !isOlder {
             steps += [.remove(object), .touch(object)]
             (flags, modified) = (.isWhiteout, host.wallNanoseconds)

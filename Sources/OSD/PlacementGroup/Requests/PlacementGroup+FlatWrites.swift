@@ -42,12 +42,15 @@ extension PlacementGroup {
             && copy.log.entries.count < host.tuning.logCut && hasSpace
     }
 
-    /// Computes what the write stores, and counts it in the totals. Nil if it has to record a new snapshot first.
+    /// Computes what the write stores, and counts it in the totals. Nil if it has to record a new snapshot first, or
+    /// the object has lost blocks.
     private func flatWrite(of data: Bytes, at offset: UInt64, size: UInt64, for request: OperationRequest) -> FlatWrite?
     {
         let object = request.object
         let before = objectInfo(of: object)
         guard before.version != .zero, !before.hasAmbiguousNames else { return nil }
+        // Most objects have no attributes, which their digest shows.
+        guard before.digests.attributes == 0 || lostBlocks(of: object) == nil else { return nil }
         var digests = before.digests
         var changedSet: Bytes?
         if before.flags.isEmpty {

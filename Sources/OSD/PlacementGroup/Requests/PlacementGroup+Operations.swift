@@ -72,6 +72,12 @@ extension PlacementGroup {
                 return .read(offset: offset, length: length)
             }
         }
+        guard before.digests.attributes == 0 || replaceLostBlocks(in: &execution.draft) else {
+            order(
+                [], kind: .error, prior: before.version, outputs: [], errno: Errno.inputOutput, for: request,
+                from: client)
+            return nil
+        }
         if isErasureCoded {
             do { try translate(&execution) } catch { return error }
         }
@@ -213,6 +219,10 @@ extension PlacementGroup {
         case .writeSame(let offset, let length, _): range = offset..<offset + length
         case .writeFull(let data) where size(in: draft) == UInt64(data.count): range = 0..<UInt64(data.count)
         default: return false
+        }
+        // Each refusal adds to what a member lacks, which must fit into a message.
+        guard !members.contains(where: { $0.isFull && $0.missing.count >= PGLimits.missingObjects / 2 }) else {
+            return false
         }
         guard !range.isEmpty, summary(of: draft.object) == nil || !isFull, draft.keepsBlocks, host.takesOverwrites,
             !isShared(range, of: draft.object, under: execution.request.context)

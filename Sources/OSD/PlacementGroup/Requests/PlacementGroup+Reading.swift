@@ -20,15 +20,15 @@ struct PendingRead {
         case backlog
         /// The load or the data for a client's read from a replica.
         case replica(OperationRequest, SessionID)
-        /// Slots of an object with a layout.
-        case overlay((ReadOutcome) -> Void)
+        /// Slots of an object with a layout, or blocks for a repair.
+        case blocks((ReadOutcome) -> Void)
         /// A load for work with shards.
         case resume(() -> Void)
 
         /// The client's request that gets the data.
         var request: (request: OperationRequest, client: SessionID)? {
             switch self {
-            case .push, .scrub, .load, .changes, .backlog, .overlay, .resume: nil
+            case .push, .scrub, .load, .changes, .backlog, .blocks, .resume: nil
             case .request(let request, let client, _, _), .replica(let request, let client): (request, client)
             case .execution(let execution, _, _): (execution.request, execution.client)
             }
@@ -122,7 +122,7 @@ extension PlacementGroup {
             pushRead(key, serial: serial, outcome)
         case .scrub(let number):
             scrubRead(number, outcome)
-        case .overlay(let completion):
+        case .blocks(let completion):
             completion(outcome)
         case .load, .changes, .backlog, .resume:
             preconditionFailure("group \(id): load \(number) ends as a read")
@@ -151,7 +151,11 @@ extension PlacementGroup {
     /// Handles a failed read of an object or one of its clones. The request is restarted after the members' copies were
     /// compared, or it fails.
     private func readFailed(of version: ObjectID, _ request: OperationRequest, _ client: SessionID) {
-        if beginReadErrorCheck(version) { return readAgain(request, client) }
+        beginReadErrorCheck(version) ? readAgain(request, client) : failRead(request, client)
+    }
+
+    /// Ends a request whose data cannot be read.
+    func failRead(_ request: OperationRequest, _ client: SessionID) {
         answer(request, client, errno: Errno.inputOutput)
         request.isWrite ? unhold(request.object) : endRead(request)
     }
@@ -367,6 +371,6 @@ extension PlacementGroup {
     /// True for attributes that clients may access. The others are internal to the PG.
     func isClientAttribute(_ name: Name) -> Bool {
         name != ObjectInfo.attribute && name != Self.watchersAttribute && name != Self.snapshotsAttribute
-            && !isLayoutAttribute(name)
+            && name != Self.lostBlocksAttribute && !isLayoutAttribute(name)
     }
 }

@@ -29,8 +29,8 @@ extension PlacementGroup {
             return false
         }
         guard load(.record(object), for: .replica(request, client)) else { return true }
-        // A whiteout has no size, so it is refused too.
-        guard let size = host.size(of: object), size > 0 else { return false }
+        // A whiteout has no size. The primary answers for it, and for an object with lost blocks.
+        guard let size = host.size(of: object), size > 0, lostBlocks(of: object) == nil else { return false }
         let number = newRead(PendingRead(purpose: .replica(request, client)))
         host.read(
             object, offset: offset, length: Int(min(UInt64(length), size - min(size, offset))), number: number,

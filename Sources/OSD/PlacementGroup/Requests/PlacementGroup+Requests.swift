@@ -169,6 +169,15 @@ extension PlacementGroup {
 
     func unhold(_ object: ObjectID) { release(.hold, of: object) }
 
+    /// True if the object's holder would miss a change to it. A write that waits for data begins again instead, once its
+    /// read is invalidated.
+    func isHeldWithDraft(_ head: ObjectID) -> Bool {
+        requests.isHeld(head)
+            && !reads.values.contains {
+                $0.purpose.request.map { $0.request.isWrite && $0.request.object == head } == true
+            }
+    }
+
     /// Restarts a held request, ahead of all others that wait for its object.
     func restartRequest(_ request: OperationRequest, _ client: SessionID) {
         requests.requeueAtFront(request, client)

@@ -43,8 +43,7 @@ extension PlacementGroup {
             if log.tail <= begin {
                 repair(finding, afterDeepScrub: true)
             } else {
-                scrub.retryReads(of: finding.object)
-                _ = beginReadErrorCheck(finding.object)
+                repeatReadErrorCheck(finding.object)
             }
         }
         continueRecovery()
@@ -178,6 +177,12 @@ extension PlacementGroup {
         return true
     }
 
+    /// Compares the copies, even if they were compared a moment ago.
+    func repeatReadErrorCheck(_ object: ObjectID) {
+        scrub.retryReads(of: object)
+        _ = beginReadErrorCheck(object)
+    }
+
     /// Stops waiting for strays that do not reply.
     func stopWaitingForStrays() {
         for (object, examination) in scrub.readErrorChecks.sorted(by: { $0.key < $1.key }) where examination.hasStarted
@@ -210,11 +215,22 @@ extension PlacementGroup {
             && !log.entries.contains { $0.object == object && $0.kind != .error }
     }
 
+    private func finding(of object: ObjectID, in examination: Scrub.Comparison) -> InconsistentObject? {
+        isGone(object, examination) ? nil : findings(of: examination, in: examination.window).first
+    }
+
     /// Compares the copies of an object whose read failed, once all members have reported them.
     func finishReadErrorCheck(_ object: ObjectID) {
+        guard let examination = scrub.readErrorChecks[object], salvage.copySearches[object] == nil else { return }
+        if !beginCopySearch(for: finding(of: object, in: examination), of: object) { concludeReadErrorCheck(object) }
+    }
+
+    /// Acts on the result of the comparison, and lets requests continue.
+    func concludeReadErrorCheck(_ object: ObjectID) {
         guard let examination = scrub.endReadErrorCheck(of: object) else { return }
-        let found = isGone(object, examination) ? nil : findings(of: examination, in: examination.window).first
-        let (finding, wasListed) = (withoutBadStrays(found), damage.objects[object] != nil)
+        let (finding, wasListed) = (
+            withoutBadStrays(finding(of: object, in: examination)), damage.objects[object] != nil
+        )
         if let finding {
             noteDamage([finding], forget: [])
             host.occurred(finding.isRepairable ? .readRepaired : .nothingToRepairFrom)

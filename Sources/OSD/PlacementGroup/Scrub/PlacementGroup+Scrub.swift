@@ -34,7 +34,7 @@ extension PlacementGroup {
     }
 
     /// A scheduled scrub pauses outside its hours and while its flag is set, and later continues where it was.
-    private func mayContinue(_ pass: Scrub.Pass) -> Bool {
+    func mayContinue(_ pass: Scrub.Pass) -> Bool {
         !pass.isScheduled
             || host.isTimeForScrubs && !host.flags.contains(pass.kind == .shallow ? .noScrub : .noDeepScrub)
     }
@@ -93,7 +93,7 @@ extension PlacementGroup {
     func cancelScrub() {
         if scrub.stage != .idle, scrub.pass != nil { host.occurred(.scrubPreempted) }
         scrub.endInterval(isPrimary: isPrimary)
-        scrubMaps = ScrubMapBuilder()
+        (scrubMaps, salvage) = (ScrubMapBuilder(), Salvage())
         host.releaseReservation(.scrubbing, for: slot)
         host.releaseReservation(.beingScrubbed, for: slot)
     }
@@ -132,6 +132,7 @@ extension PlacementGroup {
             // A stray may have the only good copy.
             return examine(serial: serial, .object(object), isDeep: true, for: osd)
         }
+        if osd == primary, case .readBlocks(let read) = message { return readBlocks(read, for: osd) }
         if osd == primary, case .replica = phase {
             switch message {
             case .reserve: host.requestReservation(.beingScrubbed, for: slot)
@@ -141,7 +142,7 @@ extension PlacementGroup {
                 examine(serial: serial, window, isDeep: isDeep, for: osd)
             case .spoiled(let lacking): markCorrupt(lacking)
             case .state(let record, let inconsistent): receivedDamage(record, inconsistent, from: osd)
-            case .reserved, .examined: break
+            case .reserved, .examined, .readBlocks, .blocks: break
             }
         } else if isPrimary {
             switch message {
@@ -150,7 +151,8 @@ extension PlacementGroup {
                 examined(serial: serial, entries, through: through, by: osd)
             case .state(let record, let inconsistent):
                 if others.contains(osd) { receivedDamage(record, inconsistent, from: osd) }
-            case .reserve, .release, .examine, .spoiled: break
+            case .blocks(let serial, let data): blocksRead(serial: serial, data, by: osd)
+            case .reserve, .release, .examine, .spoiled, .readBlocks: break
             }
         }
     }
@@ -223,7 +225,7 @@ extension PlacementGroup {
     }
 
     /// The OSDs whose copies of a window are compared.
-    private func witnesses(of window: ScrubWindow) -> [OSDID] {
+    func witnesses(of window: ScrubWindow) -> [OSDID] {
         guard case .object(let object) = window else { return members.map(\.osd) }
         let having = members.filter { member in
             member.osd == me
@@ -321,6 +323,9 @@ extension PlacementGroup {
             repairListed(comparedSince: run.version, where: \.isRepairable)
         } else if run.isScheduled, host.repairsAutomatically, isWorthAutomaticRepair(run) {
             repairListed(comparedSince: run.version, where: \.isCertainDamage)
+        }
+        if run.kind == .repair || run.kind.isDeep && run.isScheduled && host.repairsAutomatically {
+            searchListedCopies()
         }
     }
 

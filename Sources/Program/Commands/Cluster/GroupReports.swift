@@ -104,6 +104,28 @@ struct UnfoundReport: Report {
         var damaged: Bool
         /// The OSDs that may still have the object, but cannot be queried now.
         var mightHave: [Int32]
+        /// The bytes of the object that cannot be read; absent unless the others can.
+        var unreadable: [Extent]?
+        /// The image that has the object, and the bytes of it that are affected; absent for other objects.
+        var image: String?
+        var imageExtents: [Extent]?
+
+        /// What is affected, in the terms of the image if there is one.
+        var loss: String? {
+            guard let extents = imageExtents ?? unreadable else { return nil }
+            let shown = extents.prefix(8).map { "\($0.offset) to \($0.offset + $0.length - 1)" }
+            let more = extents.count > shown.count ? " and \(extents.count - shown.count) more ranges" : ""
+            let version = snap == "head" ? "" : " (in snapshots up to ID \(snap))"
+            return
+                "\(image.map { "image \($0)" } ?? "object \(name)")\(version): bytes \(shown.joined(separator: ", "))\(more)"
+        }
+    }
+
+    struct Extent: Codable {
+        var offset: UInt64
+        var length: UInt64
+
+        init(_ range: Range<UInt64>) { (offset, length) = (range.lowerBound, UInt64(range.count)) }
     }
 
     /// The map's epoch at the time of the query.
@@ -119,7 +141,8 @@ struct UnfoundReport: Report {
             return Object(
                 name: "\(found.object.name)", snap: "\(found.object.snap)", need: "\(found.need)",
                 have: hasOlder ? "\(found.have)" : nil, haveOsd: hasOlder ? found.holder.rawValue : nil,
-                damaged: isDamaged, mightHave: found.holders.map(\.rawValue))
+                damaged: isDamaged, mightHave: found.holders.map(\.rawValue),
+                unreadable: found.unreadable.isEmpty ? nil : found.unreadable.map { Extent($0.bytes) })
         }
     }
 
@@ -134,7 +157,7 @@ struct UnfoundReport: Report {
                 object.mightHave.isEmpty ? "-" : object.mightHave.map { "osd.\($0)" }.joined(separator: ","),
             ]
         }
-        return Layout.table(titles, rows)
+        return Layout.table(titles, rows) + objects.compactMap(\.loss).map { "Unfound in \($0)\n" }.joined()
     }
 }
 
@@ -143,7 +166,7 @@ struct UnfoundOutcome: Report {
     var pgid: String
     /// How many objects were removed.
     var removed = 0
-    /// How many objects were restored to an older version.
+    /// How many objects were restored to an older version, or have kept their readable blocks.
     var reverted = 0
     /// How many objects remain unfound, because the primary lacks the version to revert to.
     var kept = 0
@@ -151,6 +174,8 @@ struct UnfoundOutcome: Report {
     var left = 0
     /// Why the command cannot continue; absent if it can.
     var refusal: String?
+    /// The partly readable objects, as they were listed before; absent if there are none.
+    var salvaged: [UnfoundReport.Object]?
 
     init(pgid: String) { self.pgid = pgid }
 
@@ -180,15 +205,20 @@ struct UnfoundOutcome: Report {
     var text: String {
         guard removed + reverted + kept + left > 0 else { return "pg \(pgid) has no unfound objects" }
         var parts: [String] = []
-        if reverted > 0 { parts.append("\(reverted) unfound objects were reverted to an older version") }
+        let partial = min(reverted, salvaged?.count ?? 0)
+        if partial > 0 { parts.append("\(partial) objects have kept their readable blocks") }
+        if reverted > partial {
+            parts.append("\(reverted - partial) unfound objects were reverted to an older version")
+        }
         if removed > 0 { parts.append("\(removed) unfound objects are removed") }
         if kept > 0 {
             parts.append(
-                "\(kept) stay unfound, since the primary does not have their newest older version: "
+                "\(kept) stay unfound, since the primary does not have their newest older version, or the PG is full: "
                     + "`nacre pg list-unfound \(pgid)` shows who does, `delete` removes them")
         }
         if left > 0 { parts.append("\(left) are in use or still being searched for, and stay unfound for now") }
-        return "pg \(pgid): " + parts.joined(separator: "; ")
+        let losses = (partial > 0 ? salvaged ?? [] : []).compactMap(\.loss).map { "\nLost until overwritten, in \($0)" }
+        return "pg \(pgid): " + parts.joined(separator: "; ") + losses.joined()
     }
 }
 

@@ -5,6 +5,7 @@ import MonitorCommands
 import NIOPosix
 import Protocol
 import RADOS
+import RBD
 import Wire
 
 /// Commands that are sent to the primary of a placement group, such as `nacre pg scrub`.
@@ -118,6 +119,12 @@ struct PGActions: Sendable {
     /// Lists the unfound objects of a PG, with the OSDs that may still have them.
     func listUnfound(_ name: String) async throws(CommandError) {
         let group = try await resolve(name)
+        output.show(try await unfound(in: group)) {
+            $0.objects.isEmpty ? "No unfound objects in pg \(group.id)\n" : $0.text
+        }
+    }
+
+    private func unfound(in group: Group) async throws(CommandError) -> UnfoundReport {
         var found: [UnfoundObject] = []
         var hasMore = true
         while hasMore, found.count < PGLimits.missingObjects {
@@ -130,8 +137,16 @@ struct PGActions: Sendable {
                 throw unreadable(group, error)
             }
         }
-        let report = UnfoundReport(found, epoch: group.epoch)
-        output.show(report) { $0.objects.isEmpty ? "No unfound objects in pg \(group.id)\n" : $0.text }
+        var report = UnfoundReport(found, epoch: group.epoch)
+        let images = await ImageOwners.find(of: found.map(\.object), in: connection.cluster)
+        for (index, unfound) in found.enumerated() {
+            guard let image = images[unfound.object] else { continue }
+            let parts = unfound.unreadable.isEmpty ? [0..<image.layout.objectSize] : unfound.unreadable.map(\.bytes)
+            report.objects[index].image = image.name
+            report.objects[index].imageExtents = parts.flatMap { image.layout.ranges(of: $0, in: image.number) }.map(
+                UnfoundReport.Extent.init)
+        }
+        return report
     }
 
     /// What to do with unfound objects.
@@ -157,6 +172,8 @@ struct PGActions: Sendable {
     func giveUpUnfound(_ name: String, _ remedy: Remedy) async throws(CommandError) {
         let group = try await resolve(name)
         var done = UnfoundOutcome(pgid: group.id.description)
+        let salvaged = try await unfound(in: group).objects.filter { $0.unreadable != nil }
+        if !salvaged.isEmpty { done.salvaged = salvaged }
         func show() { output.show(done) { $0.text } }
         var attempt = 0
         while true {
@@ -172,8 +189,8 @@ struct PGActions: Sendable {
                 throw CommandError(errno: EBUSY, refusal)
             }
             guard counts.left > 0 else { return show() }
-            guard counts.removed + counts.reverted == 0 else { continue }
-            attempt += 1
+            attempt = counts.removed + counts.reverted == 0 ? attempt + 1 : 0
+            guard attempt > 0 else { continue }
             guard attempt < Self.maxAttempts else {
                 if done.removed + done.reverted > 0 { show() }
                 throw CommandError(

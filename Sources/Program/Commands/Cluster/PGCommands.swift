@@ -122,7 +122,9 @@ struct PlacementGroupCommand: AsyncParsableCommand {
             discussion: """
                 `revert` restores the older versions that the primary has, and later changes are lost. If another OSD \
                 has a newer version than the primary, the object stays lost: make that OSD the primary with `nacre osd \
-                primary-affinity`. `delete` removes the objects, and keeps their snapshots. Both are refused while an \
+                primary-affinity`. `delete` removes the objects, and keeps their snapshots. With either, an object \
+                that is partly readable loses only its other blocks, which give EIO until they are overwritten. Both are \
+                refused while an \
                 OSD that is down may still have them: start it, or declare it lost with `nacre osd lost`.
                 """, aliases: ["mark_unfound_lost"])
         @Argument(help: "The PG, such as 1.2f.") var pgid: String

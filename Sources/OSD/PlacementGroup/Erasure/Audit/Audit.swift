@@ -8,7 +8,7 @@ struct Audit {
     /// One walk through all objects of the PG.
     struct Pass {
         /// The scrub that waits for this pass, if any.
-        let scrub: Scrub.Pass?
+        fileprivate(set) var scrub: Scrub.Pass?
         /// Everything up to this object has been compared.
         fileprivate(set) var cursor: ObjectID?
         /// True if shards may still be missing in what has been compared.
@@ -63,6 +63,8 @@ struct Audit {
     private var hasOrphans = false
     /// The kind of scrub whose pass has ended, until that scrub ends.
     private(set) var scrubbed: Scrub.Kind?
+    /// The bases whose data the present scrub has read. It skips them after a pause.
+    private(set) var verified: Set<BaseKey> = []
 
     private var queue: Deque<Job> = []
     private(set) var running: [BaseKey: Job] = [:]
@@ -119,7 +121,13 @@ struct Audit {
         if ended.isIncomplete { requestIfIdle() }
     }
 
-    mutating func endScrub() { scrubbed = nil }
+    mutating func endScrub() { (scrubbed, verified) = (nil, []) }
+
+    /// The scrub pauses. The pass goes on without reading data, and no longer counts for it.
+    mutating func leaveScrub() {
+        pass?.scrub = nil
+        for index in queue.indices where queue[index].isPartOfPass { queue[index].readsData = false }
+    }
 
     /// The shards that are known not to be in place.
     var shortfall: Shortfall {
@@ -171,7 +179,10 @@ struct Audit {
         running[job.key] = job
     }
 
-    mutating func end(_ job: Job) { running[job.key] = nil }
+    mutating func end(_ job: Job) {
+        running[job.key] = nil
+        if job.readsData, job.isPartOfPass, pass?.scrub?.isScheduled == true { verified.insert(job.key) }
+    }
 
     /// Enters the loop that starts jobs; false if it is already running.
     mutating func beginStarting() -> Bool {

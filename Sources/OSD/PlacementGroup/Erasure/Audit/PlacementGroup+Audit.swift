@@ -97,7 +97,7 @@ extension PlacementGroup {
             if available.contains(position) { job.shortfall.misplaced += 1 } else { job.shortfall.missing += 1 }
         }
         job.isUnavailable = available.count < coding.scheme.dataShards
-        if let scrub = audit.pass?.scrub, scrub.kind.isDeep {
+        if let scrub = audit.pass?.scrub, scrub.kind.isDeep, !scrub.isScheduled || !audit.verified.contains(base) {
             job.readsData = true
             job.replacesBadShards = scrub.kind == .repair || scrub.isScheduled && host.repairsAutomatically
             return job

@@ -13,6 +13,7 @@ extension PlacementGroup {
 
     func continueShardJobs() {
         guard isActivated, audit.beginStarting() else { return }
+        if let scrub = audit.pass?.scrub, !mayContinue(scrub) { audit.leaveScrub() }
         while let job = audit.next {
             if isStopped(job) {
                 audit.skipNext()
@@ -128,6 +129,10 @@ extension PlacementGroup {
             var left = job.shortfall
             left.lacksSpace = failure == .noSpace
             audit.noteIncomplete(left)
+            // Shards that are absent with their OSDs need no salvage.
+            if failure == .tooFewShards, !job.isUnavailable || absentKeepers.isEmpty {
+                salvageBase(job.base, namedBy: versions)
+            }
             for version in versions where job.isPartOfPass && failure == .tooFewShards && missing[version] == nil {
                 audit.noteUnfound(version, by: job)
             }

@@ -40,16 +40,14 @@ extension PlacementGroup {
     }
 
     /// Removes the versions whose bases have too few shards. No older state of them exists, so a revert keeps them.
-    func giveUpVersionsWithoutBase(_ decision: UnfoundDecision) {
-        for version in versionsWithoutBase {
+    func giveUpVersionsWithoutBase(_ decision: UnfoundDecision, except salvaged: Set<ObjectID>) {
+        for version in versionsWithoutBase where !salvaged.contains(version) {
             let head = version.head
-            if decision == .revert {
+            if decision == .revert || salvagesBlocks && !isWhollyLost(version) {
                 unfoundResolution?.add(UnfoundCounts(kept: 1))
                 continue
             }
-            // A write whose read has stalled holds the object, but begins again. Any other holder keeps its draft.
-            let isStalled = keeperState.stalledReads.contains { reads[$0]?.purpose.request?.request.object == head }
-            let isBusy = requests.isHeld(head) && !isStalled || scrub.isBeingCompared(head)
+            let isBusy = isHeldWithDraft(head) || scrub.isBeingCompared(head)
             // An OSD that has returned since the audit may have the missing shards.
             let isCertain = audit.unfound[version]?.heard.isSuperset(of: shardHolders) == true
             guard isCertain, !isBusy, !listedVersions(of: head).contains(where: isMissingOnAnyMember),

@@ -55,7 +55,7 @@ extension PlacementGroup {
     }
 
     /// True if an internal write to this version reaches all copies now.
-    private func mayChange(_ version: ObjectID) -> Bool {
+    func mayChange(_ version: ObjectID) -> Bool {
         let head = version.head
         return phase == .active && !isPausedForMerge && writes.count < PGLimits.writesInFlight
             && !isMissingOnAnyMember(version) && !isMissingOnAnyMember(head) && !recovery.awaitsWrites(of: head)
@@ -74,7 +74,9 @@ extension PlacementGroup {
             }
             return
         }
-        guard hasEnoughKeepers, mayChange(version), !requests.isHeld(head) else { return completion?(false) ?? () }
+        guard hasEnoughKeepers, mayChange(version), !requests.isHeld(head), !salvage.hasBadBase(version) else {
+            return completion?(false) ?? ()
+        }
         let resume = PendingRead.Purpose.resume { [unowned self] in fold(version, on: occasion, then: completion) }
         guard load(.record(version), for: resume) else { return }
         let overlay = (summary(of: version)?.overlayBlocks ?? 0) * ObjectLayout.blockSize

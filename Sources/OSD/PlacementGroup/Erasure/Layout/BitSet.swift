@@ -16,6 +16,17 @@ package struct BitSet: Hashable, Sendable {
     /// The members in ascending order.
     package var members: [Int] { (0..<words.count * 64).filter(contains) }
 
+    package var count: Int { words.reduce(0) { $0 + $1.nonzeroBitCount } }
+
+    /// The number of members in a range.
+    package func count(in range: Range<Int>) -> Int {
+        let range = range.clamped(to: 0..<words.count * 64)
+        return (range.lowerBound >> 6..<(range.upperBound + 63) >> 6).reduce(0) { sum, index in
+            let (below, above) = (max(0, range.lowerBound - index * 64), max(0, (index + 1) * 64 - range.upperBound))
+            return sum + (words[index] & .max << below & .max >> above).nonzeroBitCount
+        }
+    }
+
     package mutating func insert(_ number: Int) {
         while words.count <= number >> 6 { words.append(0) }
         words[number >> 6] |= 1 << UInt64(number & 63)

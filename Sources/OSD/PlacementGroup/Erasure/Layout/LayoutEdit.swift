@@ -84,7 +84,7 @@ package struct LayoutEdit {
     }
 
     /// Writes whole blocks to the overlay.
-    private mutating func store(_ data: Bytes, in blocks: Range<Int>) {
+    mutating func store(_ data: Bytes, in blocks: Range<Int>) {
         var slots = layout.slots(of: blocks)
         changedBlocks.append(blocks)
         for block in blocks { uncode(block) }

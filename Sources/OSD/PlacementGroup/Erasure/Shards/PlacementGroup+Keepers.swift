@@ -89,6 +89,7 @@ extension PlacementGroup {
             !keepers.contains(call.osd) && !members.contains(call.osd)
                 && (!host.isUp(call.osd) || now - call.since >= ShardLimits.strayTimeout)
         }
+        if !unanswered.isEmpty { salvage.isBaseSearchCertain = false }
         for (number, call) in unanswered { shardCalls.end(number, to: call.osd)?.completion(nil) }
     }
 

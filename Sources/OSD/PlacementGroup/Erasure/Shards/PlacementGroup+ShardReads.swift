@@ -35,6 +35,12 @@ extension PlacementGroup {
 
     /// Reads an object's data at the client's offsets. The result goes to `readCompleted`.
     func readData(of object: ObjectID, offset: UInt64, length: Int, number: UInt32) {
+        if isLost(offset: offset, length: UInt64(length), of: object),
+            let (request, client) = reads[number]?.purpose.request
+        {
+            reads[number] = nil
+            return failRead(request, client)
+        }
         guard let layout = layout(of: object) else {
             return host.read(object, offset: offset, length: length, number: number, for: slot)
         }
@@ -104,7 +110,7 @@ extension PlacementGroup {
                 complete(isLocal: transfer.position == nil)
             }
             if let position = transfer.position, let base = layout.summary.base {
-                read(ShardRead(ShardID(object, base, position: position), transfer.range, holders: keepers), then: done)
+                read(transfer, from: ShardID(object, base, position: position), then: done)
             } else {
                 readOverlay(of: object, transfer.range, then: done)
             }
@@ -112,9 +118,32 @@ extension PlacementGroup {
         complete(isLocal: true)
     }
 
+    /// Reads the range of a transfer. If that fails, it leaves out the gaps, whose blocks are dead or not wanted.
+    private func read(_ transfer: Transfer, from shard: ShardID, then completion: @escaping ReadCompletion) {
+        read(ShardRead(shard, transfer.range, holders: keepers)) { [unowned self] result in
+            guard case .failure = result else { return completion(result) }
+            let runs = RangeSet(transfer.pieces.map { $0.storedOffset..<$0.storedOffset + $0.length }).ranges
+            guard runs.count > 1 else { return completion(result) }
+            read(Array(runs)[...], from: shard, start: transfer.range.lowerBound, after: .empty, then: completion)
+        }
+    }
+
+    /// Reads ranges of a shard in turn. The result begins at `start`, and has zeros between them.
+    private func read(
+        _ runs: ArraySlice<Range<Int>>, from shard: ShardID, start: Int, after found: Bytes,
+        then completion: @escaping ReadCompletion
+    ) {
+        guard let run = runs.first else { return completion(.success(found)) }
+        read(ShardRead(shard, run, holders: keepers)) { [unowned self] result in
+            guard case .success(let data) = result else { return completion(result) }
+            let joined = Bytes(joining: [found.padded(to: run.lowerBound - start), data])
+            read(runs.dropFirst(), from: shard, start: start, after: joined, then: completion)
+        }
+    }
+
     private func readOverlay(of object: ObjectID, _ range: Range<Int>, then completion: @escaping ReadCompletion) {
         let pending = PendingRead(
-            purpose: .overlay { outcome in
+            purpose: .blocks { outcome in
                 if case .data(let data) = outcome { completion(.success(data)) } else { completion(.failure(.damaged)) }
             })
         host.read(object, offset: UInt64(range.lowerBound), length: range.count, number: newRead(pending), for: slot)

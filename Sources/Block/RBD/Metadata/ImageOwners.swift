@@ -1,0 +1,51 @@
+import RADOS
+import Storage
+import Wire
+
+/// Finds the images that data objects belong to, for reports of damage.
+package enum ImageOwners {
+    package struct Owner: Sendable {
+        /// The image's spec.
+        package let name: String
+        package let layout: ImageLayout
+        /// The number of the object in the image.
+        package let number: UInt64
+    }
+
+    /// Headers may be unavailable too, so the search ends after this time with what it has found.
+    private static let timeout = Duration.seconds(5)
+
+    package static func find(of objects: [ObjectID], in cluster: Cluster) async -> [ObjectID: Owner] {
+        let (stream, results) = AsyncStream<(ObjectID, Owner)>.makeStream()
+        let search = Task {
+            var images: [[UInt8]: (name: String, layout: ImageLayout)?] = [:]
+            for object in objects {
+                let parts = object.name.bytes.split(
+                    separator: ObjectName.namespaceSeparator, omittingEmptySubsequences: false)
+                guard let found = ImageNaming.image(ofData: Bytes(Array(parts[parts.count - 1]))) else { continue }
+                let namespace = Name(parts.count > 1 ? String(decoding: parts[0], as: UTF8.self) : "")
+                let place = ImagePlace(pool: found.pool ?? object.pool, namespace: namespace, id: found.id)
+                let prefix = Array(object.name.bytes.dropLast(16))
+                if images[prefix] == nil { images[prefix] = .some(try? await image(at: place, in: cluster)) }
+                guard case let image?? = images[prefix] else { continue }
+                results.yield((object, Owner(name: image.name, layout: image.layout, number: found.number)))
+            }
+            results.finish()
+        }
+        let timer = Task {
+            try? await Task.sleep(for: timeout)
+            results.finish()
+        }
+        defer { for task in [search, timer] { task.cancel() } }
+        return await stream.reduce(into: [:]) { $0[$1.0] = $1.1 }
+    }
+
+    private static func image(at place: ImagePlace, in cluster: Cluster) async throws -> (
+        name: String, layout: ImageLayout
+    )? {
+        guard let pool = try await cluster.map().pools[place.pool]?.name else { return nil }
+        let images = Images(pool: try await cluster.pool(named: pool, namespace: place.namespace))
+        guard let header = try await images.header(of: place.id, Name(place.id)) else { return nil }
+        return (try await images.location(of: place).description, header.layout)
+    }
+}

@@ -1,0 +1,31 @@
+import Protocol
+
+/// Finds the blocks that cannot be read, by halving each range that fails.
+struct RangeSearch {
+    /// The ranges that are still to be read, the next one last.
+    private var pending: [Range<UInt64>] = []
+    private(set) var unreadable = RangeSet<UInt64>()
+
+    /// The ranges are widened to whole blocks.
+    init(of ranges: some Sequence<Range<UInt64>>) {
+        let limit = UInt64(ScrubLimits.readSize)
+        for range in RangeSet(ranges.map { BlockSpan(touching: $0).bytes }).ranges {
+            pending += stride(from: range.lowerBound, to: range.upperBound, by: Int(limit)).map {
+                $0..<min($0 + limit, range.upperBound)
+            }
+        }
+        pending.reverse()
+    }
+
+    /// The range to read; nil at the end.
+    var next: Range<UInt64>? { pending.last }
+
+    mutating func succeeded() { pending.removeLast() }
+
+    mutating func failed() {
+        let range = pending.removeLast()
+        let middle = range.lowerBound + UInt64(range.count) / PGLimits.blockSize / 2 * PGLimits.blockSize
+        guard middle > range.lowerBound else { return unreadable.insert(contentsOf: range) }
+        pending += [middle..<range.upperBound, range.lowerBound..<middle]
+    }
+}
