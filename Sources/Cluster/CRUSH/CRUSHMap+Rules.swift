@@ -60,6 +60,19 @@ extension CRUSHMap {
             steps: Self.positionalSteps(root: top, failureDomain: failureDomain))
     }
 
+    /// Adds a rule for erasure-coded pools that takes `osds` OSDs from each of `domains` failure domains.
+    package mutating func addErasureRule(
+        named name: String, root: String, failureDomain: TypeID, deviceClass: String?, domains: Int, osds: Int
+    ) throws(CRUSHError) {
+        let top = try start(of: name, root: root, deviceClass: deviceClass)
+        let steps: [Rule.Step] = [
+            .setChooseLeafTries(5), .setChooseTries(100), .take(top),
+            .chooseIndep(count: Int32(domains), type: failureDomain), .chooseIndep(count: Int32(osds), type: .osd),
+            .emit,
+        ]
+        _ = try addRule(named: name, kind: .erasure, sizes: 3...20, steps: steps)
+    }
+
     /// Adds a rule as `crushtool --create-simple-rule` does: its kind is replicated, whether it uses `firstn` or
     /// `indep`.
     package mutating func addRule(

@@ -28,6 +28,8 @@ public struct MapFlags: OptionSet, Hashable, Sendable {
     public static let noScrub = MapFlags(rawValue: 1 << 11)
     /// No PG is scrubbed deeply on schedule.
     public static let noDeepScrub = MapFlags(rawValue: 1 << 12)
+    /// No pool's `pg_num` changes automatically. Ceph has another bit for this.
+    package static let noAutoscale = MapFlags(rawValue: 1 << 13)
     /// No backfill for a PG that has all its copies elsewhere.
     public static let noRebalance = MapFlags(rawValue: 1 << 14)
 
@@ -52,7 +54,7 @@ public struct MapFlags: OptionSet, Hashable, Sendable {
     private static let names: [(MapFlags, String)] = [
         (.pauseReads, "pauserd"), (.pauseWrites, "pausewr"), (.noUp, "noup"), (.noDown, "nodown"), (.noOut, "noout"),
         (.noIn, "noin"), (.noBackfill, "nobackfill"), (.noRebalance, "norebalance"), (.noRecover, "norecover"),
-        (.noScrub, "noscrub"), (.noDeepScrub, "nodeep-scrub"),
+        (.noScrub, "noscrub"), (.noDeepScrub, "nodeep-scrub"), (.noAutoscale, "noautoscale"),
     ]
 
     /// The names of the flags that are set.

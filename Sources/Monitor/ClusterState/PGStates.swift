@@ -62,7 +62,10 @@ package struct PGStates {
             state.reported = reported.state
             state.statistics = reported
             state.name = reported.state.text
-            state.isServing = reported.state.contains(.active)
+            // An active PG with too few shards only serves what is replicated.
+            let lacksShards = group.placement.keepers.count < pool.erasure?.dataShards ?? 0
+            state.isServing =
+                reported.state.contains(.active) && !(lacksShards && reported.state.contains(.recoveryUnfound))
             state.isDegraded = !reported.state.isDisjoint(with: [.undersized, .degraded])
             state.waitingFor = reported.waitingFor.isEmpty && !state.isServing ? missing : reported.waitingFor
             state.lastUpdate = reported.lastUpdate

@@ -25,8 +25,14 @@ extension Pool {
 
     /// The raw space of the objects that these PGs count.
     package func rawBytes(of counts: PGStatistics.Counts) -> UInt64 {
-        rawBytes(of: counts.bytes, replicated: counts.replicatedBytes)
+        guard erasure != nil else { return rawBytes(of: counts.bytes, replicated: 0) }
+        return rawBytes(of: counts.encodedBytes &+ counts.replicatedBytes, replicated: counts.replicatedBytes)
     }
+}
+
+extension PGStatistics.Counts {
+    /// The data in the shards of an erasure-coded PG. For OSDs of earlier releases, holes count too.
+    package var encodedBytes: UInt64 { codedBytes ?? bytes - min(replicatedBytes, bytes) }
 }
 
 extension OSDMap.Placement {

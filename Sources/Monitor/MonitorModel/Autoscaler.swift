@@ -43,6 +43,7 @@ package struct Autoscaler {
     /// Why a pool takes no step towards its target, although the cluster is healthy.
     package func obstacle(for pool: Pool, reaching target: UInt32) -> String? {
         if isPaused { return "only one monitor votes" }
+        if view.map.flags.contains(.noAutoscale) { return "the flag noautoscale is set" }
         if view.records.option("nopgchange", of: pool.id) != nil { return "nopgchange is set" }
         if let osd = view.watch.reports.keys.filter({ view.usedShare(of: $0) > FullRatio.near }).min() {
             return "\(osd) is nearly full"
@@ -50,7 +51,21 @@ package struct Autoscaler {
         let copies = UInt64(ClusterView.stepSize(of: pool.groupCount)) * UInt64(pool.size)
         let fits =
             target < pool.groupCount || view.groupsPerOSD(adding: copies, to: view.map) <= view.setting(.groupsPerOSD)
-        return fits ? nil : "the OSDs have reached mon_max_pg_per_osd"
+        guard fits else { return "the OSDs have reached mon_max_pg_per_osd" }
+        var (next, after) = (step(of: pool, towards: target), view.map)
+        next.placementGroupCount = next.wantedPlacementGroupCount
+        after.pools[pool.id] = next
+        after = after.mended(after: view.map, view.records, pools: [next])
+        if after.fewestOSDs(of: next) ?? 0 < Int(pool.size) { return "its rule would find too few OSDs for a PG" }
+        return view.overfilledOSD(in: after).map { "\($0.osd) would be nearly full" }
+    }
+
+    /// The pool after one step towards its target.
+    package func step(of pool: Pool, towards target: UInt32) -> Pool {
+        let (count, step) = (pool.groupCount, ClusterView.stepSize(of: pool.groupCount))
+        var next = pool
+        next.setGroupCount(target > count ? min(target, count + step) : max(target, count - step))
+        return next
     }
 
     /// A numeric option of a pool. Earlier releases have stored any text.
@@ -67,7 +82,7 @@ package struct Autoscaler {
 
     package func estimate(_ pool: Pool) -> Estimate {
         func option(_ name: String) -> Double? { number(name, of: pool) }
-        let osds = Set((view.groups.groups[pool.id] ?? []).flatMap(\.wanted)).subtracting([.none])
+        let osds = osds(of: pool)
         let capacity = osds.reduce(UInt64(0)) { $0 &+ (view.watch.reports[$1]?.statistics.capacity ?? 0) }
         let stored = view.contents(of: pool).bytes
         // Overlays come and go, so they do not count.
@@ -91,14 +106,23 @@ package struct Autoscaler {
             share: share, ideal: UInt32(ideal), target: isOff || isOutOfLimits ? UInt32(ideal) : begun)
     }
 
-    /// The share that `target_size_ratio` or `bulk` announces. Ratios are relative to those of all pools.
+    private func osds(of pool: Pool) -> Set<OSDID> {
+        Set((view.groups.groups[pool.id] ?? []).flatMap(\.wanted)).subtracting([.none])
+    }
+
+    /// The share that `target_size_ratio` or `bulk` announces. Ratios are relative to those of the pools on the same OSDs.
     private func expectedShare(of pool: Pool) -> Double {
         func ratio(_ pool: Pool) -> Double {
             let given = number("target_size_ratio", of: pool) ?? 0
             return given > 0 ? given : view.records.option("bulk", of: pool.id) == "true" ? 1 : 0
         }
         let own = ratio(pool)
-        return own == 0 ? 0 : own / max(1, view.map.poolsInOrder.reduce(0) { $0 + ratio($1) })
+        guard own > 0 else { return 0 }
+        let used = osds(of: pool)
+        let rivals = view.map.poolsInOrder.filter {
+            ratio($0) > 0 && ($0.rule == pool.rule || !osds(of: $0).isDisjoint(with: used))
+        }
+        return own / max(1, rivals.reduce(0) { $0 + ratio($1) })
     }
 
     private static func nearestPowerOfTwo(to value: Double) -> Double {

@@ -158,16 +158,17 @@ package struct MapDraft {
         forgetSnapshots(of: pool)
     }
 
-    /// True when upmaps may be stale: the hierarchy or a pool changed, or CRUSH chooses an OSD more or less often.
-    private var movesUpmaps: Bool {
-        if map.exceptions.upmaps.isEmpty, map.exceptions.upmapItems.isEmpty { return false }
-        let movesPool = increment.pools.contains { pool in
+    /// The pools in which CRUSH may choose differently than before. After an upgrade, that is every pool.
+    private var movedPools: [Pool] {
+        let movesAll =
+            increment.crush != nil || !increment.removedOSDs.isEmpty || map.flags.level != base.flags.level
+            || increment.osds.contains { $0.value.reweight != base.osds[$0.key]?.reweight }
+        guard !movesAll else { return map.poolsInOrder }
+        return increment.pools.filter { pool in
             var before = base.pools[pool.id]
             before?.snapshots = pool.snapshots
             return before != pool
         }
-        return increment.crush != nil || movesPool || !increment.removedOSDs.isEmpty
-            || increment.osds.contains { $0.value.reweight != base.osds[$0.key]?.reweight }
     }
 
     /// Removes each `pg_temp` of an erasure-coded PG whose OSDs are all down. Such a PG would have no primary, whereas a
@@ -182,10 +183,11 @@ package struct MapDraft {
         if !changes.isEmpty { set(changes) }
     }
 
-    /// Removes stale exceptions, gives the increment the checksum of the resulting map, and returns the entry for the log.
+    /// Updates the exceptions, gives the increment the checksum of the resulting map, and returns the entry for the log.
     /// Throws when the increment exceeds a limit of its readers: if it were stored, no daemon could ever get past it.
     package mutating func finish() throws(WireError) -> MapLogEntry {
-        if movesUpmaps { set(map.staleUpmaps) }
+        let moved = movedPools
+        if !moved.isEmpty { set(map.upmapChanges(of: moved, after: base, shardsPerDomain: records.shardsPerDomain)) }
         removeDeadTemporarySets()
         // OSDs mistake an epoch without changes for one that the monitor has lost. So this one contains a value that
         // has not changed.

@@ -12,7 +12,9 @@ extension ClusterView {
 
     /// Why no data may be moved automatically now; nil in a healthy cluster.
     package var rebalancingObstacle: String? {
-        if let flag = map.flags.words.first(where: { !$0.hasSuffix("scrub") }) { return "the flag \(flag) is set" }
+        if let flag = map.flags.words.first(where: { !$0.hasSuffix("scrub") && $0 != "noautoscale" }) {
+            return "the flag \(flag) is set"
+        }
         if let name = records.keptIn.first { return "the flag noout is set for \(name)" }
         if let lock = records.maintenanceLock { return "host \(lock.host) is in maintenance" }
         if let down = map.osdsInOrder.first(where: { $0.record.isIn && !$0.record.isUp }) {
@@ -26,28 +28,38 @@ extension ClusterView {
         return allStates.first { $0.reported?.isActiveClean != true }.map { "pg \($0.id) is \($0.name)" }
     }
 
-    /// An OSD that would be nearly full with the copies that it gets in another map, and the share that it would use.
+    /// An OSD that would be nearly full with the copies that it gets in another map, and the share that it would use. Pools
+    /// may have more PGs there.
     package func overfilledOSD(in other: OSDMap) -> (osd: OSDID, share: Double)? {
         var coming: [OSDID: UInt64] = [:]
         for pool in map.poolsInOrder {
-            for (state, after) in zip(states(of: pool), other.placements(of: pool)) {
-                let bytes = state.statistics.map { $0.counts.bytes &+ $0.counts.sharedBytes } ?? 0
-                let before = state.group.placement
-                let replicated = pool.erasure == nil ? bytes : min(bytes, state.statistics?.counts.replicatedBytes ?? 0)
-                // An OSD that has a copy now needs no more space for it.
-                for osd in after.copies?.up ?? after.up where !(before.copies?.up ?? before.up).contains(osd) {
-                    coming[osd, default: 0] &+= replicated
-                }
-                guard let erasure = pool.erasure else { continue }
-                // A keeper that changes its position has both shards until the PG is clean.
-                for (position, osd) in after.up.enumerated()
-                where osd != .none && before.up.firstIndex(of: osd) != position {
-                    coming[osd, default: 0] &+= (bytes - replicated) / UInt64(erasure.dataShards)
+            let states = states(of: pool), placements = other.placements(of: other.pools[pool.id] ?? pool)
+            let pieces = Dictionary(grouping: placements.indices) { Pool.stableModulo(UInt32($0), pool.groupCount) }
+            for (parent, seeds) in pieces {
+                let state = states[Int(parent)], before = state.group.placement
+                let (copy, shard) = movedBytes(of: state.statistics?.counts ?? PGStatistics.Counts(), in: pool)
+                for after in seeds.map({ placements[$0] }) {
+                    // An OSD that has a copy now needs no more space for it.
+                    for osd in after.copies?.up ?? after.up where !(before.copies?.up ?? before.up).contains(osd) {
+                        coming[osd, default: 0] &+= copy / UInt64(seeds.count)
+                    }
+                    // A keeper that changes its position has both shards until the PG is clean.
+                    for (position, osd) in after.up.enumerated()
+                    where shard > 0 && osd != .none && before.up.firstIndex(of: osd) != position {
+                        coming[osd, default: 0] &+= shard / UInt64(seeds.count)
+                    }
                 }
             }
         }
         return coming.sorted { $0.key < $1.key }.lazy.map { ($0.key, usedShare(of: $0.key, adding: $0.value)) }
             .first { $0.1 > FullRatio.near }
+    }
+
+    /// The space that a new copy of a PG takes, and that of the shards at one position.
+    private func movedBytes(of counts: PGStatistics.Counts, in pool: Pool) -> (copy: UInt64, shard: UInt64) {
+        let unshared = map.supports(.deltaTransfers) ? 0 : counts.sharedBytes
+        guard let erasure = pool.erasure else { return (counts.bytes &+ unshared, 0) }
+        return (counts.replicatedBytes, (counts.encodedBytes &+ unshared) / UInt64(erasure.dataShards))
     }
 
     /// The share of an OSD's space that is used with this many more bytes; 0 if it has not reported.
@@ -74,4 +86,23 @@ extension ClusterView {
 
     /// The most PGs of this many that one step may move: a twentieth.
     package static func stepSize(of groups: UInt32) -> UInt32 { max(1, groups / 20) }
+}
+
+extension OSDMap {
+    /// This map as the monitors would store it after `earlier`: with the upmaps that mend these pools, or all.
+    package func mended(after earlier: OSDMap, _ records: MonitorRecords, pools: [Pool]? = nil) -> OSDMap {
+        var map = self
+        map.exceptions.apply(
+            upmapChanges(of: pools ?? poolsInOrder, after: earlier, shardsPerDomain: records.shardsPerDomain))
+        return map
+    }
+
+    /// The smallest number of OSDs that a PG of the pool has, if all are up.
+    package func fewestOSDs(of pool: Pool) -> Int? {
+        var buffer = PlacementBuffer()
+        return (0..<pool.groupCount).map { seed in
+            place(seed, in: pool, allUp: true, into: &buffer)
+            return buffer.up.count { $0 != .none }
+        }.min()
+    }
 }

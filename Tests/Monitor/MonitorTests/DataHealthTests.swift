@@ -83,7 +83,9 @@ import Wire
         let health = try status(world).health
         #expect(health.status == .error)
         #expect(health.checks["OSD_SCRUB_ERRORS"]?.summary.message == "3 scrub errors")
-        #expect(health.checks["PG_DAMAGED"]?.summary.message == "Possible data damage: 1 pg inconsistent")
+        #expect(
+            health.checks["PG_DAMAGED"]?.summary.message
+                == "Possible data damage: 1 pg inconsistent, 1 pg with unfound objects")
         #expect(
             health.checks["PG_DAMAGED"]?.detail.first?.message.hasPrefix(
                 "pg \(name) is active+clean+inconsistent, acting ") == true)

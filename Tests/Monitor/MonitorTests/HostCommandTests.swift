@@ -53,9 +53,8 @@ import Wire
         #expect(try ask("host drain", ["host": "garnet"]).errno == 2)
     }
 
-    /// The other OSDs must have capacity for their own data and the moved data. Snapshot clones are copied in full,
-    /// however much they share now.
-    @Test(arguments: [0, 199 << 20] as [UInt64]) func hostIsNotDrainedWhenOthersWouldBeFull(shared: UInt64) throws {
+    /// The other OSDs must have capacity for their own data and the moved data. What snapshots share is copied once.
+    @Test(arguments: [0, 199 << 20] as [UInt64]) func hostIsDrainedOnlyIfOthersHaveSpace(shared: UInt64) throws {
         let osds = try ["pearl", "opal", "onyx", "ruby"].map { try join($0, used: 8 << 30) }
         for osd in osds {
             guard case .statistics(var reported) = osd.leading(world.map, .activeClean) else { continue }
@@ -67,6 +66,7 @@ import Wire
             world.receive(.statistics(reported), from: osd.session)
         }
         let reply = try ask("host drain", ["host": "pearl"])
-        #expect(reply.errno == 28 && reply.message.contains("% full: add OSDs"), "\(reply.message)")
+        #expect(reply.errno == (shared == 0 ? 28 : 0), "\(reply.message)")
+        #expect(reply.message.contains("% full: add OSDs") == (shared == 0))
     }
 }

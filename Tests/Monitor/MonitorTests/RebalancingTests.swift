@@ -71,6 +71,33 @@ import Wire
         #expect(world.map.exceptions.upmapItems.isEmpty && !isBalanced && groups() == 64)
     }
 
+    @Test func pgNumWaitsIfItsStepWouldFillAnOSD() throws {
+        try set("bulk", "true")
+        for _ in 0..<20 {
+            for osd in osds {
+                guard case .statistics(var reported) = osd.leading(world.map, .activeClean, used: 8 << 30) else {
+                    continue
+                }
+                for index in reported.groups.indices { reported.groups[index].counts.bytes = 2 << 30 }
+                world.receive(.statistics(reported), from: osd.session)
+            }
+            world.advance(1000)
+        }
+        let status = try world.run("osd pool autoscale-status")
+        #expect(groups() == 64)
+        #expect(String(status.output).contains("would be nearly full"))
+    }
+
+    @Test func noautoscalePausesOnlyPgNum() throws {
+        try set("bulk", "true")
+        #expect(try world.run("osd pool set", ["key": "noautoscale"]).errno == 0)
+        pass(20)
+        #expect(groups() == 64 && !world.map.exceptions.upmapItems.isEmpty)
+        #expect(try world.run("osd unset", ["key": "noautoscale"]).errno == 0)
+        pass(6)
+        #expect(groups() == 67)
+    }
+
     @Test func withdrawnTargetIsNotPursued() throws {
         try set("bulk", "true")
         pass(6)

@@ -167,7 +167,7 @@ struct PoolBalance {
 
     /// Distributes an amount by weight, with a limit for each receiver. What receivers at their limit cannot hold goes
     /// to the others.
-    private static func distribute(
+    static func distribute(
         _ amount: Double, _ weights: [Double], _ limits: [Double]
     ) -> (shares: [Double], bound: [Int], wants: [Double]) {
         let total = weights.reduce(0, +)

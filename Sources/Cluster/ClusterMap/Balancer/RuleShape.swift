@@ -168,8 +168,12 @@ struct RuleShape {
         set.allSatisfy { osd in osd == .none || position(of: osd).map { fits($0, in: set, without: osd) } ?? false }
     }
 
+    /// True when an OSD at `place` can fill a hole of `set`. If the rule spreads a PG over several domains, it may then use
+    /// more of them, which is no less safe.
+    func hasRoom(for place: Position, in set: [OSDID]) -> Bool { fits(place, in: set, without: .none, maySpread: true) }
+
     /// True when one more OSD at `place` would exceed the capacity of no domain above it.
-    private func fits(_ place: Position, in set: [OSDID], without replaced: OSDID) -> Bool {
+    private func fits(_ place: Position, in set: [OSDID], without replaced: OSDID, maySpread: Bool = false) -> Bool {
         let part = parts[place.part]
         var domain = place.domain
         var level = part.levels.count - 1
@@ -186,7 +190,7 @@ struct RuleShape {
                 }
             }
             guard here <= part.levels[level].capacity else { return false }
-            if isNew {
+            if isNew, !maySpread || part.levels[level].domains == 1 {
                 let others = siblings(below: parent, level, set, without: replaced, in: place.part)
                 guard others < part.levels[level].domains else { return false }
             }

@@ -50,15 +50,12 @@ extension MonitorCore {
     /// Changes the `pg_num` of the first pool that needs it. False if none does.
     private func scalePool(_ view: ClusterView, _ draft: inout MapDraft) -> Bool {
         let autoscaler = Autoscaler(view)
-        for var pool in map.poolsInOrder where Autoscaler.mode(of: pool.id, records, map.flags) == .on {
+        for pool in map.poolsInOrder where Autoscaler.mode(of: pool.id, records, map.flags) == .on {
             guard let target = autoscaler.estimate(pool).target, target != pool.groupCount,
                 autoscaler.obstacle(for: pool, reaching: target) == nil
             else { continue }
-            let step = ClusterView.stepSize(of: pool.groupCount)
-            let next =
-                target > pool.groupCount ? min(target, pool.groupCount + step) : max(target, pool.groupCount - step)
-            pool.setGroupCount(next)
-            draft.set(pool)
+            let changed = autoscaler.step(of: pool, towards: target), next = changed.wantedPlacementGroupCount
+            draft.set(changed)
             draft.setRecord(
                 MonitorRecords.key(of: Autoscaler.targetOption, of: pool.id),
                 to: next == target ? nil : Bytes("\(target)"))

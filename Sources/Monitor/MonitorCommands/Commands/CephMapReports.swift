@@ -20,7 +20,7 @@ enum CephMapReports {
         let last = map.pools.keys.map(\.rawValue).max()
         var more: [(String, any JSONPart)] = [
             ("crush_version", map.epoch.rawValue), ("full_ratio", FullRatio.full),
-            ("backfillfull_ratio", FullRatio.full), ("nearfull_ratio", FullRatio.near), ("pool_max", last ?? 0),
+            ("backfillfull_ratio", FullRatio.backfill), ("nearfull_ratio", FullRatio.near), ("pool_max", last ?? 0),
             ("max_osd", (ids.max() ?? -1) + 1), ("require_min_compat_client", CephRelease.clients),
             (
                 "min_compat_client",

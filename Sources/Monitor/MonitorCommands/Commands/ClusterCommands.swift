@@ -53,7 +53,8 @@ package enum ClusterCommands {
             PoolCommands.Create.self, PoolCommands.Initialize.self, PoolApplicationCommands.Enable.self,
             PoolApplicationCommands.Disable.self, PoolApplicationCommands.Get.self, PoolApplicationCommands.Note.self,
             PoolApplicationCommands.Forget.self,
-            PoolCommands.List.self, PoolCommands.Get.self, PoolCommands.SetVariable.self, PoolCommands.Rename.self,
+            PoolCommands.List.self, PoolCommands.Get.self, PoolCommands.SetVariable.self,
+            FlagCommands.LowerForPools.self, PoolCommands.Rename.self,
             PoolCommands.Delete.self, QuotaCommands.Change.self, QuotaCommands.Show.self,
 
             PGCommands.Stat.self, PGCommands.Dump.self, CephPGReports.Map.self, CephPGReports.Stuck.self,

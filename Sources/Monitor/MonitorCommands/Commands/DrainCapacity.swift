@@ -18,7 +18,7 @@ struct DrainCapacity {
         var rest = view.map
         rest.crush = crush
         for osd in osds { rest.osds[osd]?.reweight = 0 }
-        self.remainingMap = rest
+        self.remainingMap = rest.mended(after: view.map, view.records)
     }
 
     /// PGs need OSDs that are down until they are clean. Refuses if they could never become clean.

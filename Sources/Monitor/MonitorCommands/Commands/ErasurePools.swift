@@ -6,9 +6,6 @@ import Wire
 
 /// The parts of `osd pool …` and `osd crush rule …` that only erasure-coded pools have.
 enum ErasurePools {
-    /// The most PGs whose placement is tried before a pool gets a rule.
-    private static let triedGroups: UInt32 = 1024
-
     /// The code of a new pool, from the profile that the command names.
     static func scheme(_ draft: MapDraft, _ arguments: CommandArguments) throws(CommandFailure) -> ErasureScheme {
         try draft.require(.erasureCoding, for: "an erasure-coded pool")
@@ -63,8 +60,14 @@ enum ErasurePools {
         let type = try crush.existingType(profile.failureDomain(in: crush)), existing = crush.rule(named: name)
         try CRUSHCommands.edit(&crush) { crush throws(CRUSHError) in
             if let existing { try crush.removeRule(existing.id) }
-            try crush.addErasureRule(
-                named: name, root: profile.root, failureDomain: type, deviceClass: profile.deviceClass)
+            if profile.shardsPerDomain > 1 {
+                try crush.addErasureRule(
+                    named: name, root: profile.root, failureDomain: type, deviceClass: profile.deviceClass,
+                    domains: profile.domainCount, osds: profile.shardsPerDomain)
+            } else {
+                try crush.addErasureRule(
+                    named: name, root: profile.root, failureDomain: type, deviceClass: profile.deviceClass)
+            }
         }
         let wanted = try crush.existingRule(name)
         guard let existing else {
@@ -80,21 +83,25 @@ enum ErasurePools {
         return existing.id
     }
 
-    /// Refuses a pool whose rule does not find an OSD for every shard.
-    static func guardPlacement(_ pool: Pool, _ map: OSDMap) throws(CommandFailure) {
-        guard let erasure = pool.erasure, let rule = map.crush.rule(RuleID(pool.rule)) else { return }
-        var buffer = OSDMap.PlacementBuffer()
-        for seed in 0..<min(pool.groupCount, triedGroups) {
-            map.place(seed, in: pool, into: &buffer)
-            let found = buffer.raw.count { $0 != .none }
-            guard found < erasure.positions else { continue }
-            let domain = map.crush.shardDomain(of: rule).flatMap { map.crush.types[$0] } ?? "failure domain"
+    /// Refuses a pool whose rule does not allow a different OSD for every shard.
+    static func guardPlacement(_ pool: Pool, _ draft: MapDraft) throws(CommandFailure) {
+        let crush = draft.map.crush
+        guard let erasure = pool.erasure, let rule = crush.rule(RuleID(pool.rule)) else { return }
+        var map = draft.map
+        map.pools[pool.id] = pool
+        map = map.mended(after: draft.map, draft.records, pools: [pool])
+        guard let found = map.fewestOSDs(of: pool), found < erasure.positions else { return }
+        let code = "k=\(erasure.dataShards) m=\(erasure.parityShards) needs \(erasure.positions)"
+        let finds = "rule '\(rule.name)' finds \(found)"
+        guard let domain = crush.shardDomain(of: rule).flatMap({ crush.types[$0] }) else {
             throw CommandFailure(
-                EINVAL,
-                "k=\(erasure.dataShards) m=\(erasure.parityShards) needs \(erasure.positions) \(domain)s, and rule "
-                    + "'\(rule.name)' finds \(found) with OSDs that are in: add \(domain)s, or use a profile with a "
-                    + "smaller k+m or another crush-failure-domain")
+                EINVAL, "\(code) OSDs, and \(finds) that are in: add OSDs or hosts, or use a smaller k+m")
         }
+        let sharing = domain == "osd" ? "" : ", or with \(ErasureProfile.shardsPerDomainKey)"
+        throw CommandFailure(
+            EINVAL,
+            "\(code) \(domain)s, and \(finds) with OSDs that are in: add \(domain)s, or use a profile with a "
+                + "smaller k+m or another crush-failure-domain\(sharing)")
     }
 
     // MARK: Variables
@@ -122,8 +129,8 @@ enum ErasurePools {
 }
 
 extension ErasureScheme {
-    /// The `min_size` of a new pool: one shard to spare, unless there is only one parity shard.
-    var defaultMinSize: UInt8 { UInt8(dataShards + min(1, parityShards - 1)) }
+    /// The `min_size` of a new pool: one shard to spare, unless there is only the parity to stop one failure domain.
+    func defaultMinSize(shardsPerDomain: Int) -> UInt8 { UInt8(dataShards + min(1, parityShards - shardsPerDomain)) }
 
     /// The bytes of data in a stripe.
     var stripeWidth: Int { dataShards * Self.chunkSize }

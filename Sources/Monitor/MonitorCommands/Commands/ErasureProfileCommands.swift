@@ -21,7 +21,8 @@ enum ErasureProfileCommands {
             "osd erasure-code-profile set", "Create a profile for erasure-coded pools.",
             discussion: """
                 k is the number of data shards, and m the number of parity shards; both default to 2. \
-                crush-failure-domain defaults to that of the cluster. crush-root and crush-device-class select the OSDs.
+                crush-failure-domain defaults to that of the cluster. crush-root and crush-device-class select the OSDs. \
+                With fewer hosts than k+m, crush-osds-per-failure-domain lets each have up to m shards.
                 """, .change(set))
         @Argument(help: "Its name.") var name: String
         @Argument(help: ArgumentHelp("Its values, such as k=4 m=2.", valueName: "key=value")) var profile: [String] = []
@@ -39,7 +40,13 @@ enum ErasureProfileCommands {
         try draft.require(.erasureCoding, for: "an erasure code profile")
         try guardWord(name, "the name of a profile")
         let profile = try parse(arguments.optional("profile") ?? "")
-        _ = try crush.existingType(profile.failureDomain(in: crush))
+        let domain = try crush.existingType(profile.failureDomain(in: crush))
+        if profile.shardsPerDomain > 1 {
+            try draft.require(.shardsPerDomain, for: ErasureProfile.shardsPerDomainKey)
+            guard domain != .osd else {
+                throw CommandFailure(EINVAL, "an OSD has one shard of a PG: give crush-failure-domain=host")
+            }
+        }
         if let old = draft.records.erasureProfile(name) {
             let (before, after) = (text(old, crush, separator: " "), text(profile, crush, separator: " "))
             guard before == after || arguments.flag("force") else {
@@ -50,6 +57,9 @@ enum ErasureProfileCommands {
             }
             if (old.dataShards, old.parityShards) != (profile.dataShards, profile.parityShards) {
                 try guardUnused(name, draft.map, "its k and m cannot change, so choose another name")
+            }
+            if old.shardsPerDomain != profile.shardsPerDomain {
+                try guardUnused(name, draft.map, "its shards per failure domain cannot change, so choose another name")
             }
         }
         try draft.guardCapacity(for: MonitorRecords.profileKey(name), name)
@@ -122,7 +132,10 @@ enum ErasureProfileCommands {
 
     // MARK: Checks
 
-    private static let keys = ["k", "m", ErasureProfile.domainKey, ErasureProfile.rootKey, ErasureProfile.classKey]
+    private static let keys = [
+        "k", "m", ErasureProfile.domainKey, ErasureProfile.rootKey, ErasureProfile.classKey,
+        ErasureProfile.shardsPerDomainKey, ErasureProfile.domainCountKey,
+    ]
     /// Keys that select among Ceph's implementations of the same guarantee. They are recorded and have no effect.
     private static let ignoredKeys = [
         "plugin", "technique", "stripe_unit", "allow_ec_optimizations", "w", "packetsize",
@@ -153,7 +166,30 @@ enum ErasureProfileCommands {
         if let plugin = profile.given["plugin"], plugin != "jerasure", plugin != "isa" {
             throw CommandFailure(EINVAL, "the plugin '\(Text.short(plugin))' is not available: give jerasure or isa")
         }
+        try checkDomains(of: profile)
         return profile
+    }
+
+    /// Ceph's value for a key that is not set is 0.
+    private static func checkDomains(of profile: ErasureProfile) throws(CommandFailure) {
+        func number(_ key: String) throws(CommandFailure) -> Int {
+            try CommandArguments.number(profile.given[key] ?? "0", key, in: 0...ErasureScheme.maxPositions)
+        }
+        let (shards, domains) = (
+            try number(ErasureProfile.shardsPerDomainKey), try number(ErasureProfile.domainCountKey)
+        )
+        guard shards <= profile.parityShards else {
+            throw CommandFailure(
+                EINVAL,
+                "\(ErasureProfile.shardsPerDomainKey) is \(shards), and m is \(profile.parityShards): the loss of one "
+                    + "failure domain would lose data, so give at most m")
+        }
+        guard domains == 0 || domains == profile.domainCount else {
+            throw CommandFailure(
+                EINVAL,
+                "\(ErasureProfile.domainCountKey) is \(domains), but the shards fill \(profile.domainCount): leave it out, "
+                    + "or change \(ErasureProfile.shardsPerDomainKey)")
+        }
     }
 
     private static func guardWord(_ word: String, _ what: String) throws(CommandFailure) {

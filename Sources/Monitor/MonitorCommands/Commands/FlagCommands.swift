@@ -19,7 +19,7 @@ enum FlagCommands {
                 pause: requests of clients wait. noup: OSDs that start stay down. nodown: no OSD is marked down. \
                 noout: OSDs that are down for long stay in. noin: new OSDs stay out. norecover, nobackfill, \
                 norebalance: copies are not recovered, backfilled or moved. noscrub, nodeep-scrub: no scheduled \
-                scrubs.
+                scrubs. noautoscale: no automatic pg_num.
                 """, .change(raise))
         @Argument(help: ArgumentHelp("One of \(known).")) var flag: String
         var arguments: [String: String] { ["key": flag] }
@@ -32,6 +32,7 @@ enum FlagCommands {
             return CommandResult("\(try arguments.required("key")) has no effect: \(reason)")
         }
         let flags = try flags(arguments)
+        if flags == .noAutoscale { try draft.require(.autoscaleFlag, for: "the flag noautoscale") }
         if !draft.map.flags.isSuperset(of: flags) { draft.set(draft.map.flags.union(flags)) }
         return CommandResult("\(flags.words.joined(separator: ",")) is set")
     }
@@ -51,6 +52,14 @@ enum FlagCommands {
         let flags = try flags(arguments)
         if !draft.map.flags.isDisjoint(with: flags) { draft.set(draft.map.flags.subtracting(flags)) }
         return CommandResult("\(flags.words.joined(separator: ",")) is unset")
+    }
+
+    struct LowerForPools: ClusterCommand {
+        static let entry = CommandEntry(
+            "osd pool unset", "The same as `osd unset noautoscale`.", wireCommand: "osd unset", .change(lower))
+        enum Word: String, CaseIterable, ExpressibleByArgument { case noautoscale }
+        @Argument(help: "noautoscale.") var flag: Word
+        var arguments: [String: String] { ["key": flag.rawValue] }
     }
 
     struct Pause: ClusterCommand {

@@ -75,8 +75,10 @@ enum PoolCommands {
                 try arguments.number("size", in: 1...MapLimits.poolSize) ?? UInt8(clamping: view.setting(.poolSize))
             }
         try guardSingleCopy(size, arguments, view)
+        let shardsPerDomain = erasure.flatMap { draft.records.erasureProfile($0.profile.text) }?.shardsPerDomain ?? 1
         let minSize =
-            try arguments.number("min_size", in: UInt8(erasure?.dataShards ?? 1)...size) ?? erasure?.defaultMinSize
+            try arguments.number("min_size", in: UInt8(erasure?.dataShards ?? 1)...size) ?? erasure?.defaultMinSize(
+                shardsPerDomain: shardsPerDomain)
             ?? PoolDefaults.minSize(forSize: size)
         let groups =
             try arguments.number("pg_num", in: 1...MapLimits.groupsPerPool)
@@ -96,7 +98,7 @@ enum PoolCommands {
             created: draft.epoch, application: try application(arguments.optional("application") ?? ""))
         if let erasure { (pool.kind, pool.erasure) = (.erasure, erasure) }
         try guardFits(pool, draft.map)
-        try ErasurePools.guardPlacement(pool, draft.map)
+        try ErasurePools.guardPlacement(pool, draft)
         if let denial = draft.map.denial(toRuleOf: pool) { throw CommandFailure(EINVAL, denial) }
         draft.add(pool)
         let caveat = try PoolScaling.begin(pool, &draft, view, arguments)
@@ -127,22 +129,29 @@ enum PoolCommands {
 
     struct SetVariable: ClusterCommand {
         static let entry = CommandEntry("osd pool set", "Set a variable of a pool.", .change(set))
-        @Argument(help: "Its name.") var name: String
+        @Argument(help: "Its name; or only noautoscale, for `osd set noautoscale`.") var name: String
         @Argument(
             help:
                 "size (which sets min_size, too), min_size, pg_num, pgp_num, pg_autoscale_mode, crush_rule or application."
         )
-        var variable: String
-        @Argument(help: "The new value.") var value: String
+        var variable: String?
+        @Argument(help: "The new value.") var value: String?
         @Flag(help: "Confirm that a single copy is enough.") var yesIReallyMeanIt = false
         var arguments: [String: String] {
-            ["pool": name, "var": variable, "val": value].adding("yes-i-really-mean-it", if: yesIReallyMeanIt)
+            guard let variable, let value else { return ["key": name] }
+            return ["pool": name, "var": variable, "val": value].adding("yes-i-really-mean-it", if: yesIReallyMeanIt)
+        }
+
+        func validate() throws {
+            guard value == nil, name != "noautoscale" || variable != nil else { return }
+            throw ValidationError("Missing expected argument '<\(variable == nil ? "variable" : "value")>'")
         }
     }
 
     static func set(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
+        if arguments.optional("key") == "noautoscale" { return try FlagCommands.raise(&draft, view, arguments) }
         var pool = try draft.map.existingPool(arguments.name("pool"))
         let before = pool
         let variable = try arguments.required("var")
@@ -174,7 +183,7 @@ enum PoolCommands {
         case "crush_rule":
             pool.rule = try draft.map.crush.existingRule(value).id.rawValue
             try guardFits(pool, draft.map)
-            if pool != before { try ErasurePools.guardPlacement(pool, draft.map) }
+            if pool != before { try ErasurePools.guardPlacement(pool, draft) }
             if let losses = draft.map.losses(of: before, when: pool, in: draft.map) {
                 throw CommandFailure(EINVAL, "the rule is refused: \(losses)")
             }

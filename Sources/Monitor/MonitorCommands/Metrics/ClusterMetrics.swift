@@ -87,7 +87,9 @@ extension ClusterMetric {
             ("POOL_NEAR_FULL", .warning), ("S3_SHORT_DAY", .warning), ("SNAP_SCHEDULE_FAILED", .warning),
             ("SNAP_SCHEDULE_LATE", .warning),
             ("OSD_CLASSES_DIFFER", .warning), ("PG_FOLDS_STOPPED", .warning), ("POOL_SHARDS_SHARE_HOST", .warning),
-            ("BACKUP_IDLE", .warning), ("MIRROR_IDLE", .warning),
+            ("BACKUP_IDLE", .warning), ("MIRROR_IDLE", .warning), ("PG_BACKFILL_FULL", .warning),
+            ("PG_RECOVERY_FULL", .error),
+            ("PG_NOT_DEEP_SCRUBBED", .warning), ("SPARE_SPACE_LOW", .warning),
         ] + ServiceReport.Check.allCases.map { ($0.rawValue, $0.severity) }
 
     private static func number(_ severity: HealthReport.Severity) -> Double {

@@ -1,16 +1,6 @@
 import ClusterMap
 import Wire
 
-/// The ratios of used space at which health warns.
-package enum FullRatio {
-    /// `OSD_NEARFULL`.
-    package static let near = 0.85
-    /// `OSD_FULL`: the OSD takes no more data.
-    package static let full = 0.95
-    /// `POOL_NEAR_FULL`: the share of a pool's quota.
-    static let nearQuota = 0.9
-}
-
 extension ClusterView {
     /// The failing health checks, under Ceph's names.
     package var health: HealthReport {
@@ -98,20 +88,6 @@ extension ClusterView {
         if osds.count < Int(size) {
             add("TOO_FEW_OSDS", .warning, "OSD count \(osds.count) < pool size \(size)", 1, [])
         }
-        var near: [String] = []
-        var full: [String] = []
-        for (id, _) in osds {
-            guard let reported = watch.reports[id]?.statistics, reported.capacity > 0 else { continue }
-            let ratio = Double(reported.used) / Double(reported.capacity)
-            let line = "\(id) is \(Int(ratio * 100)) % full"
-            if reported.isFull || ratio >= FullRatio.full {
-                full.append(line)
-            } else if ratio >= FullRatio.near {
-                near.append(line)
-            }
-        }
-        add("OSD_NEARFULL", .warning, "\(near.count) nearfull osd(s)", near.count, near)
-        add("OSD_FULL", .error, "\(full.count) full osd(s)", full.count, full)
         checkSpeed(add)
     }
 
@@ -147,6 +123,8 @@ extension ClusterView {
             degraded.count,
             degraded.map { "pg \($0.id) is \($0.name), acting \($0.group.placement.actingText)" })
         checkData(states, add)
+        checkSpace(states, add)
+        checkScrubs(states, add)
         checkFolds(add)
         checkShardDomains(add)
     }

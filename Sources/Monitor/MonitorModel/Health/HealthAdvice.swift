@@ -6,6 +6,10 @@ package enum HealthAdvice {
         let scaling = "set its pg_num, or run `nacre osd pool set POOL pg_autoscale_mode on`"
         return [
             "OSD_NEARFULL": space, "OSD_FULL": "writes that need space are refused: " + space,
+            "PG_RECOVERY_FULL": "copies stay missing until there is space: " + space,
+            "PG_BACKFILL_FULL": "data moves only to OSDs that are less than 90 % full: " + space,
+            "SPARE_SPACE_LOW": "after such a failure, some data would stay degraded: " + space,
+            "PG_NOT_DEEP_SCRUBBED": "widen the hours for scrubs, unset nodeep-scrub, or run `nacre pg deep-scrub PGID`",
             "POOL_FULL": quota, "POOL_NEAR_FULL": quota,
             "OSD_DISK_FAILED":
                 "on its host, run `nacre disk replace`; `nacre disk eject` and `add` check the disk and try it again",
@@ -73,7 +77,7 @@ package enum HealthAdvice {
                 + "may free nothing",
             "POOL_SHARDS_SHARE_HOST":
                 "run `nacre osd crush rule create-erasure RULE PROFILE` and `nacre osd pool set POOL crush_rule RULE`",
-            "PG_DAMAGED": "repair the copies, and check their disks with `nacre disk ls`",
+            "PG_DAMAGED": "repair the copies or find the objects, and check the disks with `nacre disk ls`",
             "OSD_SCRUB_ERRORS": "`nacre pg ls inconsistent` lists the PGs, and `nacre pg repair` repairs them",
             "OBJECT_UNFOUND": "start the OSDs that may have them; if these are gone, see docs/troubleshooting.md",
             "POOL_TOO_FEW_PGS": scaling, "POOL_TOO_MANY_PGS": scaling,

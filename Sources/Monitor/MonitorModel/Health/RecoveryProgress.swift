@@ -57,16 +57,21 @@ extension ClusterView {
         let damaged = states.filter { $0.statistics.map { $0.inconsistent > 0 } ?? false }
         let errors = damaged.reduce(0) { $0 + Int($1.statistics?.scrubErrors ?? 0) }
         add("OSD_SCRUB_ERRORS", .error, "\(errors) scrub errors", errors, [])
+        let lost = states.filter { ($0.statistics?.counts.unfound ?? 0) > 0 }
+        let kinds = [(damaged.count, "inconsistent"), (lost.count, "with unfound objects")].filter { $0.0 > 0 }
         add(
             "PG_DAMAGED", .error,
-            "Possible data damage: \(damaged.count) \(Self.plural(damaged.count, "pg")) inconsistent", damaged.count,
+            "Possible data damage: " + kinds.map { "\($0) \(Self.plural($0, "pg")) \($1)" }.joined(separator: ", "),
+            Set((damaged + lost).map(\.id)).count,
             damaged.map { state in
                 let count = Int(state.statistics?.inconsistent ?? 0)
                 return "pg \(state.id) is \(state.name), acting \(state.group.placement.actingText), "
                     + "\(count) \(Self.plural(count, "object")): `nacre pg list-inconsistent \(state.id)` names "
                     + "them, `nacre pg repair \(state.id)` repairs those that have a good copy"
-            })
-        let lost = states.filter { ($0.statistics?.counts.unfound ?? 0) > 0 }
+            }
+                + lost.map {
+                    "pg \($0.id) is \($0.name), acting \($0.group.placement.actingText), and has unfound objects"
+                })
         let unfound = lost.reduce(UInt64(0)) { $0 &+ ($1.statistics?.counts.unfound ?? 0) }
         add(
             "OBJECT_UNFOUND", .warning,
@@ -76,6 +81,26 @@ extension ClusterView {
                 return "pg \(state.id) has \(count) unfound \(Self.plural(count, "object")): `nacre pg "
                     + "list-unfound \(state.id)` lists them and the OSDs that may still have them"
             })
+    }
+
+    /// Reports PGs whose data was not verified for two intervals. A scrub is due after one and a half at most.
+    func checkScrubs(_ states: [PGState], _ add: AddCheck) {
+        var intervals: [OSDID: UInt64] = [:]
+        let lines = states.compactMap { state -> String? in
+            guard let last = state.statistics?.lastDeepScrub, last > 0, let osd = state.group.placement.primary else {
+                return nil
+            }
+            let interval = intervals[osd] ?? deepScrubInterval(of: osd)
+            intervals[osd] = interval
+            guard wallSeconds - min(wallSeconds, last) > 2 * interval + 60 else { return nil }
+            return "pg \(state.id) was not deep-scrubbed since \(Layout.time(last))"
+        }
+        add("PG_NOT_DEEP_SCRUBBED", .warning, "\(lines.count) pgs not deep-scrubbed in time", lines.count, lines)
+    }
+
+    private func deepScrubInterval(of osd: OSDID) -> UInt64 {
+        let set = SettingTarget("\(osd)").flatMap { records.setting(.deepScrubInterval, for: $0) }
+        return set.flatMap { UInt64($0.value) } ?? DaemonSettings().number(.deepScrubInterval)
     }
 
     /// The missing copies, as part of a line; empty when there are none.

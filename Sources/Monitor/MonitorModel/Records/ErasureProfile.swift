@@ -7,6 +7,8 @@ package struct ErasureProfile: Hashable {
     /// The profile that exists without being set.
     package static let defaultName = "default"
     package static let domainKey = "crush-failure-domain", rootKey = "crush-root", classKey = "crush-device-class"
+    package static let shardsPerDomainKey = "crush-osds-per-failure-domain",
+        domainCountKey = "crush-num-failure-domains"
 
     /// The values that the administrator has given.
     package var given: [String: String]
@@ -17,6 +19,10 @@ package struct ErasureProfile: Hashable {
     package var parityShards: Int { given["m"].flatMap { Int($0) } ?? 2 }
     package var root: String { given[Self.rootKey] ?? CRUSHMap.defaultRoot }
     package var deviceClass: String? { given[Self.classKey] }
+    /// How many shards of a PG one failure domain has.
+    package var shardsPerDomain: Int { max(1, given[Self.shardsPerDomainKey].flatMap { Int($0) } ?? 1) }
+    /// The number of failure domains that a PG needs.
+    package var domainCount: Int { (dataShards + parityShards + shardsPerDomain - 1) / shardsPerDomain }
 
     /// The name of the failure domain's type. Unless it is given, it is that of the cluster's first rule.
     package func failureDomain(in crush: CRUSHMap) -> String {
@@ -53,6 +59,11 @@ extension MonitorRecords {
     package func erasureProfile(_ name: String) -> ErasureProfile? {
         self[Self.profileKey(name)].map(ErasureProfile.init(record:))
             ?? (name == ErasureProfile.defaultName ? ErasureProfile() : nil)
+    }
+
+    /// How many shards of one of the pool's PGs its profile puts into a failure domain.
+    package func shardsPerDomain(of pool: Pool) -> Int {
+        pool.erasure.flatMap { erasureProfile($0.profile.text) }?.shardsPerDomain ?? 1
     }
 
     /// The names of all profiles, in order.

@@ -1,0 +1,141 @@
+import CRUSH
+import Wire
+
+/// Gives the PGs of one pool as many different OSDs as their rule allows.
+///
+/// CRUSH gives up after a number of tries, so uneven weights leave holes. Some rules also return an OSD twice, or one that
+/// is out. Clients of Ceph compute the same results, so only an upmap can correct them.
+struct PlacementMender {
+    private let map: OSDMap
+    private let earlier: OSDMap
+    private let pool: Pool
+    private let shardsPerDomain: Int
+    /// Nil if the rule cannot be analysed. Then no hole is filled.
+    private let shape: RuleShape?
+    /// PGs that CRUSH places alike must stay together, for splits and merges.
+    private var setsByInput: [UInt32: [OSDID]] = [:]
+    private var buffer = OSDMap.PlacementBuffer()
+
+    init(_ pool: Pool, shardsPerDomain: Int, in map: OSDMap, after earlier: OSDMap) {
+        (self.map, self.earlier, self.pool, self.shardsPerDomain) = (map, earlier, pool, shardsPerDomain)
+        shape = try? RuleShape(of: pool, in: map.crush)
+    }
+
+    /// The upmap that a PG needs; empty for none. Call this in the order of the seeds.
+    mutating func upmap(of seed: UInt32) -> [OSDID] {
+        map.place(seed, in: pool, into: &buffer)
+        let (raw, input) = (buffer.raw, pool.placementInput(ofGroup: seed))
+        // A rule with two steps leaves out a domain that CRUSH has not found, so later positions shift.
+        let isShifted = !pool.canShift && raw.count < Int(pool.size)
+        var chosen = interleaved(isShifted ? padded(raw) : raw)
+        if isShifted { chosen = realigned(chosen, with: former(seed)) }
+        let isSound = chosen.count == Int(pool.size) && chosen.indices.allSatisfy { isKept($0, of: chosen, former: []) }
+        let set = isSound ? chosen : setsByInput[input] ?? mended(chosen, input: input, former: former(seed))
+        if !isSound { setsByInput[input] = set }
+        return set == raw || set.allSatisfy { $0 == .none } ? [] : set
+    }
+
+    /// Puts the first shard of each failure domain first. The first positions also have the replicated data, which must
+    /// not depend on one domain.
+    private func interleaved(_ set: [OSDID]) -> [OSDID] {
+        guard shardsPerDomain > 1 else { return set }
+        return set.indices.sorted { ($0 % shardsPerDomain, $0) < ($1 % shardsPerDomain, $1) }.map { set[$0] }
+    }
+
+    private func padded(_ set: [OSDID]) -> [OSDID] {
+        set + repeatElement(.none, count: max(0, Int(pool.size) - set.count))
+    }
+
+    /// Gives each OSD its former position.
+    private func realigned(_ chosen: [OSDID], with former: [OSDID]) -> [OSDID] {
+        var set = padded(former.prefix(chosen.count).map { chosen.contains($0) ? $0 : .none })
+        for (index, osd) in chosen.enumerated() where !set.contains(osd) {
+            if let free = set[index] == .none ? index : set.firstIndex(of: .none) { set[free] = osd }
+        }
+        return set
+    }
+
+    /// Where the PG was, without the moves of the balancer.
+    private mutating func former(_ seed: UInt32) -> [OSDID] {
+        if let upmap = earlier.exceptions.upmaps[PGID(pool: pool.id, seed: seed)] { return upmap }
+        guard let before = earlier.pools[pool.id] else { return [] }
+        earlier.place(seed, in: before, into: &buffer)
+        return buffer.raw
+    }
+
+    /// An OSD that has two positions keeps its former one, or else the first.
+    private func isKept(_ index: Int, of set: [OSDID], former: [OSDID]) -> Bool {
+        let osd = set[index]
+        guard osd != .none, !map.osds.isOut(osd) else { return false }
+        return index == zip(set, former).map { $0 == osd && $1 == osd }.firstIndex(of: true) ?? set.firstIndex(of: osd)
+    }
+
+    private func mended(_ chosen: [OSDID], input: UInt32, former: [OSDID]) -> [OSDID] {
+        var set = chosen.indices.map { isKept($0, of: chosen, former: former) ? chosen[$0] : .none }
+        if pool.canShift { set.removeAll { $0 == .none } }
+        set = padded(set)
+        // Former OSDs come first, so that no other hole takes their place.
+        for index in set.indices where set[index] == .none {
+            let wanted = pool.canShift ? former : Array(former.dropFirst(index).prefix(1))
+            set[index] = wanted.first { isFree($0, at: index, in: set) } ?? .none
+        }
+        for index in set.indices where set[index] == .none {
+            let free = part(at: index, in: set).flatMap { shape?.parts[$0].osds }?.filter {
+                isFree($0, at: index, in: set)
+            }
+            set[index] = free?.max { rank($0, input) < rank($1, input) } ?? .none
+        }
+        return pool.canShift ? set.filter { $0 != .none } : set
+    }
+
+    /// The part of the rule that has to fill a position.
+    private func part(at index: Int, in set: [OSDID]) -> Int? {
+        guard let shape else { return nil }
+        guard !pool.canShift else {
+            return shape.parts.indices.first { part in
+                set.count { shape.position(of: $0)?.part == part } < shape.parts[part].copies
+            }
+        }
+        return shape.parts.indices.first { index < shape.parts[...$0].reduce(0) { $0 + $1.copies } }
+    }
+
+    private func isFree(_ osd: OSDID, at index: Int, in set: [OSDID]) -> Bool {
+        guard let shape, let place = shape.position(of: osd), place.part == part(at: index, in: set) else {
+            return false
+        }
+        return map.osds[osd]?.isIn == true && !set.contains(osd) && shape.hasRoom(for: place, in: set)
+    }
+
+    /// OSDs that are up come first. Among them, heavier ones are chosen more often.
+    private func rank(_ osd: OSDID, _ input: UInt32) -> (Int, UInt64) {
+        let draw = UInt64(CRUSHHash.hash(input, UInt32(bitPattern: osd.rawValue)) >> 16) + 1
+        let weight =
+            UInt64(shape?.position(of: osd)?.weight ?? 0) * UInt64(map.osds.reweights[Int(osd.rawValue)].rawValue)
+        return (map.isUp(osd) ? 1 : 0, draw * (weight >> 16))
+    }
+}
+
+extension OSDMap {
+    /// The changes to upmaps that this map needs: those that mend the placements of `pools`, and the removal of items
+    /// that have become stale.
+    ///
+    /// - Parameter shardsPerDomain: how many shards of a pool's PG the rule puts into one failure domain.
+    package func upmapChanges(of pools: [Pool], after earlier: OSDMap, shardsPerDomain: (Pool) -> Int) -> PGExceptions {
+        var changes = PGExceptions()
+        for pool in pools {
+            var mender = PlacementMender(pool, shardsPerDomain: shardsPerDomain(pool), in: self, after: earlier)
+            for group in pool.groups {
+                let upmap = mender.upmap(of: group.seed)
+                if upmap != exceptions.upmaps[group] ?? [] { changes.upmaps[group] = upmap }
+            }
+        }
+        for group in exceptions.upmaps.keys where group.seed >= self.pools[group.pool]?.groupCount ?? 0 {
+            changes.upmaps[group] = []
+        }
+        guard !exceptions.upmapItems.isEmpty else { return changes }
+        var mended = self
+        mended.exceptions.apply(changes)
+        changes.upmapItems = mended.staleUpmaps.upmapItems
+        return changes
+    }
+}

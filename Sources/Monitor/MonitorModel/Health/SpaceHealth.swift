@@ -1,0 +1,115 @@
+import CRUSH
+import ClusterMap
+import ClusterState
+import Protocol
+import Wire
+
+/// The ratios of used space at which health warns.
+package enum FullRatio {
+    /// `OSD_NEARFULL`.
+    package static let near = 0.85
+    /// The OSD takes no more copies or shards that move to it.
+    package static let backfill = 0.9
+    /// `OSD_FULL`: the OSD takes no more data.
+    package static let full = 0.95
+    /// `POOL_NEAR_FULL`: the share of a pool's quota.
+    static let nearQuota = 0.9
+}
+
+/// The checks of the space on OSDs.
+extension ClusterView {
+    func checkSpace(_ states: [PGState], _ add: AddCheck) {
+        let reporting = watch.reports.filter { map.osds[$0.key] != nil && $0.value.statistics.capacity > 0 }.keys
+            .sorted()
+        let full = reporting.filter {
+            watch.reports[$0]?.statistics.isFull == true || usedShare(of: $0) >= FullRatio.full
+        }
+        let near = reporting.filter { !full.contains($0) && usedShare(of: $0) >= FullRatio.near }
+        func line(_ osd: OSDID) -> String { "\(osd) is \(Int(usedShare(of: osd) * 100)) % full" }
+        add("OSD_NEARFULL", .warning, "\(near.count) nearfull osd(s)", near.count, near.map(line))
+        add(
+            "OSD_FULL", .error, "\(full.count) full osd(s)", full.count,
+            full.map(line) + refusedOverwrites(on: full, states))
+        checkStoppedRepairs(states, add)
+        if full.isEmpty, near.isEmpty { checkSpareSpace(states, add) }
+    }
+
+    /// An overwrite in an erasure-coded pool needs space.
+    private func refusedOverwrites(on full: [OSDID], _ states: [PGState]) -> [String] {
+        guard !full.isEmpty else { return [] }
+        let affected = states.filter { $0.group.placement.keepers.contains(where: full.contains) }
+        return Dictionary(grouping: affected, by: \.id.pool).sorted { $0.key < $1.key }.compactMap { id, groups in
+            map.pools[id].map {
+                "pool '\($0.name)' is erasure-coded: overwrites fail too, in \(groups.count) of its \($0.groupCount) pgs"
+            }
+        }
+    }
+
+    private func checkStoppedRepairs(_ states: [PGState], _ add: AddCheck) {
+        let stopped = states.filter { $0.reported?.isDisjoint(with: [.recoveryTooFull, .backfillTooFull]) == false }
+        func isRecovery(_ state: PGState) -> Bool {
+            state.isDegraded && state.reported?.contains(.recoveryTooFull) == true
+        }
+        func line(_ state: PGState) -> String {
+            let fullest = state.group.placement.up.filter { $0 != .none }.max { usedShare(of: $0) < usedShare(of: $1) }
+            return "pg \(state.id) is \(state.name)"
+                + (fullest.map { ": \($0) is \(Int(usedShare(of: $0) * 100)) % full" } ?? "")
+        }
+        let (recoveries, backfills) = (stopped.filter(isRecovery), stopped.filter { !isRecovery($0) })
+        add(
+            "PG_RECOVERY_FULL", .error, "Low space blocks the recovery of \(recoveries.count) pgs", recoveries.count,
+            recoveries.map(line))
+        add(
+            "PG_BACKFILL_FULL", .warning, "Low space blocks the backfill of \(backfills.count) pgs", backfills.count,
+            backfills.map(line))
+    }
+
+    /// Warns if the copies of one OSD, disk or host could not be restored elsewhere. That is only estimated for a cluster in
+    /// which all data is in place.
+    private func checkSpareSpace(_ states: [PGState], _ add: AddCheck) {
+        guard states.allSatisfy({ $0.reported?.contains(.clean) == true }) else { return }
+        let osds = map.osdsInOrder.filter(\.record.isIn).map { FailureUnit("\($0.id)", [$0.id]) }
+        let buckets = map.crush.buckets.filter { $0.type == .host || $0.type == map.crush.diskType }.map {
+            FailureUnit("\(map.crush.types[$0.type] ?? "") \($0.name)", Set(map.crush.osds(in: $0)))
+        }
+        let (units, loads) = (largest(of: osds) + largest(of: buckets.filter { $0.osds.count > 1 }), poolLoads(states))
+        let lines = units.compactMap { name, lost -> String? in
+            var coming: [OSDID: Double] = [:]
+            for (spread, bytes) in loads { coming.merge(spread.distribute(bytes, without: lost), uniquingKeysWith: +) }
+            let shares = coming.map {
+                (share: usedShare(of: $0.key, adding: UInt64(min($0.value, 0x1p62))), osd: $0.key)
+            }
+            guard let worst = shares.max(by: <), worst.share > FullRatio.backfill else { return nil }
+            return "without \(name), \(worst.osd) would be \(Int(worst.share * 100)) % full"
+        }
+        add(
+            "SPARE_SPACE_LOW", .warning, "the data of \(lines.count) osds, disks or hosts would not fit elsewhere",
+            lines.count, lines)
+    }
+
+    private typealias FailureUnit = (name: String, osds: Set<OSDID>)
+
+    /// Those with the most data. Each estimate takes time for every OSD, so their number is limited.
+    private func largest(of units: [FailureUnit]) -> [FailureUnit] {
+        let used = units.map { $0.osds.reduce(UInt64(0)) { $0 &+ (watch.reports[$1]?.statistics.used ?? 0) } }
+        return units.indices.sorted { used[$0] > used[$1] }.prefix(32).map { units[$0] }
+    }
+
+    /// The bytes that each pool has on each OSD. PGs count the sizes of thin objects, so they only divide what is used.
+    private func poolLoads(_ states: [PGState]) -> [(spread: RecoverySpread, bytes: [OSDID: Double])] {
+        var counted: [PoolID: [OSDID: Double]] = [:], totals: [OSDID: Double] = [:]
+        for state in states {
+            guard let pool = map.pools[state.id.pool], let counts = state.statistics?.counts else { continue }
+            let bytes = Double(pool.rawBytes(of: counts)) / Double(pool.size)
+            for osd in state.group.placement.up where bytes > 0 {
+                counted[pool.id, default: [:]][osd, default: 0] += bytes
+                totals[osd, default: 0] += bytes
+            }
+        }
+        return map.poolsInOrder.compactMap { pool in
+            guard var bytes = counted[pool.id], let spread = RecoverySpread(of: pool, in: map) else { return nil }
+            for (osd, total) in totals { bytes[osd]? *= Double(watch.reports[osd]?.statistics.used ?? 0) / total }
+            return (spread, bytes)
+        }
+    }
+}
