@@ -8,6 +8,7 @@ from dataclasses import dataclass
 
 import pytest
 from harness.disks import MIB, assert_same, random_bytes
+from harness.images import connect
 from harness.osd_disks import corrupt
 from harness.processes import wait_until
 
@@ -142,7 +143,7 @@ def test_truncated_store_recovers_its_objects_from_other_osds(filled, data):
     filled.start_again()
 
 
-def test_unfound_objects_can_be_reverted_or_deleted_once_all_osds_are_up(filled, data):
+def test_unfound_objects_are_reverted_or_salvaged_once_all_osds_are_up(filled, data):
     nacre = filled.nacre
     by_primary = {each.primary: each for each in (locate(filled, offset) for offset in range(0, SIZE, OBJECT))}
     # The primary of `reverted` misses the new data, so it keeps the old version.
@@ -178,11 +179,13 @@ def test_unfound_objects_can_be_reverted_or_deleted_once_all_osds_are_up(filled,
     )
 
     assert "1 unfound" in nacre("pg", "mark-unfound-lost", reverted.group, "revert")
-    assert "1 unfound" in nacre("pg", "mark_unfound_lost", deleted.group, "delete")
+    assert "1 objects have kept their readable blocks" in nacre("pg", "mark_unfound_lost", deleted.group, "delete")
     wait_until_repaired(filled)
+    with connect(filled.uri(IMAGE)) as handle:
+        handle.trim(BLOCK, deleted.offset)
     expected = bytearray(new)
     expected[reverted.offset : reverted.offset + OBJECT] = data[reverted.offset : reverted.offset + OBJECT]
-    expected[deleted.offset : deleted.offset + OBJECT] = bytes(OBJECT)
+    expected[deleted.offset : deleted.offset + BLOCK] = bytes(BLOCK)
     assert_same(filled.read_image(IMAGE), expected)
 
 

@@ -1,0 +1,183 @@
+"""Repairs neither fill a cluster nor stop it, and damage costs only the damaged blocks."""
+
+import nbd
+import pytest
+from harness.disks import MIB, assert_same
+from harness.erasure import CHUNK, ErasurePool
+from harness.images import Images, connect
+from harness.osd_disks import corrupt
+from harness.processes import wait_until
+from harness.repairs import BLOCK, OBJECT, Disk, Filler, check_stores, destroy, stop_osds
+
+BOTH_KINDS = pytest.mark.parametrize("kind", ["replicated", "erasure"])
+
+
+@pytest.fixture
+def start(own_cluster, workspace):
+    """A function that starts a cluster of three OSDs with one pool. It returns the cluster and the pool's images."""
+
+    def start(kind, groups=8, capacity="256M"):
+        cluster = own_cluster(osds=3, osd_options=("--capacity", capacity))
+        cluster.nacre("osd", "pool", "delete", "rbd", "rbd", "--yes-i-really-really-mean-it")
+        if kind == "erasure":
+            ErasurePool(cluster.nacre, "pool", groups=groups)
+        else:
+            cluster.create_pool("pool", groups)
+        wait_until_clean(cluster)
+        return cluster, Images(cluster, "pool", workspace)
+
+    return start
+
+
+def states(cluster):
+    return [group["state"] for group in cluster.nacre.json("pg", "ls-by-pool", "pool")["pg_stats"]]
+
+
+def wait_until_clean(cluster):
+    wait_until("the pool is clean", lambda: all(state == "active+clean" for state in states(cluster)))
+
+
+def used(cluster, osd):
+    """The bytes of an OSD's data, as its store counts them."""
+    return next(node["kb_used"] for node in cluster.nacre.json("osd", "df")["nodes"] if node["id"] == osd) * 1024
+
+
+def with_history(images, snapshots=12):
+    """An image and its snapshots. After each snapshot, two stripes and a block of every object are written."""
+    disk, versions = Disk.create(images), []
+    for number in range(snapshots):
+        versions.append(disk.snapshot(f"s{number}"))
+        for start in range(0, len(disk.content), OBJECT):
+            disk.write_at(start + number * 4 * CHUNK, 2 * CHUNK)
+            disk.write_at(start + OBJECT - (number + 1) * BLOCK, BLOCK)
+    return disk, versions
+
+
+@BOTH_KINDS
+def test_new_disk_takes_the_space_of_the_one_that_it_replaces(start, kind):
+    cluster, images = start(kind)
+    disk, versions = with_history(images)
+    cluster.restart("osd.1")
+    wait_until_clean(cluster)
+    before = used(cluster, 1)
+    destroy(cluster, 1)
+    cluster.start_osd(1)
+    wait_until_clean(cluster)
+    cluster.restart("osd.1")
+    wait_until_clean(cluster)
+    assert 0.7 * before <= used(cluster, 1) <= 1.15 * before
+    stop_osds(cluster, 0)
+    for each in (disk, versions[0], versions[-1]):
+        each.check()
+    check_stores(cluster)
+
+
+def test_blocks_that_no_snapshot_shares_are_overwritten_on_full_osds(start):
+    cluster, images = start("replicated", capacity="128M")
+    disk = Disk.create(images)
+    snapshot = disk.snapshot("s")
+    disk.write_at(0, MIB)
+    Filler(images).fill()
+    disk.write_at(0, MIB)
+    for each in (disk, snapshot):
+        each.check()
+
+
+@BOTH_KINDS
+def test_disk_that_is_too_small_stops_neither_osds_nor_clients(start, kind):
+    cluster, images = start(kind)
+    disk = Disk.create(images)
+    Disk.create(images, "filler", (192 if kind == "erasure" else 96) * MIB)
+    destroy(cluster, 2)
+    cluster.start_osd(2, "--capacity", "96M")
+    wait_until("health says so", lambda: {"PG_BACKFILL_FULL", "PG_RECOVERY_FULL"} & set(cluster.health_checks()))
+    assert "OSD_FULL" not in cluster.health_checks()
+    disk.write(20)
+    disk.check()
+    images.rbd("rm", "filler")
+    wait_until_clean(cluster)
+    disk.check()
+    check_stores(cluster)
+
+
+@BOTH_KINDS
+def test_full_osd_that_has_missed_writes_blocks_no_read(start, kind):
+    cluster, images = start(kind)
+    destroy(cluster, 2)
+    cluster.start_osd(2, "--capacity", "96M")
+    for other in (0, 1):
+        cluster.nacre("osd", "primary-affinity", other, 0)
+    wait_until_clean(cluster)
+    Filler(images).fill()
+    stop_osds(cluster, 2)
+    disk = Disk.create(images, size=8 * OBJECT)
+    cluster.start_again()
+    disk.check()
+    images.rbd("rm", "filler")
+    wait_until_clean(cluster)
+    disk.write(20)
+    disk.check()
+    check_stores(cluster)
+
+
+def damage(cluster, osd, disk, offset):
+    stop_osds(cluster, osd)
+    corrupt(cluster, osd, disk.content, offset)
+    cluster.start_again()
+    wait_until_clean(cluster)
+
+
+def test_copies_with_different_bad_blocks_repair_each_other(start):
+    cluster, images = start("replicated", groups=1)
+    disk = Disk.create(images)
+    snapshot = disk.snapshot("s")
+    disk.write_at(OBJECT + 3 * BLOCK, BLOCK)
+    for osd in cluster.osds:
+        damage(cluster, osd, disk, OBJECT + osd * BLOCK)
+    for each in (disk, snapshot):
+        each.check()
+    cluster.wait_until_healthy()
+    check_stores(cluster)
+
+
+def test_bad_dead_block_during_a_rebuild_costs_nothing(start):
+    cluster, images = start("erasure", groups=1)
+    disk = Disk.create(images)
+    first, second, _ = cluster.nacre.json("osd", "map", "pool", "any")["up"]
+    damage(cluster, first, disk, OBJECT + 2 * BLOCK)
+    disk.write_at(OBJECT + 2 * BLOCK, BLOCK)
+    # This block can only be decoded from the damaged one.
+    disk.write_at(OBJECT + CHUNK + 2 * BLOCK, BLOCK)
+    destroy(cluster, second)
+    disk.check()
+    cluster.start_osd(second)
+    wait_until_clean(cluster)
+    disk.check()
+    check_stores(cluster)
+
+
+@BOTH_KINDS
+def test_only_the_unreadable_block_is_given_up(start, kind):
+    cluster, images = start(kind, groups=1)
+    nacre, disk, offset = cluster.nacre, Disk.create(images), OBJECT + 2 * BLOCK
+    group = nacre.json("pg", "ls-by-pool", "pool")["pg_stats"][0]["pgid"]
+    first, *others = nacre.json("osd", "map", "pool", "any")["up"]
+    damage(cluster, first, disk, offset)
+    gone = others[-1:] if kind == "erasure" else others
+    destroy(cluster, *gone)
+    for osd in gone:
+        cluster.start_osd(osd)
+
+    place = f"image pool/disk: bytes {offset} to {offset + BLOCK - 1}"
+    wait_until("the block is named", lambda: place in nacre("pg", "list-unfound", group))
+    wait_until("health shows an error", lambda: "PG_DAMAGED" in cluster.health_checks())
+    assert place in wait_until("it is given up", lambda: nacre("pg", "mark-unfound-lost", group, "delete"))
+    wait_until_clean(cluster)
+    with connect(images.uri("disk")) as handle:
+        assert_same(handle.pread(offset, 0), disk.content[:offset])
+        assert_same(handle.pread(OBJECT, offset + BLOCK), disk.content[offset + BLOCK :][:OBJECT])
+        with pytest.raises(nbd.Error, match="Input/output error"):
+            handle.pread(BLOCK, offset)
+    disk.write_at(offset, BLOCK)
+    disk.check()
+    check_stores(cluster)
