@@ -61,7 +61,9 @@ import Testing
         if seeds >= 100 {
             // The rarest path is taken about ten times in 200 seeds, so new seeds may well take it less often.
             let isFixed = ProcessInfo.processInfo.environment["NACRE_SEED"] == nil
-            #expect(coverage.missing(atLeast: isFixed || seeds >= 1000 ? 10 : 1).isEmpty, "rare paths not taken often enough: \(coverage)")
+            #expect(
+                coverage.missing(atLeast: isFixed || seeds >= 1000 ? 10 : 1).isEmpty,
+                "rare paths not taken often enough: \(coverage)")
         }
         if ProcessInfo.processInfo.environment["NACRE_VERBOSE"] != nil { print(coverage) }
     }

@@ -249,6 +249,20 @@ extension Script {
         script.expectShardsInPlace()
     }
 
+    @Test func writeDuringARebuildDoesNotUnshareTheOlderBases() {
+        let script = erasureCoded("abcdefghabcdefgh"), setup = Setup(script)
+        for block: UInt64 in [0, 4, 8] {
+            _ = setup.makeSnapshot()
+            script.store("wxyz", at: block, setup.context)
+        }
+        let before = script.blocks(on: 2)
+        script.host(0).flags.insert(.noRecover)
+        for shard in script.shards(on: 2) { script.host(2).store.rot(shard.stored, .missing) }
+        script.beginStoring("zyxw", at: 12, setup.context)
+        script.drain()
+        #expect(script.shards(on: 2).count == 4 && script.blocks(on: 2) == before + 4)
+    }
+
     @Test func scheduledDeepScrubOfShardsPauses() {
         let script = erasureCoded(), setup = Setup(script)
         for letters in ["wxyz", "zyxw"] {

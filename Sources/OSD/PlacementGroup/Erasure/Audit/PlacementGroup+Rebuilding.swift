@@ -8,7 +8,15 @@ extension PlacementGroup {
     /// A keeper lacks its shard of the base, or cannot read it.
     func repairShards(of base: BaseID, _ head: ObjectID, readsData: Bool) {
         audit.addUrgent(Audit.Job(head: head, base: base, readsData: readsData))
+        // A keeper that lacks one base may lack all. They share the most if it gets the oldest first.
+        let older = readsData ? [] : namedBases(of: head).filter { $0 < base }
+        for base in older.reversed() { audit.addUrgent(Audit.Job(head: head, base: base)) }
         continueShardJobs()
+    }
+
+    /// The bases of all versions of an object, oldest first.
+    func namedBases(of head: ObjectID) -> [BaseID] {
+        Set(listedVersions(of: head).compactMap { summary(of: $0)?.base }).sorted()
     }
 
     func continueShardJobs() {

@@ -58,7 +58,7 @@ extension PlacementGroup {
 
     private func findSource(for rebuild: ShardRebuild, then completion: @escaping (ShardRebuild.Source?) -> Void) {
         let shard = rebuild.shard
-        let named = Set(listedVersions(of: shard.object).compactMap { summary(of: $0)?.base }).sorted()
+        let named = namedBases(of: shard.object)
         let nearest = named.filter { $0 < shard.base }.reversed() + named.filter { $0 > shard.base }
         let others = nearest.prefix(ShardLimits.sourceCandidates).map {
             ShardID(shard.object, $0, position: shard.position)
