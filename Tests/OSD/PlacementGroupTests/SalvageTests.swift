@@ -263,6 +263,31 @@ extension Script {
         #expect(script.shards(on: 2).count == 4 && script.blocks(on: 2) == before + 4)
     }
 
+    @Test func primaryThatStillLacksTheHeadSharesTheShardsOfClones() {
+        let script = erasureCoded("abcdefghabcdefgh"), setup = Setup(script), head = script.objects[0]
+        for block: UInt64 in [0, 4, 8] {
+            _ = setup.makeSnapshot()
+            script.store("wxyz", at: block, setup.context)
+        }
+        // Only the head has an overlay, so only its push has to read.
+        script.store("x", setup.context)
+        let before = script.blocks(on: 0)
+        script.kill(0)
+        script.place([3, 1, 2])
+        script.holdsReads = true
+        script.drain()
+        for _ in 0..<200 {
+            for host in script.cluster.hosts where host.isRunning {
+                while let index = host.reads.firstIndex(where: { $0.0 != head }) { host.completeRead(at: index) }
+            }
+            script.tick()
+        }
+        #expect(script.shards(on: 3).count == 3, script.summary)
+        script.holdsReads = false
+        script.settle()
+        #expect(script.isClean && script.blocks(on: 3) <= before, script.summary)
+    }
+
     @Test func scheduledDeepScrubOfShardsPauses() {
         let script = erasureCoded(), setup = Setup(script)
         for letters in ["wxyz", "zyxw"] {

@@ -151,10 +151,12 @@ struct Audit {
 
     // MARK: Jobs
 
-    /// Queues the jobs of a window, those with the fewest shards first.
+    /// Queues the jobs of a window, objects with the fewest shards first. The bases of an object keep their
+    /// order, in which they share the most.
     mutating func add(_ jobs: [Job], then next: @escaping () -> Void) {
         if jobs.contains(where: { $0.shortfall.missing + $0.shortfall.misplaced > 0 }) { isComplete = false }
-        queue += jobs.sorted { $0.shortfall.missing > $1.shortfall.missing }
+        let missing = Dictionary(jobs.map { ($0.head, $0.shortfall.missing) }, uniquingKeysWith: max)
+        queue += jobs.sorted { missing[$0.head, default: 0] > missing[$1.head, default: 0] }
         afterWindow = next
     }
 

@@ -14,9 +14,10 @@ extension PlacementGroup {
         continueShardJobs()
     }
 
-    /// The bases of all versions of an object, oldest first.
+    /// The bases of this copy's versions of an object, oldest first. Recovery fetches the head, which lists them, last.
     func namedBases(of head: ObjectID) -> [BaseID] {
-        Set(listedVersions(of: head).compactMap { summary(of: $0)?.base }).sorted()
+        let versions = missing[head] == nil ? listedVersions(of: head) : host.versions(of: head, in: range)
+        return Set(versions.compactMap { summary(of: $0)?.base }).sorted()
     }
 
     func continueShardJobs() {
