@@ -165,6 +165,10 @@ private struct Search {
                 _ = found.insert(next)
                 continue
             }
+            if let after = settlingWithoutEffect(next) {
+                if seen.insert(after) { open.append(after) }
+                continue
+            }
             for index in slots.indices where next.settled & (1 << UInt64(index)) == 0 {
                 guard let other = slots[index] else { continue }
                 if let after = step(next, other, at: index), seen.insert(after) { open.append(after) }
@@ -177,6 +181,19 @@ private struct Search {
         slots[target] = nil
         possible = found.all
         return !possible.isEmpty
+    }
+
+    /// Settles a read or a refused write that this state explains; nil if there is none. Doing so later would explain
+    /// nothing more, so the orders of such requests need no search.
+    private func settlingWithoutEffect(_ from: Candidate) -> Candidate? {
+        for case (let index, let number?) in slots.enumerated() where from.settled & (1 << UInt64(index)) == 0 {
+            guard let outcome = operations[number].outcome,
+                outcome.errno == ObjectModel.noSpace || !operations[number].steps.contains(where: \.isWrite)
+            else { continue }
+            let settled = Candidate(state: from.state, settled: from.settled | 1 << UInt64(index))
+            if step(from, number, at: index) == settled { return settled }
+        }
+        return nil
     }
 
     private func isAboutRemoved(_ operation: ObjectHistory.Operation) -> Bool {
