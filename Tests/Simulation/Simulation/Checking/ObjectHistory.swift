@@ -59,9 +59,13 @@ public struct ObjectHistory: Sendable {
     /// The search goes through the history once. Its state is the set of all pairs of an object's state and the pending
     /// requests that are part of it. At an answer, only the pairs that include its request remain (Wing and Gong's
     /// search, with the states kept together as in Lowe's variant). It is exponential in the number of concurrent
-    /// requests, and linear in time.
+    /// requests, and linear in time. So narrow searches come first: any order that they find is valid.
     public func violation() -> String? {
-        var search = Search(operations)
+        [1, 2, 3, 5, 8].contains { violation(depth: $0) == nil } ? nil : violation(depth: .max)
+    }
+
+    private func violation(depth: Int) -> String? {
+        var search = Search(operations, depth: depth)
         for event in events {
             switch event {
             case .begun(let number): search.begin(number)
@@ -133,7 +137,10 @@ private struct Search {
     private var slots: [Int?] = []
     private var slotOfRequest: [Int: Int] = [:]
 
-    init(_ operations: [ObjectHistory.Operation]) { self.operations = operations }
+    /// The most other requests that may change the state at one answer, before the answered one.
+    private let depth: Int
+
+    init(_ operations: [ObjectHistory.Operation], depth: Int) { (self.operations, self.depth) = (operations, depth) }
 
     var pendingNumbers: [Int] { slotOfRequest.keys.sorted() }
 
@@ -158,23 +165,24 @@ private struct Search {
         // Breadth first, so that a candidate comes before those that it makes unnecessary.
         var open = possible.sorted { $0.settled.nonzeroBitCount < $1.settled.nonzeroBitCount }.filter {
             seen.insert($0)
-        }[...]
-        while var next = open.popFirst() {
+        }.map { (candidate: $0, others: 0) }[...]
+        while var (next, others) = open.popFirst() {
             if next.settled & bit != 0 {
                 next.settled &= ~bit
                 _ = found.insert(next)
                 continue
             }
             if let after = settlingWithoutEffect(next) {
-                if seen.insert(after) { open.append(after) }
+                if seen.insert(after) { open.append((after, others)) }
                 continue
             }
+            others += 1
             for index in slots.indices where next.settled & (1 << UInt64(index)) == 0 {
-                guard let other = slots[index] else { continue }
-                if let after = step(next, other, at: index), seen.insert(after) { open.append(after) }
+                guard let other = slots[index], index == target || others <= depth else { continue }
+                if let after = step(next, other, at: index), seen.insert(after) { open.append((after, others)) }
                 guard next.state.isTrimmable(removed) else { continue }
                 let bare = Candidate(state: VersionedObject(), settled: next.settled)
-                if let after = step(bare, other, at: index), seen.insert(after) { open.append(after) }
+                if let after = step(bare, other, at: index), seen.insert(after) { open.append((after, others)) }
             }
         }
         slotOfRequest[number] = nil
