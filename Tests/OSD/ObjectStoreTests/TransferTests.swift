@@ -353,7 +353,7 @@ import Wire
             try refused(.foreign, paths[1]) { _ = try importing(stream + [0], into: paths[1]) }
             try refused(.foreign, paths[1]) { _ = try importing(Array("a letter to somebody".utf8), into: paths[1]) }
             var newer = stream
-            newer[8] = 3
+            newer[8] = UInt8(ExportStream.version) + 1
             try refused(.newerFormat, paths[1]) { _ = try importing(newer, into: paths[1]) }
         }
     }
