@@ -47,7 +47,7 @@ extension PlacementGroup {
     @inline(__always)
     func size(of object: ObjectID) -> UInt64? { summary(of: object)?.size ?? host.size(of: object) }
 
-    /// The parts of a range that are no holes. Lost blocks are among them, so that nobody takes them for zeros.
+    /// The parts of a range that are not holes. Lost blocks are among them, so that nobody takes them for zeros.
     func extents(of object: ObjectID, offset: UInt64, length: UInt64) -> [Range<UInt64>] {
         let range = offset..<offset + length
         let stored =

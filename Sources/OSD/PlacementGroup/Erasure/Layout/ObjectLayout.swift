@@ -113,7 +113,7 @@ package struct ObjectLayout: Hashable, Sendable {
         return pieces
     }
 
-    /// The parts of a range that are no holes, in order.
+    /// The parts of a range that are not holes, in order.
     package func extents(in range: Range<UInt64>, dataShards: Int) -> [Range<UInt64>] {
         pieces(of: range, dataShards: dataShards).reduce(into: []) { extents, piece in
             let (start, end) = (UInt64(piece.offset), UInt64(piece.offset + piece.length))
