@@ -103,6 +103,20 @@ def test_disk_that_is_too_small_stops_neither_osds_nor_clients(start, kind):
 
 
 @pytest.mark.long
+def test_overwrites_do_not_fill_a_keeper_whose_rebuild_has_stopped(start):
+    cluster, images = start("erasure", capacity="512M")
+    disk = Disk.create(images, size=192 * MIB)
+    destroy(cluster, 2)
+    cluster.start_osd(2, "--capacity", "96M")
+    wait_until("health says so", lambda: {"PG_BACKFILL_FULL", "PG_RECOVERY_FULL"} & set(cluster.health_checks()))
+    for length in (MIB, OBJECT, MIB):
+        for offset in range(0, len(disk.content), length):
+            disk.write_at(offset, length)
+    assert "OSD_FULL" not in cluster.health_checks()
+    disk.check()
+
+
+@pytest.mark.long
 @BOTH_KINDS
 def test_full_osd_that_has_missed_writes_blocks_no_read(start, kind):
     cluster, images = start(kind)

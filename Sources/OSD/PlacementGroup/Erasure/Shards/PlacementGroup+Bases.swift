@@ -22,15 +22,19 @@ extension PlacementGroup {
         _ plan: EncodingPlan, data: Bytes, of head: ObjectID, for purpose: ShardPut.Purpose, isAhead: Bool = false,
         then completion: @escaping (BaseID?) -> Void
     ) -> BaseID? {
-        guard hasEnoughKeepers, let base = bases.begin(in: host.epoch) else {
+        // A member without space for the object would get a whole shard of it in this way, with the rights of a client.
+        let takers = keepers.filter { $0 != .none && (plan.source != nil || !recovery.lacksSpace(for: head, on: $0)) }
+        let isPossible = takers.count > coding.scheme.dataShards
+        guard isPossible, let base = bases.begin(in: host.epoch) else {
             // The monitors answer with a new epoch, which has new numbers.
-            if hasEnoughKeepers { host.requestUpThru(host.epoch) }
+            if isPossible { host.requestUpThru(host.epoch) }
             completion(nil)
             return nil
         }
         // The source of a base that is stored ahead may have been refused or dropped, so its absence is no damage.
         let source = isAhead ? nil : plan.source
-        let puts = zip(keepers, encode(plan, data, as: base, of: head, for: purpose)).filter { $0.0 != .none }
+        let puts = zip(keepers, encode(plan, data, as: base, of: head, for: purpose)).filter { takers.contains($0.0) }
+        let spared = keepers.count { $0 != .none } - puts.count
         ask(puts.map { ($0, .put($1)) }) { [unowned self] replies in
             var (isStored, leftOut) = (true, 0)
             for ((osd, _), reply) in zip(puts, replies) {
@@ -48,7 +52,7 @@ extension PlacementGroup {
             if !isStored {
                 host.occurred(.shardRefused)
                 releaseUnlessNamed(base, by: head)
-            } else if leftOut > 0 {
+            } else if leftOut + spared > 0 {
                 host.occurred(.keeperLeftOut)
                 bases.markIncomplete(base)
                 audit.noteIncomplete()
