@@ -3,6 +3,7 @@ import Backups
 import CommandSupport
 import Glibc
 import ImageCommands
+import Reports
 import Wire
 
 struct RemoveCommand: BackupSubcommand {

@@ -128,6 +128,16 @@ package enum OutputForm: String, CaseIterable, ExpressibleByArgument {
     case jsonPretty = "json-pretty"
     case xml
     case xmlPretty = "xml-pretty"
+    case yaml
+
+    /// Splits `-fjson` into the option and its value, which the parser does not do.
+    package static func separated(in arguments: [String]) -> [String] {
+        let end = arguments.firstIndex(of: "--") ?? arguments.endIndex
+        return arguments[..<end].flatMap { word in
+            word.hasPrefix("-f") && Self(rawValue: String(word.dropFirst(2))) != nil
+                ? ["-f", String(word.dropFirst(2))] : [word]
+        } + arguments[end...]
+    }
 
     package func output(isPretty: Bool) -> Output {
         let format: Output.Format =
@@ -135,6 +145,7 @@ package enum OutputForm: String, CaseIterable, ExpressibleByArgument {
             case .plain: .plain
             case .json, .jsonPretty: .json
             case .xml, .xmlPretty: .xml
+            case .yaml: .yaml
             }
         // Scripts read the results of Ceph's programs, so messages must not be mixed with them.
         return Output(

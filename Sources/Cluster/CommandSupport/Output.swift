@@ -10,6 +10,7 @@ package struct Output: Sendable {
         /// For programs.
         case json
         case xml
+        case yaml
     }
 
     package var format: Format
@@ -30,7 +31,7 @@ package struct Output: Sendable {
         self.onMessage = onMessage
     }
 
-    /// For answers without a text form: JSON, unless XML is requested.
+    /// For answers without a text form: JSON, unless another format is requested.
     package var asStructured: Output {
         format == .plain ? Output(format: .json, isPretty: isPretty, write: write, onMessage: onMessage) : self
     }
@@ -60,11 +61,12 @@ package struct Output: Sendable {
             case .plain: answer.text
             case .json: isPretty ? answer.pretty : answer.json
             case .xml: XMLText.of(Bytes(answer.json), names, isPretty: isPretty)
+            case .yaml: YAMLText.of(Bytes(answer.json))
             }
         return text.isEmpty || text.hasSuffix("\n") ? text : text + "\n"
     }
 
-    /// Shows a result: as JSON, as XML with these names, or as the text that `plain` returns.
+    /// Shows a result: as JSON or YAML, as XML with these names, or as the text that `plain` returns.
     package func show<Result: Report>(
         _ result: Result, as names: XMLNames = XMLNames("report"), endsLine: Bool = true, plain: (Result) -> String
     ) {
@@ -81,7 +83,8 @@ package struct Output: Sendable {
             let text = plain(result)
             return text.isEmpty || text.hasSuffix("\n") || !endsLine ? text : text + "\n"
         case .json: return String(result.json(pretty: isPretty)) + "\n"
-        case .xml: return XMLText.of(result, names, isPretty: isPretty) + "\n"
+        case .xml: return XMLText.of(result.json(), names, isPretty: isPretty) + "\n"
+        case .yaml: return YAMLText.of(result.json())
         }
     }
 }

@@ -1,5 +1,3 @@
-import FoundationEssentials
-import Reports
 import Wire
 
 /// The XML names of a result and its rows, as in `rbd`. JSON has no such names.
@@ -13,32 +11,26 @@ package struct XMLNames: Sendable {
 
 /// A result as XML, with the same field names as its JSON, sorted by name. The elements of a list are named after the
 /// list, without the last letter of its name.
-struct XMLText {
+package struct XMLText {
     private let isPretty: Bool
     private var text = ""
 
-    static func of(_ report: some Report, _ names: XMLNames, isPretty: Bool) -> String {
-        of(report.json(), names, isPretty: isPretty)
-    }
-
-    static func of(_ json: Bytes, _ names: XMLNames, isPretty: Bool) -> String {
-        let value: Value
-        do { value = try JSONDecoder().decode(Value.self, from: Data(json.array)) } catch {
-            preconditionFailure("a report's JSON does not decode: \(error)")
-        }
+    package static func of(_ json: Bytes, _ names: XMLNames, isPretty: Bool) -> String {
         var writer = XMLText(isPretty: isPretty)
-        writer.write(value, names.root, row: names.row, depth: 0)
+        writer.write(JSONValue(json), names.root, row: names.row, depth: 0)
         return writer.text
     }
 
     private init(isPretty: Bool) { self.isPretty = isPretty }
 
-    private mutating func write(_ value: Value, _ name: String, row: String, depth: Int) {
+    private mutating func write(_ value: JSONValue, _ name: String, row: String, depth: Int) {
         let indent = isPretty ? String(repeating: " ", count: depth) : ""
         let end = isPretty ? "\n" : ""
         let element = Self.element(name)
         switch value {
-        case .scalar(let scalar): text += "\(indent)<\(element)>\(Self.escaped(scalar))</\(element)>\(end)"
+        case .null: text += "\(indent)<\(element)></\(element)>\(end)"
+        case .text(let scalar), .literal(let scalar):
+            text += "\(indent)<\(element)>\(Self.escaped(scalar))</\(element)>\(end)"
         case .list(let values):
             text += "\(indent)<\(element)>\(end)"
             for value in values { write(value, Self.row(value, row), row: "row", depth: depth + 1) }
@@ -53,7 +45,7 @@ struct XMLText {
     }
 
     /// In `rbd ls -l`, the rows of snapshots are named `snapshot`.
-    private static func row(_ value: Value, _ name: String) -> String {
+    private static func row(_ value: JSONValue, _ name: String) -> String {
         guard name == "image or snapshot", case .fields(let fields) = value else { return name }
         return fields["snapshot"] == nil ? "image" : "snapshot"
     }
@@ -83,48 +75,5 @@ struct XMLText {
             default: escaped.unicodeScalars.append(scalar)
             }
         }
-    }
-
-    /// Any JSON value.
-    private enum Value: Decodable {
-        case scalar(String)
-        case list([Value])
-        case fields([String: Value])
-
-        init(from decoder: any Decoder) throws {
-            if let fields = try? decoder.container(keyedBy: Key.self) {
-                var found: [String: Value] = [:]
-                for key in fields.allKeys { found[key.stringValue] = try fields.decode(Value.self, forKey: key) }
-                self = .fields(found)
-                return
-            }
-            if var list = try? decoder.unkeyedContainer() {
-                var found: [Value] = []
-                while !list.isAtEnd { found.append(try list.decode(Value.self)) }
-                self = .list(found)
-                return
-            }
-            let single = try decoder.singleValueContainer()
-            if let text = try? single.decode(String.self) {
-                self = .scalar(text)
-            } else if let flag = try? single.decode(Bool.self) {
-                self = .scalar("\(flag)")
-            } else if let number = try? single.decode(UInt64.self) {
-                self = .scalar("\(number)")
-            } else if let number = try? single.decode(Int64.self) {
-                self = .scalar("\(number)")
-            } else if single.decodeNil() {
-                self = .scalar("")
-            } else {
-                self = .scalar("\(try single.decode(Double.self))")
-            }
-        }
-    }
-
-    private struct Key: CodingKey {
-        let stringValue: String
-        var intValue: Int? { nil }
-        init(stringValue: String) { self.stringValue = stringValue }
-        init?(intValue: Int) { nil }
     }
 }

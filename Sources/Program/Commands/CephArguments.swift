@@ -1,5 +1,6 @@
 import CommandSupport
 import Glibc
+import MonitorCommands
 
 /// The global options that `ceph` accepts in addition to a command.
 package enum CephArguments {
@@ -22,6 +23,14 @@ package enum CephArguments {
             }
         }
         return socket.map { ["daemon", $0] + words } ?? words
+    }
+
+    /// Turns the named arguments of a command on pools, as in `osd pool get --pool rbd --var size`, into positional ones.
+    /// The command's words must come first, perhaps after `ceph`.
+    package static func positional(_ ordered: [String]) -> [String] {
+        let program = ordered.prefix(ordered.first == "ceph" ? 1 : 0)
+        let rest = Array(ordered.dropFirst(program.count))
+        return rest.starts(with: ["osd", "pool"]) ? program + CephSignature.positional(rest) : ordered
     }
 
     /// Options that select the cluster, the identity and the output format.

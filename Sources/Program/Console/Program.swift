@@ -22,6 +22,7 @@ package enum Program {
             var arguments = Array(typed.dropFirst())
             calling = try Calling(
                 program, environment: { getenv($0).map { String(cString: $0) } }, arguments: &arguments)
+            arguments = OutputForm.separated(in: arguments)
             if program == .ceph { arguments = CephArguments.normal(arguments) }
             if program == .rados, arguments.isEmpty {
                 throw CommandError(errno: 1, "-h or --help for usage", isUsage: true)
@@ -60,7 +61,7 @@ package enum Program {
         var last: CommandError?
         while let line = readLine() {
             do {
-                let words = CephArguments.normal(try CephArguments.split(line))
+                let words = CephArguments.normal(OutputForm.separated(in: try CephArguments.split(line)))
                 if words.isEmpty { continue }
                 if ["quit", "exit", "q"].contains(words[0]) { break }
                 try await run(options + words, of: path)
@@ -138,7 +139,7 @@ package enum Program {
             arguments.insert(called, at: 0)
             root = CommandName([]) { [command] }
         }
-        arguments = try root.ordered(arguments)
+        arguments = CephArguments.positional(try root.ordered(arguments))
         return try Shortcut.command(below: NacreCommand.self, arguments) ?? NacreCommand.parseAsRoot(arguments)
     }
 

@@ -71,7 +71,7 @@ import Wire
 
     @Test(arguments: [
         #"{"prefix":"osd dump","epoch":1}"#, #"{"prefix":"osd setcrushmap","prior_version":1}"#,
-        #"{"prefix":"osd crush rm","name":"osd.0","ancestor":"default"}"#, #"{"prefix":"status","format":"xml"}"#,
+        #"{"prefix":"osd crush rm","name":"osd.0","ancestor":"default"}"#, #"{"prefix":"status","format":"csv"}"#,
         #"{"prefix":"osd pool create","pool":"p","pg_num":8,"pgp_num":4}"#, #"{"prefix":"osd new","uuid":"x"}"#,
         #"{"prefix":"osd blocklist","blocklistop":"clear","addr":"10.0.0.1"}"#,
     ])

@@ -57,9 +57,9 @@ import Wire
 
     @Test(arguments: [
         (Output.Format.plain, "two\n"), (.json, "{\"bs\":[2],\"a\":1}\n"),
-        (.xml, "<stats><a>1</a><bs><b>2</b></bs></stats>\n"),
+        (.xml, "<stats><a>1</a><bs><b>2</b></bs></stats>\n"), (.yaml, "a: 1\nbs:\n- 2\n"),
     ])
-    func reportRendersAsTextJSONAndXML(_ format: Output.Format, _ expected: String) {
+    func reportRendersInEachFormat(_ format: Output.Format, _ expected: String) {
         let shown = Mutex("")
         let output = Output(format: format, isPretty: false) { text in shown.withLock { $0 += text } }
         let answer = CephReport(["bs": [2], "a": 1] as JSONFields, text: "two")

@@ -4,6 +4,7 @@ import Glibc
 import ImageMirroring
 import RADOS
 import RBD
+import Reports
 import Wire
 
 /// `nacre rbd mirror image …`.

@@ -16,7 +16,7 @@ package struct CephCommand {
     /// True if the reply contains all of Ceph's output formats.
     private var hasForms = false
 
-    private static let formats = ["plain", "json", "json-pretty"]
+    private static let formats = ["plain", "json", "json-pretty", "xml", "xml-pretty", "yaml"]
 
     /// The value of an argument as a list of strings, which is empty for a flag that is not set.
     private struct Value: Decodable {
@@ -85,7 +85,7 @@ package struct CephCommand {
         let format = values.removeValue(forKey: "format")?.first { !$0.isEmpty } ?? "plain"
         guard formats.contains(format) else {
             throw CephCommandError(
-                description: "format '\(Text.short(format))' is not available: give plain, json or json-pretty")
+                description: "format '\(Text.short(format))' is not available: give plain, json, xml or yaml")
         }
         // The target is the recipient, and not an argument.
         values["target"] = nil
@@ -128,8 +128,8 @@ package struct CephCommand {
         if hasForms, let answer = try? CephReport(json: reply.output) {
             // Ceph prints a path or a single value without quotes, in every format.
             let isValue = words.first == "fs" && answer.json.hasPrefix("\"")
-            let text = format == "plain" || isValue ? answer.text : format == "json" ? answer.json : answer.pretty
-            return (answer.note ?? reply.message, Bytes(text))
+            let text = format == "plain" || isValue ? Bytes(answer.text) : formatted(Bytes(answer.json))
+            return (answer.note ?? reply.message, text)
         }
         return (reply.message, command.map { output($0, reply.output) } ?? reply.output)
     }
@@ -142,8 +142,19 @@ package struct CephCommand {
         guard Command.Answer.self != NoReport.self, let answer = try? Command.Answer(json: output) else {
             return output
         }
-        guard format == "plain" else { return answer.json(pretty: format != "json") }
-        return Bytes(command.text(answer))
+        return format == "plain" ? Bytes(command.text(answer)) : formatted(answer.json())
+    }
+
+    private func formatted(_ json: Bytes) -> Bytes {
+        switch format {
+        case "json": json
+        case "json-pretty": Bytes(JSONLayout.pretty(json.array))
+        case "yaml": Bytes(YAMLText.of(json))
+        default:
+            Bytes(
+                XMLText.of(
+                    json, XMLNames(command.map { type(of: $0).entry.root } ?? "report"), isPretty: format != "xml"))
+        }
     }
 
     // MARK: The blocklist

@@ -123,6 +123,47 @@ package struct CephSignature: Sendable {
         return found
     }
 
+    // MARK: Named arguments
+
+    /// Ceph's names of the positional arguments of commands on pools, which users may type as options.
+    private static let poolNames = ["name": "pool", "variable": "var", "value": "val"]
+
+    /// The name under which `ceph` accepts a parameter.
+    private func typedName(of parameter: Parameter) -> String {
+        guard parameter.kind == .argument, command.entry.words.hasPrefix("osd pool "),
+            let name = Self.poolNames[parameter.name], !has(name), Self.names[name]?.first(where: has) == parameter.name
+        else { return parameter.name }
+        return name
+    }
+
+    /// Moves the values of `--pool`, `--var` and `--val` to their positions: directly after the command's words if all
+    /// earlier arguments are named too, and to the end otherwise.
+    package static func positional(_ arguments: [String]) -> [String] {
+        func name(_ word: String) -> String {
+            word.hasPrefix("--") ? String(word.dropFirst(2).prefix { $0 != "=" }) : ""
+        }
+        guard arguments.contains(where: { poolNames.values.contains(name($0)) }), !arguments.contains("--"),
+            let count = (1...min(5, arguments.count)).last(where: {
+                all[arguments[..<$0].joined(separator: " ")] != nil
+            }),
+            let signature = all[arguments[..<count].joined(separator: " ")]
+        else { return arguments }
+        var (first, rest, last) = (Array(arguments[..<count]), Array(arguments[count...]), [String]())
+        var areAllNamed = true
+        for parameter in signature.parameters where parameter.kind == .argument {
+            guard let index = rest.firstIndex(where: { name($0) == signature.typedName(of: parameter) }),
+                poolNames.values.contains(name(rest[index])), rest[index].contains("=") || index + 1 < rest.count
+            else {
+                areAllNamed = false
+                continue
+            }
+            let option = rest.remove(at: index)
+            let value = option.contains("=") ? String(option.drop { $0 != "=" }.dropFirst()) : rest.remove(at: index)
+            if areAllNamed { first.append(value) } else { last.append(value) }
+        }
+        return first + rest + last
+    }
+
     // MARK: Descriptions for the tool
 
     /// The reply to `get_command_descriptions`.
@@ -134,7 +175,9 @@ package struct CephSignature: Sendable {
         ).json)
 
     private func description(of words: String) -> JSONFields {
-        let signature = words.split(separator: " ").map { String($0) as any JSONPart } + parameters.map(\.description)
+        let signature =
+            words.split(separator: " ").map { String($0) as any JSONPart }
+            + parameters.map { $0.description(as: typedName(of: $0)) }
         return [
             "sig": JSONText(json: "[\(signature.map(\.json).joined(separator: ","))]"), "help": command.entry.help,
             "module": "mon", "perm": command.entry.changes ? "rw" : "r", "flags": 0,
@@ -161,7 +204,7 @@ package struct CephSignature: Sendable {
 }
 
 extension CephSignature.Parameter {
-    fileprivate var description: JSONFields {
+    fileprivate func description(as name: String) -> JSONFields {
         var fields: JSONFields = ["name": name, "type": kind == .flag ? "CephBool" : "CephString"]
         if isList { fields["n"] = "N" }
         if isOptional || isList || kind != .argument { fields["req"] = false }
