@@ -55,6 +55,13 @@ package enum ClusterFeature: String, CaseIterable, Sendable {
     case lostBlocks = "a record of lost blocks"
     case shardsPerDomain = "crush-osds-per-failure-domain"
     case autoscaleFlag = "the flag noautoscale"
+    case attachments = "an attachment"
+    /// Headers list the devices that have written to their images.
+    case numberedConnections = "a numbered connection"
+    /// The record of a blocklisted session says whether its gateway may open the image again.
+    case reopenedSessions = "the reopening of an image"
+    /// The trash lists the images that are in groups.
+    case groupsInTrash = "a mark of a grouped image"
 
     /// The level that introduces the feature.
     package var level: FormatLevel { FormatLevel(rawValue: levelNumber) }
@@ -74,7 +81,9 @@ package enum ClusterFeature: String, CaseIterable, Sendable {
         case .backups, .mirroring: 8
         case .bucketSettings, .objectExtensions, .restrictedS3Keys, .swiftAPI: 9
         case .fileSystems: 10
-        case .deltaTransfers, .writeRefusals, .primaryHandover, .lostBlocks, .shardsPerDomain, .autoscaleFlag: 11
+        case .deltaTransfers, .writeRefusals, .primaryHandover, .lostBlocks, .shardsPerDomain, .autoscaleFlag,
+            .attachments, .numberedConnections, .reopenedSessions, .groupsInTrash:
+            11
         }
     }
 }

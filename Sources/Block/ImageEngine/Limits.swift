@@ -46,6 +46,8 @@ public enum ImageLimits {
     /// How many times the header is polled while a Ceph command holds an image that it took from a client that has
     /// since reconnected.
     static let commandPolls = 250
+    /// How many notifications a session may leave unanswered before the removal of its attachment blocklists it.
+    package static let fencingNotices = 2
     /// The valid image sizes in bytes. Backup tools create empty images and resize them later.
     public static let size = FormatLimits.size
     /// The valid orders. The order is the base-2 logarithm of the object size.

@@ -47,10 +47,12 @@ public enum ImageFeature: UInt64, CaseIterable, Sendable {
     package static let mirrored: UInt64 = 1 << 59
     /// A bit that RBD does not have: every writer must ask a witness.
     package static let witnessed: UInt64 = 1 << 58
+    /// A bit that RBD does not have: only clients with an attachment may write.
+    package static let attached: UInt64 = 1 << 57
 
     /// All bits that this release knows. Any other bit means that a later release wrote the header.
     package static let known =
-        cloneBits | withoutLock | importing | mirrored | witnessed
+        cloneBits | withoutLock | importing | mirrored | witnessed | attached
         | bits(of: [.striping, .deepFlatten, .dataPool, .migrating, .operations])
 
     /// Features that a new image accepts but does not get. They are only optimisations.

@@ -73,6 +73,12 @@ package enum ImageNaming {
     /// Header: clients with this identity have lost the image to its owner, and do not get it back by reconnecting. The
     /// value is the time when their last connection was lost, or 0 while they are connected.
     package static func displacedKey(_ seat: String) -> Bytes { Bytes("nacre_displaced_" + seat) }
+    /// Header: the devices that have written to the image (`DeviceHistory`).
+    package static let devices = Bytes("nacre_devices")
+    /// Header: the last writer, if that is a device (`DeviceConnection`). Clients of Ceph leave it unchanged.
+    package static let lastDevice = Bytes("nacre_last_device")
+    /// Header: who may write (`ImageAttachments`).
+    package static let attachments = Bytes("nacre_attachments")
     package static let openerPrefix = Bytes("nacre_opener_")
     /// The end of the key range of `openerKey`.
     package static let openerEnd = Bytes("nacre_opener`")
@@ -129,6 +135,8 @@ package enum ImageNaming {
 
     /// Images that were moved to the trash, by id.
     package static let trash = ObjectName("rbd_trash")
+    /// Trash: the image with this id is in a group. Ceph's clients ask nothing else before they move it there.
+    package static func groupedKey(_ id: String) -> Bytes { Bytes("nacre_grouped_" + id) }
     /// The snapshot schedules of a pool or namespace.
     package static let schedules = ObjectName("nacre_schedules")
     /// Settings of a pool.

@@ -25,6 +25,9 @@ public struct ImageOwner: Hashable, Sendable {
     /// Separates the gateway's name from the client's address in an owner's name.
     package static let separator: Character = "/"
 
+    /// The name of the gateway's process, without the client's address.
+    package var process: String { String(name.prefix { $0 != Self.separator }) }
+
     package init(decoding bytes: Bytes) throws(WireError) {
         var reader = ByteReader(bytes)
         self = try reader.versioned("owner of an image", supported: 1) { r, _ throws(WireError) in
@@ -56,6 +59,12 @@ package enum OwnershipLimits {
     package static let maxPeers = 16
     /// The maximum length of a text in the header, in bytes.
     package static let maxTextBytes = 512
+    /// The number of devices that a header remembers. A displaced device that is forgotten counts as newly mapped.
+    package static let maxDevices = 1024
+    /// The maximum number of attachments of an image.
+    package static let maxAttachments = 256
+    /// The maximum length of a holder's name in bytes. Kubernetes allows 256 for the id of a node.
+    package static let maxHolderBytes = 256
     /// Seconds after which a disconnected client is no longer expected back. Until then, any client that connects with
     /// the same seat counts as that client.
     package static let returnSeconds: UInt64 = 600

@@ -9,9 +9,14 @@ package struct OpenerRecord: Hashable, Sendable {
     package var mayHaveWritten: Bool
     /// The peers that use the image through this client.
     package var peers: [String]
+    /// The number of the attachment under which the client writes.
+    package var attachment: UInt64?
+    /// True if a command has blocklisted the client only to end its requests in transit, so that it may continue as a
+    /// new instance.
+    package var mayReopen = false
 
-    package init(client: UInt64, mayHaveWritten: Bool, peers: [String]) {
-        (self.client, self.mayHaveWritten, self.peers) = (client, mayHaveWritten, peers)
+    package init(client: UInt64, mayHaveWritten: Bool, peers: [String], attachment: UInt64? = nil) {
+        (self.client, self.mayHaveWritten, self.peers, self.attachment) = (client, mayHaveWritten, peers, attachment)
     }
 
     /// True for a Ceph client with a key that may write; its name is the only peer. It writes only while it owns the
@@ -30,6 +35,9 @@ package struct OpenerRecord: Hashable, Sendable {
         peers += try reader.readArray(atMost: OwnershipLimits.maxPeers) { r throws(WireError) in
             try r.readString(atMost: OwnershipLimits.maxTextBytes)
         }
+        guard reader.remaining > 0 else { return }
+        let number = try reader.readU64()
+        (attachment, mayReopen) = (number == 0 ? nil : number, try reader.readBool())
     }
 
     /// The client comes first, because the earliest releases read only that. Later ones also read one peer.
@@ -39,6 +47,9 @@ package struct OpenerRecord: Hashable, Sendable {
             writer.writeBool(mayHaveWritten)
             writer.writeString(peers.first ?? "")
             writer.writeArray(peers.dropFirst()) { $0.writeString($1) }
+            guard attachment != nil || mayReopen else { return }
+            writer.writeU64(attachment ?? 0)
+            writer.writeBool(mayReopen)
         }
     }
 }

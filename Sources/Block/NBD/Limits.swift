@@ -70,6 +70,12 @@ public enum Limits {
     public static let receivedPerTurn = 1024 * 1024
     /// Seconds that a connection being closed has to receive its last replies.
     public static let lingerSeconds = 10
+    /// An idle TCP connection is probed after `idle` seconds, and then every `interval` seconds.
+    static let keepAliveSeconds = (idle: 10, interval: 5)
+    /// A client whose machine has answered no probe for this many seconds counts as dead if its export is needed.
+    public static let silenceSeconds: UInt32 = 30
+    /// Otherwise, its connection is kept for this many seconds: a paused `nbd-client` could not reconnect.
+    static let keptSilenceSeconds = 7 * 86_400
     /// Longest file of pre-shared keys, in bytes.
     public static let keyFileBytes = 1024 * 1024
     /// Largest disk in memory, in bytes: 16 TiB of address space.

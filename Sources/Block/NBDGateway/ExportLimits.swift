@@ -4,17 +4,18 @@ import RADOS
 import RBD
 import Wire
 
-/// Enforces the rate limits of an export's image, which all its connections share. Confined to the event loop of the
-/// cluster's connection; `@unchecked Sendable` relies on that.
+/// Enforces the rate limits of an image, which all its connections to this gateway share. Confined to the image's
+/// event loop; `@unchecked Sendable` relies on that.
 ///
 /// The settings are read when the image is opened, whenever a notification says that its header has changed, and at
 /// intervals in case a notification was lost.
 final class ExportLimits: @unchecked Sendable {
     /// Nil while there are no limits. Requests then bypass this object.
     private(set) var gate: RateGate<(UInt64) -> Void>?
-    private var limits: RateLimits
+    private var limits: RateLimits?
     private let loop: any EventLoop
-    private let read: @Sendable () async throws -> RateLimits
+    /// The open sessions of the image. The settings are read through the latest.
+    private var sessions: [ImageSession<ExportReply>] = []
     private var refresh: RepeatedTask?
     private var timer: Scheduled<Void>?
     /// The time for which the timer is set.
@@ -26,47 +27,41 @@ final class ExportLimits: @unchecked Sendable {
     /// How often settings are read without a notification.
     private static let refreshInterval = TimeAmount.seconds(60)
 
-    /// Call this on the event loop.
-    init(_ limits: RateLimits, on loop: any EventLoop, read: @escaping @Sendable () async throws -> RateLimits) {
-        (self.limits, self.loop, self.read) = (limits, loop, read)
-        if !limits.rates.isEmpty { gate = RateGate(limits, now: Self.now) }
-        refresh = loop.scheduleRepeatedTask(initialDelay: Self.refreshInterval, delay: Self.refreshInterval) {
-            [weak self] _ in
-            self?.reload()
-        }
+    init(on loop: any EventLoop) { self.loop = loop }
+
+    /// Reads the limits through a session that was just opened, and follows them until `remove`.
+    func add(_ session: ImageSession<ExportReply>) async throws {
+        let known = try await Self.read(through: session)
+        try await loop.submit { [self] in
+            sessions.append(session)
+            session.onChangeNotice = { [weak self] in self?.reload() }
+            apply(known)
+            guard refresh == nil else { return }
+            session.connection.followClientSettings(for: self) { [weak self] in self?.reload() }
+            refresh = loop.scheduleRepeatedTask(initialDelay: Self.refreshInterval, delay: Self.refreshInterval) {
+                [weak self] _ in self?.reload()
+            }
+        }.get()
     }
 
-    /// The limits of an image that was just opened. If they cannot be read, the image is closed again.
-    static func of(_ image: ImageSession<ExportReply>) async throws -> ExportLimits {
-        let read: @Sendable () async throws -> RateLimits = { [weak image] in
-            guard let image else { throw RBDError(errno: ENOENT, "the image is closed") }
-            // The image may have been migrated since. A pool's settings are in its default namespace.
-            let pool = image.connection
-            let own = try await image.images.settings(of: image.info)
-            let wholePool = try await pool.sibling(pool.id, namespace: "")
-            return RateLimits(
-                own: own, shared: try await Images(pool: wholePool).poolSettings(), general: await pool.clientSettings()
-            )
-        }
-        do {
-            let known = try await read()
-            return try await image.loop.submit {
-                let limits = ExportLimits(known, on: image.loop, read: read)
-                image.onChangeNotice = { [weak limits] in limits?.reload() }
-                image.connection.followClientSettings(for: limits) { [weak limits] in limits?.reload() }
-                return limits
-            }.get()
-        } catch {
-            await image.close()
-            throw error
-        }
+    func remove(_ session: ImageSession<ExportReply>) { sessions.removeAll { $0 === session } }
+
+    private static func read(through session: ImageSession<ExportReply>) async throws -> RateLimits {
+        // The image may have been migrated since. A pool's settings are in its default namespace.
+        let pool = session.connection
+        let own = try await session.images.settings(of: session.info)
+        let wholePool = try await pool.sibling(pool.id, namespace: "")
+        return RateLimits(
+            own: own, shared: try await Images(pool: wholePool).poolSettings(), general: await pool.clientSettings())
     }
 
     /// Reads the settings again.
     func reload() {
+        guard let session = sessions.last else { return }
         guard !isReading else { return needsAnotherRead = true }
         isReading = true
-        loop.makeFutureWithTask { [read] in try await read() }.assumeIsolated().whenComplete { [weak self] result in
+        loop.makeFutureWithTask { try await Self.read(through: session) }.assumeIsolated().whenComplete {
+            [weak self] result in
             guard let self else { return }
             isReading = false
             // If they cannot be read, the known limits stay in force.

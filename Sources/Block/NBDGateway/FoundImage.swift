@@ -19,30 +19,28 @@ struct FoundImage: Sendable {
     let isFormerName: Bool
     let info: ImageInfo
     let snapshot: ImageSnapshot?
-    let key: Key
-
-    /// Connections with the same key share a handle.
-    struct Key: Hashable, Sendable {
-        let identity: ImageIdentity
-        /// The id of a client that fails over between gateways. Such a client can take back an image that it moved to
-        /// another gateway itself.
-        let client: String?
-    }
+    let identity: ImageIdentity
+    let options: ExportName.Options
 
     /// The prefix of export names that select an image by identity; no image has such a name. The identity follows, as
-    /// `describe` returns it. Then come `#` and the client id, if there is one, and `/` and the namespace, if there is
+    /// `describe` returns it. Then come `#` and the client's name, if there is one, and `/` and the namespace, if there is
     /// one.
     private static let identityPrefix = "@"
 
     /// Throws the client's error message when no image has this name.
-    init(_ name: String, in cluster: Cluster, defaultPool: Name, _ policy: ExportPolicy) async throws {
+    init(_ requested: String, in cluster: Cluster, defaultPool: Name, _ policy: ExportPolicy) async throws {
+        let isAlias = policy.aliases.contains { $0.name == Name(requested) }
+        let parsed = isAlias ? ExportName(plain: requested) : try ExportName(requested)
+        let name = parsed.base
         let alias = try policy.alias(name)
-
-        let known = alias == nil && name.hasPrefix(Self.identityPrefix) ? Self.key(name) : nil
+        let known = alias == nil && name.hasPrefix(Self.identityPrefix) ? Self.parts(of: name) : nil
+        var options = parsed.options
+        options.client = options.client ?? known?.client
+        self.options = options
         if let alias {
             spec = alias.spec
         } else if let known {
-            spec = try await known.key.identity.spec(in: known.namespace, of: cluster)
+            spec = try await known.identity.spec(in: known.namespace, of: cluster)
         } else {
             spec = try ImageDirectory.spec(name, defaultPool: defaultPool)
         }
@@ -53,11 +51,19 @@ struct FoundImage: Sendable {
         self.name = isFormer ? led.name : spec.image
         pool = isFormer ? try await place.sibling(images.poolID, namespace: images.namespace) : place
         (info, snapshot) = try await images.info(led.name, at: spec.snapshot)
-        isReadOnly = alias?.isReadOnly == true || info.header.mirror.map { $0.role != .primary } == true
-        let identity = try await ImageIdentity(info, at: snapshot?.id, of: images.poolID, in: cluster)
-        key = known?.key ?? Key(identity: identity, client: nil)
-        guard key.identity == identity else { throw Self.isRenamed(spec) }
+        let attachments = info.header.attachments
+        if let number = options.attachment, number > attachments.lastNumber {
+            throw OpenFailure(.refused, "'\(spec)' has no attachment \(number): see 'nacre rbd attachment ls'")
+        }
+        // A client whose attachment was removed gets errors. It would not reconnect to an export that has changed.
+        let mayOnlyRead = options.attachment.map { attachments[$0]?.isReadOnly == true } ?? attachments.areRequired
+        isReadOnly = alias?.isReadOnly == true || mayOnlyRead || info.header.mirror.map { $0.role != .primary } == true
+        identity = try await ImageIdentity(info, at: snapshot?.id, of: images.poolID, in: cluster)
+        guard known?.identity ?? identity == identity else { throw Self.isRenamed(spec) }
     }
+
+    /// True if the client presents an attachment that was removed.
+    var isDetached: Bool { options.attachment.map { info.header.attachments[$0]?.isBeingRemoved ?? true } ?? false }
 
     /// The image for a requested name. This also finds an image that has been renamed, while clients may return that
     /// know it by its former name.
@@ -78,12 +84,12 @@ struct FoundImage: Sendable {
         return (found.images, found.info, true)
     }
 
-    private static func key(_ name: String) -> (key: Key, namespace: Name)? {
+    private static func parts(of name: String) -> (identity: ImageIdentity, client: String?, namespace: Name)? {
         let parts = name.dropFirst(identityPrefix.count).split(
             atByte: "/", maxSplits: 1, omittingEmptySubsequences: false)
         let who = parts[0].split(atByte: "#", maxSplits: 1, omittingEmptySubsequences: false)
         guard let identity = ImageIdentity(who[0]) else { return nil }
-        return (Key(identity: identity, client: who.count == 2 ? who[1] : nil), parts.count == 2 ? Name(parts[1]) : "")
+        return (identity, who.count == 2 ? who[1] : nil, parts.count == 2 ? Name(parts[1]) : "")
     }
 
     static func isRenamed(_ spec: ImageSpec) -> OpenFailure {

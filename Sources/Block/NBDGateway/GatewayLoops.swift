@@ -6,6 +6,9 @@ struct GatewayLoop: Sendable {
     let number: Int
     let cluster: Cluster
     let use: LoopUse
+
+    /// A pool of the first loop's connection, as this loop's connection sees it.
+    func own(_ pool: RADOSPool) async throws -> RADOSPool { number == 0 ? pool : try await pool.through(cluster) }
 }
 
 /// The event loops on which a gateway opens images. The first one always runs, and others start on demand. All
@@ -29,18 +32,19 @@ public actor GatewayLoops {
     /// Uses only the event loop of this connection.
     public init(_ cluster: Cluster) { self.init(cluster) { cluster } }
 
-    /// The loop for an image of this pool, and the pool as the loop's connection sees it. Followed by one `close`.
-    func open(in pool: RADOSPool) async -> (loop: GatewayLoop, pool: RADOSPool) {
+    /// The loop for an image of this pool. Followed by one `close`.
+    func open(in pool: RADOSPool) async -> GatewayLoop {
         for (number, busy) in await use.busy() { choice.measured(number, busy: busy) }
         let number = choice.open()
-        guard number > 0 else { return (first, pool) }
+        guard number > 0 else { return first }
         do {
             let loop = try await loop(number)
-            return (loop, try await pool.through(loop.cluster))
+            _ = try await loop.own(pool)
+            return loop
         } catch {
             // Fall back to the first loop, which reports the error if the pool is gone.
             choice.move(from: number, to: 0)
-            return (first, pool)
+            return first
         }
     }
 

@@ -9,6 +9,7 @@ public final class GatewayUse: Sendable {
     private struct State {
         var loops: [LoopUse] = []
         var takeovers: [GatewayReport.Takeover] = []
+        var events: [GatewayReport.Incident] = []
         var onChange: @Sendable () -> Void = {}
         var ceph = CephImages()
     }
@@ -36,17 +37,34 @@ public final class GatewayUse: Sendable {
         changed()
     }
 
-    /// Adds the clients, loads and takeovers to a gateway's report.
+    func recordEvent(_ spec: ImageSpec, _ text: String) {
+        state.withLock { state in
+            if state.events.count == MonitorLimits.gatewayTakeovers { state.events.removeFirst() }
+            state.events.append(.init(image: spec.description, text: text))
+        }
+        changed()
+    }
+
+    /// Adds the clients, their loads and troubles, and the lines for the cluster's log to a gateway's report.
     package func fillReport(_ report: inout GatewayReport) async {
         let all = await each { $0.sample() }
         report.use(all.flatMap(\.exports))
         report.setLoads(all.flatMap(\.loads) + state.withLock(\.ceph.loads))
-        report.takeovers = state.withLock(\.takeovers)
+        (report.displaced, report.waiting) = (all.flatMap(\.displaced), all.flatMap(\.waiting))
+        addLog(to: &report)
     }
 
-    /// The monitors have received the first `count` takeovers.
-    package func takeoversReported(_ count: Int) {
-        state.withLock { $0.takeovers.removeFirst(min(count, $0.takeovers.count)) }
+    /// Adds the lines for the cluster's log that the monitors have not received.
+    package func addLog(to report: inout GatewayReport) {
+        (report.takeovers, report.events) = state.withLock { ($0.takeovers, $0.events) }
+    }
+
+    /// The monitors have received a report.
+    package func reported(_ report: GatewayReport) {
+        state.withLock {
+            $0.takeovers.removeFirst(min(report.takeovers.count, $0.takeovers.count))
+            $0.events.removeFirst(min(report.events.count, $0.events.count))
+        }
     }
 
     /// Updates the statistics of Ceph's clients, if this gateway reports them.

@@ -8,7 +8,7 @@ import Wire
 /// the names of a policy; a snapshot is read-only. With `@` and its identity, an image can be requested regardless of
 /// its name, see `FoundImage`.
 ///
-/// Connections that use the same image, under any name, share one handle, which is closed after the last of them.
+/// The connections of one `Writer` to an image, under any name, share one handle, which is closed after the last of them.
 public final class ImageDirectory: ExportDirectory {
     public typealias Disk = ImageExport
 
@@ -19,72 +19,49 @@ public final class ImageDirectory: ExportDirectory {
     private let loops: GatewayLoops
     private let defaultPool: Name
     private let policy: ExportPolicy
-    private let disks = SharedDisks<FoundImage.Key, ImageExport>()
-    /// The disks of read-only names: clients that write to the same image use another name.
-    private let readOnlyDisks = SharedDisks<FoundImage.Key, ImageExport>()
-    private let end = ShutdownFlag()
+    private let disks = SharedDisks<ImageExport.Key, ImageExport>()
+    private let homes = SharedDisks<ImageIdentity, ImageHome>()
     private let user: ImageUser
-    private let report: @Sendable (String) -> Void
+    private let waitsForSpace: Bool
+    private let gateway: GatewayContext
     /// The clients that this directory serves.
     public var use: GatewayUse { loops.use }
 
     /// The images of `cluster`; names without a pool refer to `defaultPool`. `user` determines how clients change
     /// images. Images are opened on `loops`, or all on the event loop of `cluster`. `report` receives log lines when
-    /// clients cannot write because another client owns an image.
+    /// clients cannot write because another client owns an image. With `waitsForSpace`, all writes wait instead of
+    /// failing with ENOSPC.
     public init(
         cluster: Cluster, loops: GatewayLoops? = nil, defaultPool: Name = ImageSpec.defaultPool,
         policy: ExportPolicy = ExportPolicy(),
-        user: ImageUser = ImageUser(), report: @escaping @Sendable (String) -> Void = { _ in }
+        user: ImageUser = ImageUser(), waitsForSpace: Bool = false,
+        report: @escaping @Sendable (String) -> Void = { _ in }
     ) {
         self.user = user
-        self.report = report
+        self.waitsForSpace = waitsForSpace
         self.cluster = cluster
         self.loops = loops ?? GatewayLoops(cluster)
         self.defaultPool = defaultPool
         self.policy = policy
+        gateway = GatewayContext(self.loops.use, log: report)
     }
 
     public func open(_ name: String) async throws(OpenFailure) -> ImageExport { try await open(name, for: "") }
 
     public func open(_ name: String, for peer: String) async throws(OpenFailure) -> ImageExport {
-        var user = user
-        user.peer = peer
+        guard !gateway.isStopping else { throw OpenFailure(.shutdown, "the server is stopping") }
         do {
             let found = try await find(name)
-            if let client = found.key.client { user.seat = client }
+            let key = await key(of: found, for: peer)
             // A gateway that refuses takeovers also admits only one writable client itself, as another gateway would
             // refuse the second one.
-            let isAlone = user.yields && !found.isReadOnly && found.snapshot == nil
+            let isAlone = user.yields && key.writer != nil
+            if isAlone { try await Images(pool: found.pool).dropDeadClients(of: found.info) }
             let taken: @Sendable (ImageExport) async -> any Error = { export in await export.busyFailure }
-            let disk = try await (found.isReadOnly ? readOnlyDisks : disks).use(
-                found.key, refusal: isAlone ? taken : nil
-            ) {
-                [user, report, end, use, loops] in
-                let spec = found.spec
-                let (loop, pool) = await loops.open(in: found.pool)
-                do {
-                    let image = try await ImageSession<ExportReply>.open(
-                        found.name, at: spec.snapshot, in: pool, for: user,
-                        report: { news in
-                            report(news.line(about: spec))
-                            if case .taken(let former) = news { use.recordTakeover(spec, from: former) }
-                        }
-                    ) {
-                        ExportReceiver($0)
-                    }
-                    guard image.info.id == found.info.id else {
-                        await image.close()
-                        throw FoundImage.isRenamed(spec)
-                    }
-                    let limits = try await ExportLimits.of(image)
-                    image.loop.execute { image.takeCommands() }
-                    return ImageExport(
-                        spec: spec, key: found.key, image: image, isReadOnly: found.isReadOnly,
-                        isSingleConnection: isAlone,
-                        limits: limits, until: end, use: loop.use
-                    ) { await loops.close(loop) }
-                } catch {
-                    await loops.close(loop)
+            let disk = try await disks.use(key, refusal: isAlone ? taken : nil) { [self] in
+                let home = try await homes.use(key.identity) { [loops] in await ImageHome(in: found.pool, on: loops) }
+                do { return try await open(found, key, for: peer, isAlone: isAlone, at: home) } catch {
+                    await homes.release(home, key.identity)
                     throw error
                 }
             }
@@ -95,12 +72,47 @@ public final class ImageDirectory: ExportDirectory {
         }
     }
 
+    private func key(of found: FoundImage, for peer: String) async -> ImageExport.Key {
+        guard !found.isReadOnly, found.snapshot == nil else {
+            return ImageExport.Key(identity: found.identity, writer: nil, waitsForSpace: false)
+        }
+        let writer = Writer(
+            found.options, from: peer, at: user, isShared: !found.info.header.hasExclusiveLock,
+            numbersConnections: await found.pool.level.supports(.numberedConnections))
+        return ImageExport.Key(
+            identity: found.identity, writer: writer, waitsForSpace: waitsForSpace || found.options.waitsForSpace)
+    }
+
+    private func open(
+        _ found: FoundImage, _ key: ImageExport.Key, for peer: String, isAlone: Bool, at home: ImageHome
+    ) async throws -> ImageExport {
+        var reader = user
+        (reader.peer, reader.reopens) = (peer, true)
+        let (user, spec) = (key.writer?.user(at: user, peer: peer) ?? reader, found.spec)
+        let image = try await ImageSession<ExportReply>.open(
+            found.name, at: spec.snapshot, in: try await home.loop.own(found.pool), for: user,
+            report: { [gateway] in gateway.record($0, of: user, about: spec) }, receiver: { ExportReceiver($0) })
+        do {
+            guard image.info.id == found.info.id else { throw FoundImage.isRenamed(spec) }
+            try await home.limits.add(image)
+            return try await image.loop.submit { [gateway, homes] in
+                ImageExport(found, key: key, image: image, isSingleConnection: isAlone, at: home, of: gateway) {
+                    await homes.release(home, key.identity)
+                }
+            }.get()
+        } catch {
+            await image.close()
+            throw error
+        }
+    }
+
     public func describe(_ name: String) async throws(OpenFailure) -> ExportDescription {
         do {
             let found = try await find(name)
             let size = found.snapshot?.size ?? found.info.header.size
             return ImageExport.description(
-                of: found.spec, found.key.identity, size: size.rawValue, isReadOnly: found.isReadOnly,
+                of: found.spec, found.identity, size: size.rawValue, isReadOnly: found.isReadOnly,
+                isDetached: found.isDetached,
                 snapshots: found.info.header.snapshots)
         } catch {
             throw Self.failure(error)
@@ -146,11 +158,11 @@ public final class ImageDirectory: ExportDirectory {
     public func close(_ export: ImageExport) async {
         // The export's clients may reconnect with stale caches, after other clients have continued without them.
         guard await !export.image.isShutOut() else { return }
-        await (export.isReadOnly ? readOnlyDisks : disks).release(export, export.key)
+        await disks.release(export, export.key)
     }
 
     /// Announces that the server is about to stop. The clients that it disconnects will reconnect to the next server.
-    public func willStop() { end.begin() }
+    public func willStop() { gateway.willStop() }
 
     package static func spec(_ name: String, defaultPool: Name) throws(OpenFailure) -> ImageSpec {
         guard !name.isEmpty else {

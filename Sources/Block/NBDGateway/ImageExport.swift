@@ -3,77 +3,9 @@ import NIOCore
 import Protocol
 import RADOS
 import RBD
-import Synchronization
 import Wire
 
-/// The reply to an NBD request, in the form that an image uses.
-package enum ExportReply: ImageReply {
-    case read(PendingReply)
-    case change(PendingReply)
-    case status(StatusReply, ImageContext)
-
-    package var isAwaited: Bool {
-        switch self {
-        case .read(let reply), .change(let reply): reply.isAwaited
-        case .status: true
-        }
-    }
-
-    package func finish(_ outcome: ImageOutcome) {
-        switch self {
-        case .read(let reply): Self.finish(reply, outcome)
-        case .change(let reply):
-            if case .failed(let errno) = outcome { reply.fail(Self.failure(errno)) } else { reply.complete() }
-        case .status(let reply, let context):
-            switch outcome {
-            case .extents(let extents):
-                reply.complete(with: extents.map { StatusExtent(length: $0.length, flags: context.flags($0)) })
-            case .failed(let errno): reply.fail(Self.failure(errno))
-            case .done, .data, .parts, .zeroes: preconditionFailure("a question ended with \(outcome)")
-            }
-        }
-    }
-
-    private static func finish(_ reply: PendingReply, _ outcome: ImageOutcome) {
-        switch outcome {
-        case .data(let data): reply.complete(with: data)
-        case .parts(let parts):
-            reply.complete(
-                with: parts.map { part -> ReadPart in
-                    switch part {
-                    case .data(let data): .data(data)
-                    case .zeroes(let count): .zeroes(count)
-                    }
-                })
-        case .zeroes: reply.completeWithZeroes()
-        case .failed(let errno): reply.fail(failure(errno))
-        case .done, .extents: preconditionFailure("a read ended with \(outcome)")
-        }
-    }
-
-    /// The NBD error for an errno of the cluster.
-    package static func failure(_ errno: Int32) -> IOFailure {
-        switch errno {
-        case Errno.noSpace, Errno.quota: .noSpace
-        case Errno.invalid: .invalid
-        case Errno.tryAgain: .outOfMemory
-        case Errno.notPermitted: .notPermitted
-        case Errno.blocklisted: .shutdown
-        default: .inputOutput
-        }
-    }
-}
-
-/// Passes replies on to an export's image. Not generic, so that this path is compiled for NBD's replies.
-final class ExportReceiver: ReplyReceiver {
-    private let image: ImageSession<ExportReply>
-
-    init(_ image: ImageSession<ExportReply>) { self.image = image }
-
-    func received(_ reply: OperationReply, token: UInt64) { image.received(reply, token: token) }
-}
-
-/// An RBD image as an NBD export, shared by all connections that use it. Confined to the event loop on which the image
+/// An RBD image as an NBD export, shared by the connections of one `Writer`. Confined to the event loop on which the image
 /// was opened.
 ///
 /// The image provides what NBD requires of an export:
@@ -83,63 +15,83 @@ final class ExportReceiver: ReplyReceiver {
 /// - Durability: an answered change is replicated and durable. So a flush has nothing to wait for, FUA costs nothing,
 ///   and several connections (or gateways) see the same disk.
 public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
+    /// Connections with the same key share a handle.
+    struct Key: Hashable, Sendable {
+        let identity: ImageIdentity
+        /// Nil for connections that only read.
+        let writer: Writer?
+        let waitsForSpace: Bool
+    }
+
     let spec: ImageSpec
-    let key: FoundImage.Key
+    let key: Key
     let image: ImageSession<ExportReply>
-    let isReadOnly: Bool
-    /// True if a client's connection was lost and no client has connected since, so that it may be about to reconnect.
-    private let isMissingClient = Atomic(false)
-    /// A lost connection had used the image.
-    private var hasLostClient = false
+    private let isDetached: Bool
+    private var connections = ExportClients()
     /// The number of connections that have sent a change.
     private var writers = 0
     /// True if the export accepts only one connection at a time.
     private let isSingleConnection: Bool
     private let limits: ExportLimits
-    private let shutdown: ShutdownFlag
+    /// Set if changes wait for space.
+    private let waiting: WaitingWrites?
+    /// Drops dead clients once another writer has the image.
+    private var sweep: RepeatedTask?
+    private let gateway: GatewayContext
     private let use: LoopUse
     private let closed: @Sendable () async -> Void
     private let processes = ClientProcesses()
-    /// The addresses of the NBD clients that use the export, one for each connection. Read it on the event loop.
-    package private(set) var clients: [String] = []
 
-    /// `closed` is called when the image is closed.
+    private static let sweepInterval = TimeAmount.seconds(5)
+    /// For how long a refused write is reported.
+    private static let refusalNanoseconds: UInt64 = 60_000_000_000
+
+    /// Call this on the image's event loop. `closed` is called when the image is closed.
     init(
-        spec: ImageSpec, key: FoundImage.Key, image: ImageSession<ExportReply>, isReadOnly: Bool,
-        isSingleConnection: Bool, limits: ExportLimits, until shutdown: ShutdownFlag, use: LoopUse,
-        closed: @escaping @Sendable () async -> Void
+        _ found: FoundImage, key: Key, image: ImageSession<ExportReply>, isSingleConnection: Bool, at home: ImageHome,
+        of gateway: GatewayContext, closed: @escaping @Sendable () async -> Void
     ) {
-        self.closed = closed
-        self.use = use
-        self.isSingleConnection = isSingleConnection
-        self.limits = limits
-        self.shutdown = shutdown
-        self.spec = spec
-        self.key = key
-        self.image = image
-        self.isReadOnly = isReadOnly
+        (spec, isDetached, limits, use) = (found.spec, found.isDetached, home.limits, home.loop.use)
+        (self.key, self.image, self.isSingleConnection) = (key, image, isSingleConnection)
+        (self.gateway, self.closed) = (gateway, closed)
+        waiting = key.waitsForSpace ? WaitingWrites(image) : nil
+        // The clients repeat these writes at the next gateway.
+        waiting?.onProbe = { [weak self] in if gateway.isStopping { self?.disconnectAll() } }
+        image.takeCommands()
+        image.objectLister = { images, info in try? await images.objectsToDiscard(of: info) }
+        image.onClientRequest = { [weak self] in self?.answer($0) ?? ServedClients() }
+        image.onLoss = { [weak self] in self?.displaced() }
+        // If the device uses this connection after all, it reconnects with a higher number.
+        image.onSuperseded = { [weak self] in self?.disconnectAll() }
     }
+
+    /// The addresses of the NBD clients that use the export, one for each connection. Read it on the event loop.
+    package var clients: [String] { connections.names }
+    /// True if a change has recently failed because these clients may not write.
+    var isRefusingWrites: Bool { image.timeSinceRefusal.map { $0 < Self.refusalNanoseconds } ?? false }
+    var isWaitingForSpace: Bool { waiting?.isWaiting ?? false }
 
     public var loop: (any EventLoop)? { image.loop }
     public var size: UInt64 { image.size }
     public var description: ExportDescription {
         var description = Self.description(
-            of: spec, key.identity, size: size, isReadOnly: isReadOnly, snapshots: image.info.header.snapshots)
+            of: spec, key.identity, size: size, isReadOnly: key.writer == nil, isDetached: isDetached,
+            snapshots: image.info.header.snapshots)
         if isSingleConnection { description.features.remove(.multipleConnections) }
         return description
     }
 
-    /// The separator before the identity, which is the last part of the description.
-    private static let identityMark = "; identity "
-
-    /// The description that clients get of an image, or of a snapshot, which is always read-only.
+    /// The description that clients get of an image, or of a snapshot, which is always read-only. Devices read the parts of
+    /// its summary after the semicolons, see `ExportProperties`.
     static func description(
-        of spec: ImageSpec, _ identity: ImageIdentity, size: UInt64, isReadOnly: Bool, snapshots: [ImageSnapshot]
+        of spec: ImageSpec, _ identity: ImageIdentity, size: UInt64, isReadOnly: Bool, isDetached: Bool,
+        snapshots: [ImageSnapshot]
     ) -> ExportDescription {
         ExportDescription(
             name: spec.description,
             summary:
-                "RBD image \(spec), replicated and durable before every reply\(identityMark)\(identity)",
+                "RBD image \(spec), replicated and durable before every reply\(isDetached ? "; attachment removed" : "")"
+                + "; takes options; identity \(identity)",
             size: size, isReadOnly: isReadOnly || spec.snapshot != nil,
             features: [.trim, .writeZeroes, .fastZero, .multipleConnections],
             contexts: ImageContext.contexts(of: spec, snapshots))
@@ -155,19 +107,23 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
     }
 
     public func write(offset: UInt64, data: Bytes, fua: Bool, reply: PendingReply) {
-        guard limits.gate == nil else {
-            return passChange(length: UInt64(data.count), reply) { [image] in
-                image.write(offset: offset, data: data, reply: .change(reply))
+        guard limits.gate == nil, waiting == nil else {
+            return passChange(offset, UInt64(data.count), bytes: UInt64(data.count), reply) { [image] in
+                image.write(offset: offset, data: data, reply: $0)
             }
         }
         image.write(offset: offset, data: data, reply: .change(reply))
     }
 
-    /// Executes a change as soon as the limits allow it, if its client is still connected.
-    private func passChange(length: UInt64, _ reply: PendingReply, _ body: @escaping () -> Void) {
-        limits.pass(isRead: false, length: length) { [image] waited in
+    /// Executes a change as soon as the limits allow it, if its client is still connected. `bytes` count against them.
+    private func passChange(
+        _ offset: UInt64, _ length: UInt64, bytes: UInt64, _ reply: PendingReply,
+        _ submit: @escaping (ExportReply) -> Void
+    ) {
+        if let waiting, limits.gate == nil { return waiting.begin(offset..<offset + length, reply, submit) }
+        limits.pass(isRead: false, length: bytes) { [image, waiting] waited in
             guard reply.isAwaited else { return reply.fail(.inputOutput) }
-            image.late(by: waited, body)
+            image.late(by: waited) { waiting?.begin(offset..<offset + length, reply, submit) ?? submit(.change(reply)) }
         }
     }
 
@@ -177,8 +133,8 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
 
     public func trim(offset: UInt64, length: UInt64, fua: Bool, reply: PendingReply) {
         // A request that transfers no data counts towards IOPS limits only.
-        passChange(length: 0, reply) { [image] in
-            image.discard(offset: offset, length: length, reply: .change(reply))
+        passChange(offset, length, bytes: 0, reply) { [image] in
+            image.discard(offset: offset, length: length, reply: $0)
         }
     }
 
@@ -186,8 +142,8 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
         let keepsSpace = options.contains(.noHole)
         // Keeping the space requires writing the zeros, which is no faster than a write.
         if keepsSpace, options.contains(.fast) { return reply.fail(.notSupported) }
-        passChange(length: keepsSpace ? length : 0, reply) { [image] in
-            image.writeZeroes(offset: offset, length: length, keepsSpace: keepsSpace, reply: .change(reply))
+        passChange(offset, length, bytes: keepsSpace ? length : 0, reply) { [image] in
+            image.writeZeroes(offset: offset, length: length, keepsSpace: keepsSpace, reply: $0)
         }
     }
 
@@ -196,16 +152,17 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
         image.ask(context.query, offset: offset, length: length, isOne: isOne, reply: .status(reply, context))
     }
 
-    public func joined(by client: String) {
-        clients.append(client)
-        isMissingClient.store(false, ordering: .relaxed)
+    // MARK: Clients
+
+    public func joined(by client: ExportClient) {
+        connections.joined(client)
         use.changed(self)
-        Task { [processes] in await processes.joined(client) }
+        Task { [processes, name = client.name] in await processes.joined(name) }
         image.isUsed(by: clients)
     }
 
-    public func left(by client: String) {
-        if let index = clients.firstIndex(of: client) { clients.remove(at: index) }
+    public func left(by client: ExportClient) {
+        connections.left(client)
         use.changed(self)
         image.isUsed(by: clients)
     }
@@ -216,16 +173,38 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
     /// client, the image is closed anyway.
     public func writerLeft() {
         writers -= 1
-        if writers == 0, clients.count > 1, !hasLostClient, !shutdown.hasStarted { image.release() }
+        if writers == 0, connections.all.count > 1, !connections.hasLostClient, !gateway.isStopping { image.release() }
     }
 
-    /// The supervisor of a kernel device offers it connections that it may not need: the loss of an unused one does not
-    /// matter.
     public func connectionLost(_ connection: ConnectionID, hasAsked: Bool) {
-        hasLostClient = hasLostClient || hasAsked
-        // An unused connection may have replaced a used one.
-        if hasLostClient { isMissingClient.store(true, ordering: .relaxed) }
+        connections.connectionLost(hasAsked: hasAsked)
     }
+
+    /// Another writer has the image, or nobody may write.
+    private func displaced() {
+        sweep =
+            sweep
+            ?? image.loop.scheduleRepeatedTask(initialDelay: .zero, delay: Self.sweepInterval) { [weak self] _ in
+                _ = self?.answer(.dropDead)
+            }
+    }
+
+    private func answer(_ request: ClientRequest) -> ServedClients {
+        let chosen = connections.select(for: request)
+        let followsSize = key.writer.map { Seat.isDevice($0.seat) } ?? false
+        let served = ServedClients(
+            chosen.map { .init(name: $0.name, followsSize: followsSize || $0.followsSize) },
+            isEnding: request != .list && chosen.count == connections.all.count)
+        guard request != .list else { return served }
+        for client in served.clients {
+            let reason = request == .dropDead ? "its machine does not answer" : "an administrator has asked for it"
+            gateway.record("\(client.name) was dropped, because \(reason)", about: spec)
+        }
+        for client in chosen { client.disconnect() }
+        return served
+    }
+
+    private func disconnectAll() { for client in connections.all { client.disconnect() } }
 
     /// The error for a client that wants exclusive use of the image.
     var busyFailure: OpenFailure {
@@ -245,20 +224,16 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
     }
 
     package func close() async {
-        _ = try? await image.loop.submit { [limits] in limits.stop() }.get()
-        var isClean = !shutdown.hasStarted
+        let departure = try? await image.loop.submit { [self] in
+            sweep?.cancel()
+            limits.remove(image)
+            return connections.departure
+        }.get()
+        var isClean = !gateway.isStopping
         // If a virtual machine was killed, its memory is gone, and a machine started in its place has to read
         // everything again.
-        if isClean, isMissingClient.load(ordering: .relaxed) { isClean = await processes.haveEnded() }
-        await image.close(tookLeave: isClean)
+        if isClean, departure != .clean { isClean = await processes.haveEnded() }
+        await image.close(tookLeave: isClean, wasDropped: departure == .dropped)
         await closed()
     }
-}
-
-/// Whether the server is stopping, in which case it disconnects clients that did not ask to disconnect.
-final class ShutdownFlag: Sendable {
-    private let flag = Atomic(false)
-
-    var hasStarted: Bool { flag.load(ordering: .relaxed) }
-    func begin() { flag.store(true, ordering: .relaxed) }
 }

@@ -9,6 +9,8 @@ final class LoopUse: @unchecked Sendable {
     struct Report: Sendable {
         var exports: [GatewayReport.Export] = []
         var loads: [GatewayReport.Load] = []
+        var displaced: [GatewayReport.Incident] = []
+        var waiting: [GatewayReport.Incident] = []
     }
 
     let number: Int
@@ -41,19 +43,30 @@ final class LoopUse: @unchecked Sendable {
     }
 
     func sample() -> Report {
-        let now = NIODeadline.now()
+        let (now, images) = (NIODeadline.now(), Dictionary(grouping: exports.values, by: \.spec))
         let seconds = Double((now - lastSample.time).nanoseconds) / 1e9
         if seconds >= Self.minSampleSeconds {
             let work = nacre_busy_nanoseconds()
-            lastLoads = exports.map { id, export in
-                GatewayReport.Load(
-                    of: export.spec, from: lastSample.statistics[id] ?? ImageStatistics(), to: export.image.statistics,
-                    seconds: seconds, slowest: export.image.slowestRequest)
+            lastLoads = images.map { spec, sessions in
+                var recent = ImageStatistics()
+                for export in sessions {
+                    let before = lastSample.statistics[ObjectIdentifier(export)] ?? ImageStatistics()
+                    recent.reads = recent.reads + (export.image.statistics.reads - before.reads)
+                    recent.writes = recent.writes + (export.image.statistics.writes - before.writes)
+                }
+                return GatewayReport.Load(
+                    of: spec, from: ImageStatistics(), to: recent, seconds: seconds,
+                    slowest: sessions.compactMap(\.image.slowestRequest).max { $0.total < $1.total })
             }
             busy = Int(Double(work - lastSample.work) / seconds / 1e7)
             lastSample = (exports.mapValues(\.image.statistics), work, now)
         }
         return Report(
-            exports: exports.values.map { .init(image: $0.spec.description, clients: $0.clients) }, loads: lastLoads)
+            exports: images.map { .init(image: $0.description, clients: $1.flatMap(\.clients).sorted()) },
+            loads: lastLoads, displaced: incidents(\.isRefusingWrites), waiting: incidents(\.isWaitingForSpace))
+    }
+
+    private func incidents(_ isConcerned: (ImageExport) -> Bool) -> [GatewayReport.Incident] {
+        exports.values.filter(isConcerned).map { .init(image: $0.spec.description, text: $0.clients.first ?? "") }
     }
 }

@@ -2,23 +2,26 @@ import RBD
 
 extension OwnershipEvent {
     /// One line for the gateway's log: what has happened to an export, and what to do.
-    func line(about spec: ImageSpec) -> String {
+    func line(about spec: ImageSpec, for user: ImageUser) -> String {
         switch self {
         case .taken(let owner): "\(spec) was taken over from \(ImageSpec.shown(owner.name))"
-        case .lost(let owner?):
-            "\(spec) was taken over by \(ImageSpec.shown(owner.name)): writes of clients here fail until they "
-                + "all disconnect and reconnect"
-        case .lost(nil):
-            "\(spec) was taken from its clients here by 'rbd lock rm': their writes fail until they reconnect"
+        case .lost(let owner):
+            "\(spec) was \(owner.map { "taken over by \(ImageSpec.shown($0.name))" } ?? "taken away by a command or another writer"): "
+                + "writes of \(ImageSpec.shown(user.peer)) fail until \(Self.remedy(for: user))"
         case .refused(let owner):
             "\(spec) belongs to \(ImageSpec.shown(owner.name)), who took it from a client here: writes from "
                 + "here fail until it is closed there, or its lock is broken with 'nacre rbd lock rm'"
         case .shutOut:
-            "\(spec) was blocklisted, because this gateway was unresponsive and the image was changed "
-                + "meanwhile: all I/O to it fails here until the gateway is restarted"
+            "\(spec) was blocklisted by an administrator, or was rolled back or moved while this gateway was "
+                + "unresponsive: all I/O to it fails here until the gateway is restarted"
         case .barred(let why):
             "\(spec) was moved to a pool or namespace that this gateway cannot access, and is no longer "
                 + "exported here: \(why). Give the gateway's key access, then reconnect the clients"
         }
+    }
+
+    private static func remedy(for user: ImageUser) -> String {
+        if user.connection != nil { return "the device is mapped again" }
+        return user.attachment == nil ? "it disconnects and reconnects" : "it connects with a listed attachment"
     }
 }

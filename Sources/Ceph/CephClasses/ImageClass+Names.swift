@@ -189,6 +189,7 @@ extension ImageClass {
             guard !decoded.isOfMigration else { throw .errno(Errno.notSupported) }
             try context.perform(.create(exclusive: false))
             guard try context.value(ImageNaming.idKey(id)) == nil else { throw .errno(Errno.exists) }
+            guard try context.value(ImageNaming.groupedKey(id)) == nil else { throw .errno(Errno.tooManyLinks) }
             try context.set(ImageNaming.idKey(id), entry.compacted())
             return .empty
         }

@@ -106,6 +106,7 @@ struct ImageLock {
         if holder == nil, request.mustRenew { throw .errno(Errno.noEntry) }
         guard request.kind == .exclusive else { throw .errno(Errno.notSupported) }
         try header.refuseUnusable()
+        guard try header.features & ImageFeature.attached == 0 else { throw .errno(Errno.readOnly) }
         let owner = ImageOwner(client: context.client, name: context.clientName, seat: "")
         var state = ObjectLock.State()
         (state.kind, state.tag) = (.exclusive, request.tag)
@@ -177,7 +178,7 @@ struct ImageLock {
 
     /// Disables `exclusive-lock`: the image no longer has an owner that keeps others from writing.
     static func disable(in context: any ObjectContext) throws(ClassFailure) {
-        try context.remove([ImageNaming.owner, ImageNaming.lock, ImageNaming.pausedOwner])
+        try context.remove([ImageNaming.owner, ImageNaming.lock, ImageNaming.pausedOwner, ImageNaming.devices])
         try context.perform(.removeOmapRange(from: ImageNaming.displacedPrefix, to: ImageNaming.displacedEnd))
     }
 

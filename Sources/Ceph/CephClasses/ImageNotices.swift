@@ -12,7 +12,7 @@ package enum ImageNotices {
             CephNotice.headerChange
         case ImageNaming.imageWanted: CephNotice.lockRequest
         case ImageNaming.imageFree: CephNotice.lockRelease
-        default: payload
+        default: ClientRequest(payload) == nil ? payload : CephNotice.headerChange
         }
     }
 
@@ -24,9 +24,10 @@ package enum ImageNotices {
         }
     }
 
-    /// True for a request, in either encoding, that makes the owner release or change the image.
+    /// True for a request, in either encoding, that makes the owner release or change the image, or that ends connections.
     package static func changesImage(_ payload: Bytes) -> Bool {
-        payload == ImageNaming.imageWanted || [.operation, .lockRequested].contains(CephNotice(payload))
+        if let request = ClientRequest(payload) { return request != .list }
+        return payload == ImageNaming.imageWanted || [.operation, .lockRequested].contains(CephNotice(payload))
     }
 
     /// The answer of the Nacre client that accepted a command; see `DelegatedCommand`.

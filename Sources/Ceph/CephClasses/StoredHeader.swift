@@ -147,7 +147,7 @@ enum HeaderFeatures {
     static let neededToRead =
         ImageFeature.bits(of: [.layering, .striping, .dataPool, .migrating]) | ImageFeature.witnessed
     /// The features that a client must support to write to the image.
-    static let neededToWrite = UInt64(0xfff) | ImageFeature.ownBlocks | ImageFeature.witnessed
+    static let neededToWrite = UInt64(0xfff) | ImageFeature.ownBlocks | ImageFeature.witnessed | ImageFeature.attached
 
     /// The features that clients pick from their defaults when the user names none.
     static func offered(at level: FormatLevel) -> UInt64 {

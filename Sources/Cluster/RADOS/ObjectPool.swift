@@ -43,11 +43,16 @@ public protocol ObjectPool: AnyObject, Sendable {
     /// Asks the monitors to blocklist a client instance for some time. An OSD executes any later request through this
     /// pool only once it enforces the blocklist, and so after that client's last request.
     func blocklist(_ client: UInt64, seconds: UInt64) async throws(RADOSError)
+    /// Whether the latest known map blocklists a client instance.
+    func isBlocklisted(_ client: UInt64) async -> Bool
 }
 
 extension ObjectPool {
     /// The default is the format level of the first release.
     public var level: FormatLevel { get async { .oldest } }
+
+    /// The default knows of no blocklist.
+    public func isBlocklisted(_ client: UInt64) async -> Bool { false }
 
     /// Executes the steps atomically on an object without snapshots.
     @discardableResult

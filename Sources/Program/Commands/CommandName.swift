@@ -71,7 +71,8 @@ package struct CommandName {
         "--encrypt", "--no-encrypt", "--services", "--start-services", "--wipe",
         "--namespace-isolated", "--namespace_isolated", "--no-mds", "--no-shrink", "--no_shrink", "--repair",
         "--data-objects", "--retain-snapshots", "--retain_snapshots",
-        "--thick-provision", "--tls-verify-peer", "--version", "--wait", "--whole-object", "--yes-i-really-mean-it",
+        "--thick-provision", "--tls-verify-peer", "--version", "--wait", "--wait-for-space", "--off",
+        "--whole-object", "--yes-i-really-mean-it",
         "--yes-i-really-really-mean-it", "-R", "-a", "-h", "-l",
     ]
 

@@ -19,10 +19,12 @@ import Wire
     Terminal.write(line + "\n", to: STDOUT_FILENO)
 }
 
-/// The addresses of an NBD server.
+/// The options of every NBD server.
 struct NBDListenOptions: ParsableArguments {
     @Flag(help: "Also listen at addresses that other hosts can reach, although clients are not authenticated.")
     var allowRemote = false
+    @Flag(help: "Let writes over NBD wait when a pool is full or at its quota, instead of failing. For kernel devices.")
+    var waitForSpace = false
 
     static let standard = "127.0.0.1:\(ListenAddress.defaultPort)"
 
@@ -38,7 +40,7 @@ struct NBDListenOptions: ParsableArguments {
             throw CommandError(errno: EINVAL, "the server listens nowhere: give --socket, or an address")
         }
         var configuration = NBDConfiguration(listen: addresses, sockets: sockets)
-        configuration.allowRemote = allowRemote
+        (configuration.allowRemote, configuration.waitsForSpace) = (allowRemote, waitForSpace)
         configuration.polling = waiting.polling
         return configuration
     }
@@ -387,7 +389,7 @@ struct NBDCommand: AsyncParsableCommand {
             let policy = try exports.policy
             return { try await .nbd(configuration, monitors: monitors, key: key, isShared: isShared, policy: policy) }
         }
-        guard !isShared, exports.areAllImages else {
+        guard !isShared, !options.waitForSpace, exports.areAllImages else {
             throw CommandError(errno: EINVAL, "--memory serves no images: leave out the options about them")
         }
         let size: ByteCount

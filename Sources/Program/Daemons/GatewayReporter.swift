@@ -43,7 +43,7 @@ package final class GatewayReporter: Sendable {
             var report = baseReport
             await use.fillReport(&report)
             isKnown.store(true, ordering: .relaxed)
-            if await send(report, Self.requestTimeout) { use.takeoversReported(report.takeovers.count) }
+            if await send(report, Self.requestTimeout) { use.reported(report) }
             do { try await Task.sleep(for: Self.pause) } catch { return }
         }
     }
@@ -64,8 +64,9 @@ package final class GatewayReporter: Sendable {
     /// Reports that the gateway shuts down, so that it is not reported as missing.
     func end() async {
         reporting.withLock { $0?.cancel() }
-        guard isKnown.load(ordering: .relaxed) else { return }
         var last = baseReport
+        use.addLog(to: &last)
+        guard isKnown.load(ordering: .relaxed) || !last.takeovers.isEmpty || !last.events.isEmpty else { return }
         last.isLeaving = true
         _ = await send(last, Self.finalTimeout)
     }

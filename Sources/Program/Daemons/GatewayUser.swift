@@ -4,10 +4,9 @@ import RADOS
 import RBD
 
 extension ImageUser {
-    /// The image user that acts for an NBD server's clients. The clients reconnect to the server's next incarnation at
-    /// the same address, but do not survive a reboot of their machine.
+    /// The image user that acts for the clients on the host of an NBD server.
     static func gateway(at addresses: [ListenAddress], isShared: Bool, isExclusive: Bool = false) -> ImageUser {
-        let seat = ([HostName.current, boot] + addresses.map(\.description)).joined(separator: " ")
+        let seat = Seat.gateway(host: HostName.current, boot: boot, addresses: addresses.map(\.description))
         var user = ImageUser(rule: isShared ? .shared : .alone, seat: seat)
         user.yields = isExclusive
         return user

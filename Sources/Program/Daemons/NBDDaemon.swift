@@ -24,6 +24,10 @@ package struct NBDConfiguration: Sendable {
     package var serials: [String: String] = [:]
     /// Whether images that other clients use are refused.
     package var isExclusive = false
+    /// Whether writes wait for space instead of failing.
+    package var waitsForSpace = false
+    /// False for a server that only shows that it can start.
+    package var servesClients = true
     /// Whether other hosts may reach it.
     package var allowRemote = false
     /// Its TLS settings, if it uses TLS.
@@ -190,7 +194,8 @@ extension RunningDaemon {
             cluster: cluster, loops: loops, policy: policy,
             user: .gateway(
                 at: configuration.addresses, isShared: isShared, isExclusive: configuration.isExclusive),
-            report: { logger.warning("\($0)") })
+            waitsForSpace: configuration.waitsForSpace, report: { logger.warning("\($0)") })
+        if !configuration.servesClients { images.willStop() }
         let server = await images.server(on: cluster.loop, options: configuration.options(logger))
         let schedules = Task { await cluster.keepSchedules { logger.warning("\($0)") } }
         let reporter = GatewayReporter(cluster, configuration.baseReport, images.use)

@@ -36,8 +36,11 @@ import Testing
             let device = folder.appendingPathComponent("nbd\(number)")
             try FileManager.default.createDirectory(at: device, withIntermediateDirectories: true)
             try Data().write(to: device.appendingPathComponent("pid"))
-            try Data("nacre1 f.1.\(number) /run/nacre/nbd.sock \(export)\n".utf8)
-                .write(to: device.appendingPathComponent("backend"))
+            try Data(
+                "nacre1 f.1.\(number) /run/nacre/nbd.sock \(export)\(number % 2 == 0 ? "" : "@@device=1f,attachment=2")\n"
+                    .utf8
+            )
+            .write(to: device.appendingPathComponent("backend"))
         }
         let process = Process()
         process.executableURL = URL(fileURLWithPath: "/bin/sh")

@@ -7,8 +7,12 @@ import Testing
         let both = try #require(GatewayList("/run/a,10.0.0.1:2"))
         for gateways in [GatewayList(.service), GatewayList(.standard), both] {
             for export in ["rbd/a", "p/n/an image@with snap ", "rbd/ü"] {
-                let backend = BackendIdentifier(identity: "f.1.2", gateways: gateways, export: export)
-                #expect(BackendIdentifier(backend.text) == backend)
+                for claim in [
+                    nil, DeviceClaim(device: .max), DeviceClaim(device: 1, attachment: 3, waitsForSpace: true),
+                ] {
+                    let backend = BackendIdentifier(identity: "f.1.2", gateways: gateways, export: export, claim: claim)
+                    #expect(BackendIdentifier(backend.text) == backend)
+                }
             }
         }
         for other in ["", "nacre1", "nacre1 f", "rbd/a", "nacre1 f :1 rbd/a", "nacre2 f /run/a rbd/a"] {

@@ -122,11 +122,16 @@ import NBDGateway
                 try await Cluster.connect(monitors: [monitor], name: "test@host:1")
             }
             let directory = ImageDirectory(cluster: cluster, loops: loops)
-            var exports: [ImageExport] = []
+            var (exports, clients) = ([ImageExport](), [NIOLoopBound<ExportClient>]())
             for number in 0..<9 {
                 try await images.create(Name("disk\(number)"), size: ByteCount(1 << 20))
                 let export = try await directory.open("disk\(number)")
-                try await (export.loop ?? cluster.loop).submit { export.joined(by: "client\(number)") }.get()
+                let loop = export.loop ?? cluster.loop
+                let client = try await loop.submit {
+                    NIOLoopBound(ExportClient(name: "client\(number)"), eventLoop: loop)
+                }.get()
+                try await loop.submit { export.joined(by: client.value) }.get()
+                clients.append(client)
                 exports.append(export)
             }
             #expect(exports.map { $0.loop === cluster.loop } == (0..<9).map { $0 < 7 })
@@ -137,8 +142,8 @@ import NBDGateway
             await directory.use.fillReport(&report)
             #expect(report.exports.map(\.clients) == (0..<9).map { ["client\($0)"] })
 
-            for (number, export) in exports.enumerated() {
-                try await (export.loop ?? cluster.loop).submit { export.left(by: "client\(number)") }.get()
+            for (client, export) in zip(clients, exports) {
+                try await client.eventLoop.submit { export.left(by: client.value) }.get()
                 await directory.close(export)
             }
             let again = try await directory.open("disk8")

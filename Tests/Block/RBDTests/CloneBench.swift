@@ -165,7 +165,7 @@ final class OpenClone: ImageObjects, @unchecked Sendable {
         let old = image!
         (self.next, place) = (nil, nil)
         image = Image(next, cookie: cookie, objects: self)
-        image.resume(for: old, owner: next.header.owner)
+        image.resume(for: old, header: next.header)
     }
 
     func moved(to place: ImagePlace) { self.place = place }

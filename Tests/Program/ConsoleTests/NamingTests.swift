@@ -42,6 +42,8 @@ import Testing
         "snap schedule rm": .scheduled(), "snap schedule status": .scheduled(),
         "snap rollback": .snapshot(), "snap protect": .onlySnapshot, "snap unprotect": .onlySnapshot,
         "snap rename": .renaming(option: "--dest"), "snap limit set": .image("--limit 1"), "snap limit clear": .image(),
+        "attachment ls": .image(), "attachment add": .image("H"), "attachment rm": .image("H"),
+        "attachment require": .image(), "disconnect": .image("C"),
         "lock ls": .image(), "lock add": .image("L"), "lock rm": .image("L client.1"), "pool init": .pool,
         "pool stats": .place, "clone": .copy, "children": .snapshot(), "flatten": .image(), "export": .snapshot("F"),
         "import": .newImage, "export-diff": .snapshot("F"), "import-diff": .image("--path F"), "merge-diff": .nothing,

@@ -73,7 +73,8 @@ struct MappingOptions: ParsableArguments {
         name: [.customShort("o"), .long],
         help: ArgumentHelp(
             """
-            Separated by commas: ro, device=/dev/nbdN, reattach-timeout=SECONDS (how long I/O waits for a gateway \
+            Separated by commas: ro, device=/dev/nbdN, attachment=NUMBER (see `rbd attachment`), wait-for-space (writes \
+            wait when the pool is full, instead of failing), reattach-timeout=SECONDS (how long I/O waits for a gateway \
             before it fails; default: a day), io-timeout=SECONDS (after which a request is sent again; default: \
             never). For unmap: force.
             """, valueName: "options"))
@@ -256,6 +257,13 @@ extension DeviceCommand {
                 throw CommandError(
                     errno: EINVAL, "\(device.path) is writable, which cannot be changed: unmap it and map it again")
             }
+            let (wanted, claim) = (options.mapping, device.backend.claim)
+            guard wanted.attachment ?? claim?.attachment == claim?.attachment,
+                !wanted.waitsForSpace || claim?.waitsForSpace == true
+            else {
+                throw CommandError(
+                    errno: EINVAL, "the options of \(device.path) cannot be changed: unmap it and map it again")
+            }
             let gateways = try mapping.gateway.map { text throws(CommandError) in try HostDevices.gateways(text) }
             do throws(MappingError) {
                 _ = try DeviceMapper().attach(device, at: gateways)
@@ -342,6 +350,8 @@ private struct DeviceRow: Report {
     var device: String
     /// The image's identity, which stays unique even if its name is reused.
     var cookie: String
+    /// The number of the attachment under which it uses the image.
+    var attachment: UInt64?
 
     init(_ device: MappedDevice) {
         let spec = try? ImageSpec(spec: device.backend.export)
@@ -353,5 +363,6 @@ private struct DeviceRow: Report {
         snap = spec?.snapshot ?? "-"
         self.device = device.path
         cookie = device.backend.identity
+        attachment = device.backend.claim?.attachment
     }
 }

@@ -29,6 +29,8 @@ struct DeviceOptions: Sendable {
         case ("ro", nil), ("read-only", nil), ("read_only", nil): mapping.isReadOnly = true
         case ("rw", nil): mapping.isReadOnly = false
         case ("force", nil): isForced = true
+        case ("wait-for-space", nil): mapping.waitsForSpace = true
+        case ("attachment", let value?) where UInt64(value) ?? 0 > 0: mapping.attachment = UInt64(value)
         // These options configure the kernel's Ceph client. Here, they either apply to every device anyway, or affect
         // only performance.
         case (let name, nil) where Self.ignoredOptions.contains(name): break
@@ -42,7 +44,7 @@ struct DeviceOptions: Sendable {
             throw CommandError(
                 errno: EINVAL,
                 "option '\(name)' is unknown or has an invalid value: give ro, rw, device=/dev/nbdN, "
-                    + "reattach-timeout=SECONDS, io-timeout=SECONDS or force")
+                    + "attachment=NUMBER, wait-for-space, reattach-timeout=SECONDS, io-timeout=SECONDS or force")
         }
     }
 

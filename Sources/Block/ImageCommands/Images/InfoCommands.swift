@@ -143,12 +143,15 @@ extension RBDCommand {
                     })
                 report.migration = try await MigrationReport(of: info, in: images)
                 report.barred = try await BarredReport(from: info, in: images)
+                if info.header.attachments.areRequired {
+                    report.attachments = info.header.attachments.all.map(AttachmentRow.init)
+                }
                 clientOptions.output.show(report, as: XMLNames("status")) { report in
                     let watchers = zip(watchers, report.watchers).map {
                         "\twatcher=\($1.address) \($1.address) cookie=\($1.cookie) (\($0.label($1.peers ?? [])))"
                             + ($1.formerNames.map { " as \($0.map(\.text).joined(separator: ","))" } ?? "") + "\n"
                     }
-                    let more = (report.barred?.text ?? "") + (report.migration?.text ?? "")
+                    let more = report.attachmentText + (report.barred?.text ?? "") + (report.migration?.text ?? "")
                     return (watchers.isEmpty ? "Watchers: none" : "Watchers:\n" + watchers.joined())
                         + (watchers.isEmpty && !more.isEmpty ? "\n" : "") + more
                 }
@@ -340,13 +343,21 @@ private struct ImageStatus: Report {
     var migration: MigrationReport?
     /// Absent if every client may change the image.
     var barred: BarredReport?
+    /// Absent unless the image requires attachments.
+    var attachments: [AttachmentRow]?
+
+    var attachmentText: String {
+        guard let attachments else { return "" }
+        return (attachments.isEmpty ? "Attachments: none, so nobody may write\n" : "Attachments:\n")
+            + attachments.map { "\t\($0.number) \(Text.clean($0.holder.text)) (\($0.access))\n" }.joined()
+    }
 }
 
 /// The clients that may not change an image, in the output of `rbd status`.
 private struct BarredReport: Codable {
     /// The clients of a gateway.
     struct Clients: Codable {
-        /// The gateway's host and addresses.
+        /// The gateway's host and addresses, perhaps after those of the clients; or `device` and an id.
         var gateway: String
         /// When the bar expires if the clients stay disconnected; absent while they are connected.
         var until: String?
@@ -363,17 +374,22 @@ private struct BarredReport: Codable {
     init?(from info: ImageInfo, in images: Images) async throws {
         let barred = try await images.barred(from: info)
         guard !barred.isEmpty, let owner = info.header.owner else { return nil }
-        clients = barred.map { .init(gateway: $0.gateway, until: $0.until.map(Layout.localTime)) }
+        clients = barred.map { .init(gateway: $0.gateway, until: $0.isDevice ? nil : $0.until.map(Layout.localTime)) }
         self.owner = owner.name
         let place = try await images.location(of: info).place
         liftedBy = "rbd lock rm \(place)/\(info.name) 'auto \(owner.client)' client.\(String(owner.client, radix: 16))"
     }
 
     var text: String {
-        clients.map { clients in
-            "Barred: clients of \(clients.gateway), "
+        let lines = clients.map { clients in
+            guard !Seat.isDevice(clients.gateway) else {
+                return "Barred: \(clients.gateway), until it is mapped again: \(owner) took the image from it\n"
+            }
+            return "Barred: clients of \(clients.gateway), "
                 + (clients.until.map { "until \($0)" } ?? "as long as they are connected")
                 + ": \(owner) took the image from them\n"
-        }.joined() + "\tto let them write: \(liftedBy)\n"
+        }
+        let mayBeLifted = clients.contains { !Seat.isDevice($0.gateway) }
+        return lines.joined() + (mayBeLifted ? "\tto let them write: \(liftedBy)\n" : "")
     }
 }

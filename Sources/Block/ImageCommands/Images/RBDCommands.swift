@@ -11,7 +11,8 @@ struct RBDCommand: AsyncParsableCommand {
         discussion: "An image is named [pool/]image, a snapshot [pool/]image@snap; without a pool it is in `rbd`.",
         subcommands: [
             Create.self, List.self, Info.self, Status.self, Resize.self, Remove.self, SnapshotCommand.self,
-            LockCommand.self, Pools.self, Clone.self, Children.self, Flatten.self, Export.self, Import.self,
+            LockCommand.self, AttachmentCommand.self, DisconnectCommand.self, Pools.self, Clone.self, Children.self,
+            Flatten.self, Export.self, Import.self,
             ExportDiff.self,
             ImportDiff.self, MergeDiffs.self, Copy.self, Deep.self, Usage.self, Diff.self, Sparsify.self, Bench.self,
             BenchWrite.self,
@@ -159,12 +160,18 @@ extension Cluster {
         // Connects first: the image must not lose data if the virtual machine cannot be notified.
         let machine = try machine.map { try VirtualMachine($0) }
         let images = try await images(in: spec.place)
-        let identity = try await ImageIdentity(images.info(spec.image), of: images.poolID, in: self).description
+        let info = try await images.info(spec.image)
+        let identity = try await ImageIdentity(info, of: images.poolID, in: self).description
         try machine?.require(devices.disk(identity))
         try await progress.run("Resizing image") {
             try await images.resize(spec.image, to: size, allowShrink: allowShrink, progress: $0)
         }
         try devices.propagateResize(identity, to: size.rawValue, in: machine)
+        guard machine == nil, size != info.header.size,
+            let names = await images.clientNames(of: info, where: { !$0.followsSize })
+        else { return }
+        Notice.printMessage(
+            "these NBD clients keep the old size until they connect again: \(names). For QEMU, repeat this with --qmp")
     }
 
     /// Removes an image and its data, or moves it to the trash if the settings require that.

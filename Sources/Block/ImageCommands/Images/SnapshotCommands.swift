@@ -123,6 +123,10 @@ extension SnapshotCommand {
                 try await progress.run("Removing snap") { report in
                     let (images, info) = try await cluster.find(image)
                     let found = try snapshot.find(in: images, info)
+                    if force || !found.isProtected, let names = await images.clientNames(of: info, at: found) {
+                        Notice.printMessage(
+                            "snapshot '\(info.name)@\(found.name)' is in use by \(names), whose reads will fail")
+                    }
                     guard force else {
                         guard !found.isHidden else {
                             throw CommandError(

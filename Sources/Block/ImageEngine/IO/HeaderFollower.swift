@@ -64,6 +64,8 @@ struct HeaderFollower<Change> {
         fileprivate(set) var isShutOut = false
         /// When the client of the image lost its last connection, in seconds since 1970; 0 if it disconnected cleanly.
         fileprivate(set) var leftAt: UInt64 = 0
+        /// The connection was closed on purpose, so that the image is not kept for the client.
+        fileprivate(set) var wasDropped = false
         /// How many times a header guard has failed during the close.
         fileprivate(set) var refusals = 0
     }
@@ -113,9 +115,9 @@ struct HeaderFollower<Change> {
 
     /// Starts closing the image. True if the watch can be removed now. Otherwise, a renewal must finish first, because
     /// it would recreate the watch if it were resent.
-    mutating func close(leftAt: UInt64) -> Bool {
+    mutating func close(leftAt: UInt64, wasDropped: Bool) -> Bool {
         guard !watch.isClosing else { return false }
-        watch.leftAt = leftAt
+        (watch.leftAt, watch.wasDropped) = (leftAt, wasDropped)
         watch.isClosing = true
         return !watch.isRenewing
     }
@@ -227,11 +229,14 @@ struct HeaderFollower<Change> {
     /// Records a failed takeover: another client owns the image, or an error occurred.
     mutating func takeoverFailed(_ owner: ImageOwner?) { ownership.takeoverFailed(owner) }
 
+    /// Records that this client may never write again.
+    mutating func takeoverBarred() { ownership.takeoverBarred() }
+
     /// Applies the owner and the lock feature from the current header.
     mutating func followOwner(in header: ImageHeader) -> Ownership.Change? {
         (knownOwner, hasExclusiveLock) = (header.knownOwner, header.hasExclusiveLock)
         ownership.follow(hasLock: hasExclusiveLock)
-        return ownership.headerWasRead(headerReads.lastAppliedRead, header.owner)
+        return ownership.headerWasRead(headerReads.lastAppliedRead, header.owner(for: ownership.attachment))
     }
 
     /// Releases the image. The next change takes it over again.
@@ -258,6 +263,18 @@ struct HeaderFollower<Change> {
         handover = Handover(to: place, waiting: waiting + takeHeld())
     }
 
+    /// True from when this instance was found to be blocklisted until another one continues, or none may.
+    var isReopening: Bool { handover.map { $0.to == nil } ?? false }
+
+    /// Records that another client instance will execute the waiting operations.
+    mutating func beginReopening() { handover = Handover(to: nil, waiting: takeHeld()) }
+
+    /// Records that no other instance may continue, and returns the operations that have waited for one.
+    mutating func cancelReopening() -> [Change] {
+        defer { handover = nil }
+        return takeHandedOver()
+    }
+
     /// Queues an operation for the new image.
     mutating func keep(_ change: Change) { handover?.waiting.append(change) }
 
@@ -270,10 +287,10 @@ struct HeaderFollower<Change> {
     /// Records that the new image cannot be used.
     mutating func failHandover(_ errno: Int32) { handover?.errno = errno }
 
-    /// Inherits the state of the replaced image. `owner` is the owner according to the new header.
-    mutating func inheritState(_ old: HeaderFollower, owner: ImageOwner?) -> Ownership.Change? {
+    /// Inherits the state of the replaced image. `header` is that of the new one.
+    mutating func inheritState(_ old: HeaderFollower, header: ImageHeader) -> Ownership.Change? {
         formerSnapshots = old.formerSnapshots
-        return ownership.imageMigrated(from: old.ownership, owner: owner)
+        return ownership.inherit(from: old.ownership, owner: header.owner(for: ownership.attachment))
     }
 }
 
@@ -297,9 +314,10 @@ struct ImageHold {
     }
 }
 
-/// The pending work of an open image that a migration has replaced.
+/// The pending work of an open image that is being replaced.
 struct Handover<Change> {
-    let to: ImagePlace
+    /// The destination of a migration; nil if the same image is opened again, by another client instance.
+    let to: ImagePlace?
     /// Requests that were not started here.
     fileprivate(set) var waiting: [Change]
     /// Why the new image cannot be used.

@@ -69,7 +69,7 @@ extension Image {
     func outdatedRequestEnded() {
         follower.outdatedRequestEnded()
         answerNotices()
-        if let departure = follower.handover, outstanding == 0 { objects.moved(to: departure.to) }
+        continueHandover()
     }
 
     func answerNotices() {

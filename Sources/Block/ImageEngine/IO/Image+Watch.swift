@@ -10,6 +10,7 @@ extension Image {
     /// `ImageLimits.renewalMilliseconds`.
     public func keepWatch() {
         slow.forgetOld(at: objects.now)
+        absentObjects.forgetIfUnused(at: objects.now)
         if permit.isChecked { renewPermit() }
         guard follower.beginRenewal(now: objects.now) else { return renew() }
         submit(.keep, [.assertExists, Self.watchStep(cookie), .stat])
@@ -38,10 +39,13 @@ extension Image {
     /// Removes the watch. Ends in `ImageObjects.closed`. No operation may be outstanding. A client that has not
     /// disconnected cleanly may come back. Then `leftAt` is the time when it lost its connection, in seconds since
     /// 1970, and the image remains reserved for it.
-    public func close(leftAt: UInt64 = 0) {
+    public func close(leftAt: UInt64 = 0) { close(leftAt: leftAt, wasDropped: false) }
+
+    /// With `wasDropped`, the image is not reserved for the client.
+    package func close(leftAt: UInt64, wasDropped: Bool) {
         precondition(
             outstanding == 0 && follower.held.isEmpty, "an image is closed with \(outstanding) operations outstanding")
-        if follower.close(leftAt: leftAt) { unregisterWatch(isUrgent: true) }
+        if follower.close(leftAt: leftAt, wasDropped: wasDropped) { unregisterWatch(isUrgent: true) }
     }
 
     /// Stops waiting for `close` to finish. This client instance's opener record must be removed even if a renewal has

@@ -41,6 +41,11 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
     let layering: Layering?
     /// The parent overlap of each snapshot.
     var overlaps: [SnapID: UInt64]
+    var absentObjects = AbsentObjects()
+    /// True if another client instance may continue when this one is blocklisted.
+    var mayReopen = false
+    /// When a change last failed because this client may not write, on the clock `ImageObjects.now`.
+    var lastRefusal: UInt64?
     var comparisons = Slots<ObjectComparison>()
 
     var requests: ContiguousArray<Request> = []
@@ -192,8 +197,11 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         guard follower.handover == nil else { return keep(kind, offset, length, reply, beyondEnd: beyondEnd) }
         precondition(!follower.watch.isClosing, "an operation on an image that is being closed")
         guard !follower.watch.isRemoved else { return reply.finish(.failed(errno: Errno.noEntry)) }
-        if permit.isChecked, kind.isChange, !admit(kind, offset, length, reply, beyondEnd: beyondEnd) { return }
-        if !follower.mayChange, kind.isChange { return hold(kind, offset, length, reply, beyondEnd: beyondEnd) }
+        if permit.isChecked || !follower.mayChange {
+            if permit.isChecked, kind.isChange, !admit(kind, offset, length, reply, beyondEnd: beyondEnd) { return }
+            if !follower.mayChange, kind.isChange { return hold(kind, offset, length, reply, beyondEnd: beyondEnd) }
+            if kind.isRead, isBehindHeldChange(offset, length) { return holdRead(offset, length, reply) }
+        }
         guard offset <= size, length <= size - offset else { return reply.finish(.failed(errno: beyondEnd)) }
         guard length > 0 else { return reply.finish(.done) }
         let touched = layout.objects(of: offset..<offset + length)
@@ -324,7 +332,10 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         let waiting = takeWaiting()
         guard !waiting.isEmpty else { return }
         startNewGeneration()
-        for request in waiting { request.reply.finish(.failed(errno: errno)) }
+        for request in waiting {
+            follower.isReopening ? follower.keep(request) : request.reply.finish(.failed(errno: errno))
+        }
+        if follower.isReopening { continueHandover() }
     }
 
     /// Records how long a request was queued, if it has not started yet.
@@ -354,7 +365,9 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         requests[index].isSubmitting = true
         while !requests[index].isSubmitted, maySendPart(for: index) {
             let object = requests[index].next
-            if layout.isStriped, range(of: requests[index], in: object).length == 0 {
+            if layout.isStriped && range(of: requests[index], in: object).length == 0
+                || absentObjects.isTracking && skips(object, for: index)
+            {
                 requests[index].next += 1
                 continue
             }
@@ -467,7 +480,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         case .map: handleExtentReply(errno, reply.outputs.last, index, part: part)
         case .discard:
             // An object that does not exist reads as zeros already.
-            if errno != 0, errno != Errno.noEntry { fail(index, errno) }
+            if errno == Errno.noEntry { discardFoundNoObject() } else if errno != 0 { fail(index, errno) }
         case .write, .provision:
             if errno != 0 { fail(index, errno) }
         }
@@ -490,6 +503,8 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         forget(slot)
         if permit.isChecked, request.kind.isChange, request.errno == 0 {
             acknowledgeIfPermitted(reply)
+        } else if request.errno == Errno.blocklisted, follower.isReopening {
+            keepRefused(request, reply)
         } else {
             reply.finish(outcome(of: request))
         }

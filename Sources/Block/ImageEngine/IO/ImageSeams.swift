@@ -27,8 +27,12 @@ public protocol ImageObjects: AnyObject {
     /// Reports a change of owner that matters to the user of this image.
     func ownership(_ news: OwnershipEvent)
     /// Called when a migration has replaced this image and no request is in flight. The receiver must close this image,
-    /// open the new one, and call `Image.resume(for:owner:)` on it.
+    /// open the new one, and call `Image.resume(for:header:)` on it.
     func moved(to place: ImagePlace)
+    /// Like `moved`, when this client instance is blocklisted: a new one must open the same image, if it may.
+    func reopen()
+    /// Asks which data objects exist. May end in `Image.objectsListed`, but not before this returns.
+    func listObjects(_ listing: UInt64)
     /// The image starts no changes for now. `Image.endHold` must be called after `ImageLimits.holdMilliseconds`.
     func held(by holder: Bytes)
     /// Asks whether this site is still the primary of a mirrored image. Ends in `Image.voted`, but not before this

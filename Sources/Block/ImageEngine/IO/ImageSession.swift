@@ -20,6 +20,8 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
         /// The image as it was when it was opened.
         var info: ImageInfo
         var snapshot: ImageSnapshot?
+        /// The client instance, which is also the cookie of its watch.
+        var cookie: UInt64
         /// The pool handles of this session's client instance and of the connection's own instance.
         var pool: RADOSPool
         var connection: RADOSPool
@@ -44,7 +46,7 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
     private var dataChannel: PoolChannel?
     /// The channels to a clone's ancestors.
     private var layers: [PoolChannel] = []
-    let cookie: UInt64
+    var cookie: UInt64 { backing.cookie }
     /// The image that replaces this one, while the old one is being closed.
     var next: Backing?
     private let receiver: @Sendable (ImageSession) -> any ReplyReceiver
@@ -61,11 +63,20 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
     /// The watch was removed, and no other image replaces this one.
     private var hasEnded = false
     private var leftAt: UInt64 = 0
+    private var wasDropped = false
     /// Called on the loop whenever a notification reports a change to the image.
     public var onChangeNotice: (() -> Void)?
     /// Called on the loop to carry out a librbd command while this session owns the image. Without it, such commands
     /// are refused.
     package var onCommand: ((DelegatedCommand) -> Void)?
+    /// Called on the loop to list or to drop the clients that use this session.
+    package var onClientRequest: ((ClientRequest) -> ServedClients)?
+    /// Called on the loop when this session has lost the image, or was refused it.
+    package var onLoss: (() -> Void)?
+    /// Called on the loop when the user's device has written through a later connection, before changes fail.
+    package var onSuperseded: (() -> Void)?
+    /// Lists the data objects of the image; nil if that is not worthwhile. Without it, every discard is sent.
+    package var objectLister: (@Sendable (Images, ImageInfo) async -> [UInt64]?)?
     /// The Ceph client that most recently announced that it took the image.
     private var announcedOwner: UInt64?
     /// Set once a mirrored image has needed a vote.
@@ -98,7 +109,7 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
         }
         do {
             return try await pool.loop.submit {
-                ImageSession(home, cookie: cookie, for: user, report: report, receiver: receiver)
+                ImageSession(home, for: user, report: report, receiver: receiver)
             }.get()
         } catch {
             let images = Images(pool: home.pool)
@@ -141,7 +152,8 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
                     try await connection.sibling(layer.pool, namespace: layer.namespace).forInstance(cookie))
             }
             return Backing(
-                info: info, snapshot: found, pool: connection.forInstance(cookie), connection: connection, data: data,
+                info: info, snapshot: found, cookie: cookie, pool: connection.forInstance(cookie),
+                connection: connection, data: data,
                 ancestorPools: ancestorPools)
         } catch {
             await images.unwatch(info, cookie: cookie, atSnapshot: snapshot != nil)
@@ -151,11 +163,10 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
     }
 
     private init(
-        _ home: Backing, cookie: UInt64, for user: ImageUser, report: @escaping @Sendable (OwnershipEvent) -> Void,
+        _ home: Backing, for user: ImageUser, report: @escaping @Sendable (OwnershipEvent) -> Void,
         receiver: @escaping @Sendable (ImageSession) -> any ReplyReceiver
     ) {
         lockedBacking = Mutex(home)
-        self.cookie = cookie
         self.user = user
         users = OpeningUsers(user.peer)
         self.report = report
@@ -173,7 +184,8 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
     private func begin(_ home: Backing) {
         lockedBacking.withLock { $0 = home }
         image = Image(home.info, cookie: cookie, snapshot: home.snapshot, objects: self)
-        image.requireOwnership(as: owner)
+        image.requireOwnership(as: owner(as: cookie), attachment: user.attachment)
+        if user.reopens { image.allowReopening() }
         let receiver = receiver(self)
         channel = home.pool.channel(for: receiver)
         dataChannel = home.data?.channel(for: receiver)
@@ -193,8 +205,8 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
         return .nanoseconds(Int64(period - (NIODeadline.now().uptimeNanoseconds + connection % period) % period))
     }
 
-    /// The owner entry in the header while this session owns the image.
-    private var owner: ImageOwner {
+    /// The owner entry in the header while this client instance owns the image.
+    func owner(as cookie: UInt64) -> ImageOwner {
         guard user.rule == .alone else { return .shared }
         let name = user.peer.isEmpty ? pool.clientName : "\(pool.clientName)\(ImageOwner.separator)\(user.peer)"
         return ImageOwner(client: cookie, name: name, seat: user.seat)
@@ -222,6 +234,8 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
 
     /// True while no other client changes the image, see `Image.isOnlyWriter`.
     public var isOnlyWriter: Bool { image.isOnlyWriter }
+    /// For how many nanoseconds no change has failed because this session may not write; nil if none ever has.
+    package var timeSinceRefusal: UInt64? { image.lastRefusal.map { now &- $0 } }
     /// The I/O statistics since the image was opened.
     public var statistics: ImageStatistics { image.statistics }
     /// The slowest request of the last minutes.
@@ -263,7 +277,10 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
     /// Removes the watch. Every operation must have been answered, and the handle must not be used afterwards. If the
     /// cluster does not answer within `ClientLimits.administrativeSeconds`, this stops waiting, and the watch expires
     /// later. A client that has not disconnected cleanly may come back, so the image remains reserved for it.
-    public func close(tookLeave: Bool = true) async {
+    public func close(tookLeave: Bool = true) async { await close(tookLeave: tookLeave, wasDropped: false) }
+
+    /// With `wasDropped`, the connection was closed on purpose, and the image is not reserved for its client.
+    package func close(tookLeave: Bool, wasDropped: Bool) async {
         try? await loop.flatSubmit { [self] in
             if let closing { return closing.futureResult }
             let promise = loop.makePromise(of: Void.self)
@@ -277,8 +294,8 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
                 closed()
             }
             promise.futureResult.whenComplete { _ in limit.cancel() }
-            leftAt = tookLeave ? 0 : Self.now
-            if hasEnded { promise.succeed(()) } else { image.close(leftAt: leftAt) }
+            (leftAt, self.wasDropped) = (tookLeave ? 0 : Self.now, wasDropped)
+            if hasEnded { promise.succeed(()) } else { image.close(leftAt: leftAt, wasDropped: wasDropped) }
             return promise.futureResult
         }.get()
         if !user.seat.isEmpty, tookLeave { try? await images.forget(cookie, ofHeader: info.id, info.name) }
@@ -328,12 +345,14 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
     public func imageRemoved() {}
 
     public func ownership(_ news: OwnershipEvent) {
+        onLoss?()
         guard news == .shutOut else { return report(news) }
         // Only another client instance can ask who has the image now.
         let (images, info, own) = (Images(pool: connection), info, image.follower.ownership.ownEntry)
-        let found = loop.makeFutureWithTask { (try? await images.header(of: info.id, info.name))?.owner }
-        replacement = found.map { [self] owner in
-            wasReplaced = owner != nil && owner != own
+        let found = loop.makeFutureWithTask { try? await images.header(of: info.id, info.name) }
+        replacement = found.map { [self] header in
+            let owner = header?.owner
+            wasReplaced = owner != nil && owner != own || header?.attachments.allowWrites(of: user.attachment) == false
             // If the image was closed in the meantime, it can be opened again.
             if wasReplaced || closing == nil { report(wasReplaced ? .lost(to: owner) : news) }
             return wasReplaced
@@ -344,17 +363,19 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
         // Ceph clients do not wait until we have read the header.
         let known = user.yields ? [backing.info.header.knownOwner] : [image.knownOwner, announcedOwner]
         let (peers, isOpen) = (users.present, !image.follower.hasExclusiveLock)
-        let takeover = Takeover(
-            image.follower.ownership.ownEntry, cookie: cookie, peers: peers, client: cookie, now: Self.now,
+        let claimant = Claimant(
+            image.follower.ownership.ownEntry, attachment: user.attachment, connection: user.connection, now: Self.now,
             hasEnded: user.hasEnded, isUnreported: { !isOpen && !known.contains($0.client) })
-        let (images, id, loop) = (Images(pool: pool), info.id, loop)
+        let takeover = Takeover(claimant, cookie: cookie, peers: peers)
+        let (images, id, cookie, loop) = (Images(pool: pool), info.id, cookie, loop)
         Task { [weak self] in
             var former: ImageOwner?
             let end = await images.takeOver(id, takeover, former: { former = $0 }) { [weak self] in self != nil }
             loop.execute { [weak self, former] in
-                // The image may have been moved in the meantime.
-                guard let self, info.id == id else { return }
+                // The image may have been moved or reopened in the meantime.
+                guard let self, info.id == id, self.cookie == cookie else { return }
                 if let former { report(.taken(from: former)) }
+                if end == .superseded { onSuperseded?() }
                 image.takeoverEnded(end)
                 users.listedInHeader = peers
                 updateUsersInHeader()
@@ -380,8 +401,23 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
     public func askVoters() -> Bool {
         guard let term = image.termInQuestion else { return false }
         poll = poll ?? SharedPoll.of(connection)
-        poll?.ask(term) { [weak self, loop] vote in loop.execute { [weak self] in self?.image.voted(vote) } }
+        poll?.ask(term) { [weak self, loop, cookie] vote in
+            // A vote counts from its question, which a reopened image has not asked.
+            loop.execute { [weak self] in if self?.cookie == cookie { self?.image.voted(vote) } }
+        }
         return true
+    }
+
+    public func listObjects(_ listing: UInt64) {
+        guard let objectLister else { return }
+        let (home, loop) = (backing, loop)
+        Task { [weak self] in
+            guard let numbers = await objectLister(Images(pool: home.connection), home.info) else { return }
+            loop.execute { [weak self] in
+                guard let self, info.id == home.info.id, cookie == home.cookie else { return }
+                image.objectsListed(numbers, by: listing)
+            }
+        }
     }
 
     public func closed() {
@@ -397,10 +433,10 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
         let old = image!
         self.next = nil
         begin(next)
-        image.resume(for: old, owner: next.info.header.owner)
+        image.resume(for: old, header: next.info.header)
         image.renew()
         // The user of the image has left in the meantime.
-        if closing != nil { image.close(leftAt: leftAt) }
+        if closing != nil { image.close(leftAt: leftAt, wasDropped: wasDropped) }
     }
 
     // MARK: Events of the channel
@@ -414,8 +450,15 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
         case .told(.notification(let number, _, ImageNaming.slowRequestsWanted)):
             image.slowRequestsWanted(notification: number)
         case .told(.notification(let number, let notifier, let payload)):
+            if let request = ClientRequest(payload) {
+                var served = onClientRequest?(request) ?? ServedClients()
+                served.snapshot = snapshot
+                return image.follower.watch.isClosing ? () : image.acknowledge(number, served.encoded)
+            }
             switch CephNotice(payload) {
-            case .lockRequested?: return handleLockRequest(notification: number)
+            case .lockRequested?:
+                _ = onClientRequest?(.dropDead)
+                return handleLockRequest(notification: number)
             case .operation?: return handleDelegatedCommand(payload, notification: number)
             case .lockAcquired?: announcedOwner = notifier
             default: break

@@ -28,9 +28,11 @@ public struct ImageHeader: Hashable, Sendable {
     /// A number that changes with every rollback; nil before the first.
     package var lastRollback: UInt64?
     /// The client that changes the image; nil before the first change, and after its owner has closed it.
-    public internal(set) var owner: ImageOwner?
+    public package(set) var owner: ImageOwner?
     /// The Ceph client that owned the image last and has only paused, if no other has taken it since.
     var pausedOwner: ImageOwner?
+    /// Who may write.
+    package private(set) var attachments = ImageAttachments()
     /// True if the header has the mark `ImageNaming.trashed`, which may be outdated.
     var hasTrashMark = false
     /// True if the image belongs to a group.
@@ -75,6 +77,9 @@ public struct ImageHeader: Hashable, Sendable {
     /// The owner, or the paused owner if there is none.
     var knownOwner: UInt64? { (owner ?? pausedOwner)?.client }
 
+    /// The owner, for a client with this attachment; nil if that client may not write.
+    func owner(for attachment: UInt64?) -> ImageOwner? { attachments.allowWrites(of: attachment) ? owner : nil }
+
     /// A guard that fails if a command is moving the image to the trash, or has done so since the header was read.
     package var trashGuard: ObjectOperation {
         .compareOmap(key: hasTrashMark ? ImageNaming.changing : ImageNaming.trashed, expected: nil)
@@ -115,7 +120,7 @@ public struct ImageHeader: Hashable, Sendable {
         ImageNaming.lastRollback, ImageNaming.shrinking, ImageNaming.owner, ImageNaming.parent, ImageNaming.flattened,
         ImageNaming.snapshotLimit, ImageNaming.group, ImageNaming.hold, ImageNaming.stripeUnit, ImageNaming.stripeCount,
         ImageNaming.move, ImageNaming.origin, ImageNaming.dataPool, ImageNaming.pausedOwner, ImageNaming.trashed,
-        ImageNaming.mirror,
+        ImageNaming.mirror, ImageNaming.attachments,
     ]
 
     /// The requests that read the header, for `init(decoding:)`.
@@ -185,6 +190,9 @@ public struct ImageHeader: Hashable, Sendable {
         }
         pausedOwner = try entries.first { $0.key == ImageNaming.pausedOwner }.map { entry throws(WireError) in
             try ImageOwner(decoding: entry.value)
+        }
+        if let entry = entries.first(where: { $0.key == ImageNaming.attachments }) {
+            attachments = try ImageAttachments(decoding: entry.value)
         }
         hasTrashMark = value(ImageNaming.trashed) != nil
         isInGroup = value(ImageNaming.group) != nil

@@ -12,7 +12,7 @@ import Wire
 /// prevents the removal of the image in the meantime.
 package final class ChangeLease: Sendable {
     package let id: String
-    let client: UInt64
+    package let client: UInt64
     package let cookie: UInt64
 
     /// Renewals of the watch, by the second in which they were sent.

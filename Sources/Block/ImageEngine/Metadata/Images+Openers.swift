@@ -9,15 +9,15 @@ import Wire
 extension Images {
     package struct Opener: Sendable {
         package var key: Bytes
-        package var client: UInt64
-        /// True if the client may have sent changes, see `OpenerRecord`.
-        package var mayHaveWritten: Bool
-        /// See `OpenerRecord.isOfCeph`.
-        package var isOfCeph = false
-        /// The users of the image through this session.
-        var peers: [String] = []
+        package var record: OpenerRecord
         /// The watch with which the client opened the image; nil once it has expired.
         package var watcher: Watcher?
+
+        package var client: UInt64 { record.client }
+        package var mayHaveWritten: Bool { record.mayHaveWritten }
+        package var isOfCeph: Bool { record.isOfCeph }
+        /// The users of the image through this session.
+        var peers: [String] { isOfCeph ? [] : record.peers }
 
         /// False for a Ceph client that must own the image before it writes. An owner is blocklisted separately.
         func needsBlocklisting(of header: ImageHeader) -> Bool { !isOfCeph || !header.hasExclusiveLock }
@@ -76,10 +76,11 @@ extension Images {
         return (keys(aware), keys(result.answers), result.missed.isEmpty)
     }
 
-    /// Notifies all watchers to reread the header, and returns which of them replied.
-    func notify(_ id: String, _ name: Name, milliseconds: Int) async throws(RBDError) -> NotifyResult {
-        let notice = ObjectOperation.notify(
-            payload: ImageNaming.headerChanged, timeoutMilliseconds: UInt32(milliseconds))
+    /// Notifies all watchers, by default to reread the header, and returns which of them replied.
+    func notify(
+        _ id: String, _ name: Name, _ payload: Bytes = ImageNaming.headerChanged, milliseconds: Int
+    ) async throws(RBDError) -> NotifyResult {
+        let notice = ObjectOperation.notify(payload: payload, timeoutMilliseconds: UInt32(milliseconds))
         do {
             let outputs = try await pool.perform([notice], on: ImageNaming.header(id))
             return try NotifyResult(decoding: outputs.first ?? .empty)
@@ -101,6 +102,23 @@ extension Images {
             try await keep(lease, info.name)
             try await shutOut(client, by: lease.client, info.name)
         }
+    }
+
+    /// Like `shutOut`, for a command that only needs the requests in transit to end. Gateways then open the image again by
+    /// themselves, unless they were blocklisted for another reason.
+    package func interrupt(_ openers: [Opener], of info: ImageInfo, for lease: ChangeLease) async throws(RBDError) {
+        let isAllowed = await pool.level.supports(.reopenedSessions)
+        for opener in openers where isAllowed && !opener.isOfCeph && !opener.record.mayReopen {
+            guard await !pool.isBlocklisted(opener.client) else { continue }
+            var record = opener.record
+            record.mayReopen = true
+            let steps: [ObjectOperation] = [
+                .compareOmap(key: opener.key, expected: opener.record.encoded),
+                .setOmap(entries: [KeyValue(opener.key, record.encoded)]),
+            ]
+            _ = try await performGuarded(steps, on: ImageNaming.header(info.id), info.name)
+        }
+        try await shutOut(openers, of: info, for: lease)
     }
 
     /// Evicts excess opener records, which dead clients leave behind. Clients beyond `ImageLimits.silentOpeners` are
@@ -163,10 +181,7 @@ extension Images {
                 let watcher = watchers.first {
                     $0.client == record.client && ImageNaming.openerKey($0.cookie) == entry.key
                 }
-                openers.append(
-                    Opener(
-                        key: entry.key, client: record.client, mayHaveWritten: record.mayHaveWritten,
-                        isOfCeph: record.isOfCeph, peers: record.isOfCeph ? [] : record.peers, watcher: watcher))
+                openers.append(Opener(key: entry.key, record: record, watcher: watcher))
             }
             return mayFollow
         } catch let error as RADOSError {

@@ -59,6 +59,7 @@ extension Image {
 
     /// Decides again about everything that waits.
     func permitChanged() {
+        guard !follower.isReopening else { return }
         let (changes, replies) = permit.takeWaiting()
         for change in changes {
             guard change.reply.isAwaited else {

@@ -37,7 +37,7 @@ struct WritePermit<Change, Reply> {
     private var question: (standing: Standing, askedAt: UInt64)?
     /// True once a change was wanted. Readers ask for no votes.
     private var isWanted = false
-    private var changes: [Change] = []
+    private(set) var changes: [Change] = []
     private var replies: [Reply] = []
 
     /// `header` is nil for a snapshot. `worker` is the job of the mirror that has opened the image, if any.

@@ -10,7 +10,13 @@ extension Image {
         guard follower.handover == nil else { return }
         follower.handOver(to: place, waiting: takeWaiting())
         startNewGeneration()
-        if outstanding == 0 { objects.moved(to: place) }
+        continueHandover()
+    }
+
+    /// Asks for the image that replaces this one, once no request is in flight.
+    func continueHandover() {
+        guard let handover = follower.handover, outstanding == 0 else { return }
+        if let place = handover.to { objects.moved(to: place) } else { objects.reopen() }
     }
 
     /// Queues an operation for the new image.
@@ -21,11 +27,13 @@ extension Image {
                 kind: kind, offset: offset, length: length, reply: reply, beyondEnd: beyondEnd, since: objects.now))
     }
 
-    /// Takes over from the replaced image, which is closed. `owner` is the owner according to the new header.
-    package func resume(for old: Image, owner: ImageOwner?) {
-        let news = changeOwnership { $0.inheritState(old.follower, owner: owner) }
-        let waiting = old.follower.takeHandedOver()
+    /// Takes over from the replaced image, which is closed. `header` is that of this image.
+    package func resume(for old: Image, header: ImageHeader) {
+        let news = changeOwnership { $0.inheritState(old.follower, header: header) }
+        let unvoted = old.permit.takeWaiting()
+        let waiting = (old.follower.takeHandedOver() + unvoted.changes).sorted { $0.since < $1.since }
         if let news { handleOwnerChange(news) }
+        for reply in unvoted.replies { acknowledgeIfPermitted(reply) }
         for request in waiting {
             guard !request.kind.isChange || request.reply.isAwaited else {
                 request.reply.finish(.failed(errno: Errno.notPermitted))

@@ -17,7 +17,8 @@ extension ImageSession {
     public func moved(to place: ImagePlace) {
         let (home, cookie, loop) = (backing, cookie, loop)
         // A client that takes over the image relies on replies from all possible writers.
-        let opener = OpenerRecord(client: cookie, mayHaveWritten: true, peers: users.listedInHeader)
+        let opener = OpenerRecord(
+            client: cookie, mayHaveWritten: true, peers: users.listedInHeader, attachment: user.attachment)
         Task { [weak self] in
             while self != nil {
                 do throws(RBDError) {
@@ -56,10 +57,10 @@ extension ImageSession {
         if closing == nil { image.close() }
     }
 
-    private func follow(to next: Backing) {
+    func follow(to next: Backing) {
         guard closing == nil else {
-            Task { [cookie] in
-                await Images(pool: next.pool).unwatch(next.info, cookie: cookie, atSnapshot: next.snapshot != nil)
+            Task {
+                await Images(pool: next.pool).unwatch(next.info, cookie: next.cookie, atSnapshot: next.snapshot != nil)
             }
             return
         }

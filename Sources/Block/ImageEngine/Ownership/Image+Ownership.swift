@@ -42,9 +42,9 @@ extension Image {
     public var isShutOut: Bool { follower.watch.isShutOut }
 
     /// From now on, the first change takes over the image for `mine`. Must be called before any operation.
-    package func requireOwnership(as mine: ImageOwner) {
+    package func requireOwnership(as mine: ImageOwner, attachment: UInt64? = nil) {
         guard snapshot == nil else { return }
-        var ownership = Ownership(mine)
+        var ownership = Ownership(mine, attachment: attachment)
         ownership.follow(hasLock: follower.hasExclusiveLock)
         changeOwnership { $0.own(by: ownership) }
     }
@@ -57,9 +57,29 @@ extension Image {
     /// Changes who may change the image.
     func changeOwnership<Result>(_ change: (inout HeaderFollower<HeldChange>) -> Result) -> Result {
         let wasOnlyWriter = isOnlyWriter
-        // The cached block ownership is valid only under the previous rule.
-        defer { if isOnlyWriter != wasOnlyWriter { layering?.forget() } }
+        defer {
+            // What is known about the objects is valid only under the previous rule.
+            if isOnlyWriter != wasOnlyWriter {
+                layering?.forget()
+                absentObjects.forget()
+            }
+        }
         return change(&follower)
+    }
+
+    /// True if a read must wait behind a change that has not started.
+    func isBehindHeldChange(_ offset: UInt64, _ length: UInt64) -> Bool {
+        func overlaps(_ held: HeldChange) -> Bool {
+            held.offset < offset &+ length && offset < held.offset &+ held.length
+        }
+        return follower.held.contains(where: overlaps) || permit.changes.contains(where: overlaps)
+    }
+
+    /// Queues a read behind the changes that wait for a takeover, or for a vote.
+    func holdRead(_ offset: UInt64, _ length: UInt64, _ reply: Reply) {
+        let read = HeldChange(
+            kind: .read, offset: offset, length: length, reply: reply, beyondEnd: Errno.invalid, since: objects.now)
+        follower.held.isEmpty ? permit.wait(read) : follower.wait(read)
     }
 
     /// Handles a change that may not start immediately.
@@ -74,6 +94,7 @@ extension Image {
                     kind: kind, offset: offset, length: length, reply: reply, beyondEnd: beyondEnd, since: objects.now))
             if begins { objects.takeOver() }
         case .fails:
+            lastRefusal = objects.now
             reply.finish(.failed(errno: isShutOut ? Errno.blocklisted : Errno.notPermitted))
             // The owner may have closed the image in the meantime, which is not announced.
             if case .refused = follower.ownership.state, !follower.watch.isRenewing { keepWatch() }
@@ -92,6 +113,12 @@ extension Image {
             follower.takeoverFailed(owner)
             failHeld(Errno.notPermitted)
             objects.ownership(.refused(by: owner))
+        case .barred(let owner):
+            follower.takeoverBarred()
+            handleOwnerChange(.lost(to: owner))
+        case .superseded:
+            follower.takeoverBarred()
+            failHeld(Errno.notPermitted)
         case .failed(Errno.blocklisted): shutOut()
         case .failed(let errno):
             follower.takeoverFailed(nil)
@@ -113,7 +140,14 @@ extension Image {
     }
 
     private func failHeld(_ errno: Int32) {
-        for change in follower.takeHeld() { change.reply.finish(.failed(errno: errno)) }
+        for change in follower.takeHeld() {
+            guard change.kind.isChange else {
+                begin(change.kind, change.offset, change.length, change.reply, beyondEnd: change.beyondEnd)
+                continue
+            }
+            if errno == Errno.notPermitted || errno == Errno.blocklisted { lastRefusal = objects.now }
+            change.reply.finish(.failed(errno: errno))
+        }
     }
 
     /// Handles a change of owner in the header. Requests that were started before are already counted.
@@ -129,7 +163,7 @@ extension Image {
 
     /// Handles the blocklisting of this client instance.
     func shutOut() {
-        guard changeOwnership({ $0.shutOut() }) else { return }
+        guard !beginReopening(), changeOwnership({ $0.shutOut() }) else { return }
         failHeld(Errno.blocklisted)
         objects.ownership(.shutOut)
     }
@@ -146,7 +180,6 @@ extension Image {
             [
                 .tryWhenFull, .assertExists, .compareOmap(key: ImageNaming.owner, expected: mine.encoded),
                 .removeOmap(keys: [ImageNaming.owner]),
-                .removeOmapRange(from: ImageNaming.displacedPrefix, to: ImageNaming.displacedEnd),
                 .setOmap(entries: [KeyValue(ImageNaming.openerKey(cookie), opener.encoded)]),
             ])
     }
@@ -154,8 +187,8 @@ extension Image {
     // MARK: Closing
 
     /// The operations that end this session in the header. If its client has disconnected cleanly, the image has no
-    /// owner any more, and the clients from which we took it may use it again. If the connection was lost, the client
-    /// may come back. Then only the time is recorded.
+    /// owner any more. If the connection was lost, the client may come back, and only the time is recorded. A client that
+    /// was dropped leaves the image free, but counts as displaced by the next owner.
     var closeSteps: [ObjectOperation] {
         let (mine, leftAt) = (follower.ownership.ownEntry, follower.watch.leftAt)
         let plain = [.tryWhenFull] + Images.unwatchSteps(cookie: cookie, atSnapshot: snapshot != nil)
@@ -167,16 +200,13 @@ extension Image {
             let isOurs = ObjectOperation.compareOmap(key: ImageNaming.owner, expected: mine.encoded)
             var left = mine
             left.leftAt = leftAt
-            let rest: [ObjectOperation]
-            if leftAt == 0 {
-                rest = [
-                    .removeOmap(keys: [ImageNaming.owner]),
-                    .removeOmapRange(from: ImageNaming.displacedPrefix, to: ImageNaming.displacedEnd),
-                ]
-            } else {
-                rest = [.setOmap(entries: [KeyValue(ImageNaming.owner, left.encoded)])]
+            let free = ObjectOperation.removeOmap(keys: [ImageNaming.owner])
+            guard leftAt != 0 else { return [isOurs] + plain + [free] }
+            guard follower.watch.wasDropped else {
+                return [isOurs] + plain + [.setOmap(entries: [KeyValue(ImageNaming.owner, left.encoded)])]
             }
-            return [isOurs] + plain + rest
+            let mark = KeyValue(ImageNaming.displacedKey(mine.seat), ImageNaming.number(leftAt))
+            return [isOurs] + plain + [free, .setOmap(entries: [mark])]
         case 1 where !mine.seat.isEmpty:
             let key = ImageNaming.displacedKey(mine.seat)
             if leftAt == 0 { return plain + [.removeOmap(keys: [key])] }
@@ -190,6 +220,8 @@ extension Image {
 extension ImageObjects {
     /// The default traps. Only images that require a takeover need an implementation.
     public func takeOver() { preconditionFailure("an image that asks nobody is taken over") }
+    /// The default lists nothing, so that every discard is sent.
+    public func listObjects(_ listing: UInt64) {}
     /// The default ignores these events.
     public func ownership(_ news: OwnershipEvent) {}
 }

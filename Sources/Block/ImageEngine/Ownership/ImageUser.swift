@@ -22,6 +22,15 @@ public struct ImageUser: Sendable {
     /// If true, this user never displaces another. Opening fails while another client has the image open for writing,
     /// and changes fail once one does.
     public var yields = false
+    /// The number of the attachment under which this user writes. An image that requires attachments refuses all changes
+    /// without one.
+    public var attachment: UInt64? {
+        didSet { if let attachment { seat = Seat.attachment(attachment) } }
+    }
+    /// Set if the user is one connection of a block device.
+    package var connection: DeviceConnection?
+    /// If true, the session continues as a new client instance when a command has blocklisted it for being slow.
+    package var reopens = false
     /// True for the name of a client whose process has certainly ended, so that its reply is not awaited.
     public var hasEnded: @Sendable (_ client: String) -> Bool
 

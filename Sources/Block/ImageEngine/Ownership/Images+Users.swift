@@ -8,6 +8,7 @@ extension Images {
     /// Throws EBUSY, naming the client, if one has the image open to change it, or was disconnected from it and may
     /// come back. This does not apply to the watch `own`, and to the client for which `user` opens the image.
     func refuseUsers(of info: ImageInfo, but own: UInt64, for user: ImageUser) async throws(RBDError) {
+        try await dropDeadClients(of: info, but: own)
         let watchers = try await openers(of: info).compactMap(\.watcher).filter {
             // The clients of a killed gateway reconnect after it restarts.
             $0.cookie != own && (user.seat.isEmpty || !user.hasEnded($0.name))

@@ -1,6 +1,6 @@
 import Protocol
 
-/// The rule that one host at a time changes an image, as one client applies it.
+/// When one session may change an image. `OwnershipRecords` has the rule for all sessions, and its invariants.
 ///
 /// Opening and reading need no ownership. The first change starts a takeover (`Takeover`), and changes wait until that
 /// is done. A client that finds another owner in the header stops changing the image. This is permanent, because the
@@ -47,11 +47,13 @@ package struct Ownership {
     /// Our owner entry if the image has `exclusive-lock`. Without that feature, all clients share the image.
     private let exclusiveEntry: ImageOwner
 
+    /// The number of the attachment under which this client writes.
+    package let attachment: UInt64?
     /// Something else ensures that no other client changes the image.
     private let isSoleWriter: Bool
 
-    package init(_ mine: ImageOwner, isFree: Bool = false, isSoleWriter: Bool = false) {
-        self.isSoleWriter = isSoleWriter
+    package init(_ mine: ImageOwner, attachment: UInt64? = nil, isFree: Bool = false, isSoleWriter: Bool = false) {
+        (self.attachment, self.isSoleWriter) = (attachment, isSoleWriter)
         (self.ownEntry, exclusiveEntry) = (mine, mine)
         state = isFree ? .free : .none
     }
@@ -106,6 +108,9 @@ package struct Ownership {
         if state == .taking { state = owner.map { .refused(by: $0) } ?? .none }
     }
 
+    /// The takeover has found that this client may never write again.
+    package mutating func takeoverBarred() { if state == .taking { state = .lost } }
+
     /// Handles header read number `look`, which found `owner`.
     package mutating func headerWasRead(_ look: UInt64, _ owner: ImageOwner?) -> Change? {
         switch state {
@@ -124,15 +129,15 @@ package struct Ownership {
         }
     }
 
-    /// Carries ownership over to the migration's destination, whose header names `owner`. A takeover that was in
-    /// progress starts again.
-    package mutating func imageMigrated(from old: Ownership, owner: ImageOwner?) -> Change? {
+    /// Carries ownership over to a migration's destination or to a reopened image, whose header names `owner`. A takeover
+    /// that was in progress starts again.
+    package mutating func inherit(from old: Ownership, owner: ImageOwner?) -> Change? {
         switch old.state {
         case .free, .lost: state = old.state
         case .none, .taking, .confirming: state = .none
         case .refused(let other): state = owner == other ? old.state : .none
         case .owner:
-            ownEntry = old.ownEntry
+            ownEntry = old.ownEntry.isShared ? .shared : exclusiveEntry
             state = owner == ownEntry ? .owner : .lost
             return state == .lost ? .lost(to: owner) : nil
         }

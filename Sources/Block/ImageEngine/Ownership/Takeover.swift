@@ -5,9 +5,8 @@ import Wire
 
 /// How a client that has an image open takes it over.
 ///
-/// 1. The header is read to find the owner, and whether the owner has taken the image from a client of ours that is
-///    still connected or is trying to reconnect. Such a client does not get it back. If the owner is a Ceph client, it
-///    is asked to give the image up, and the header is read again until it has.
+/// 1. The header is read, and `OwnershipRecords` decides whether we may write. If the owner is a Ceph client, it is
+///    asked to give the image up, and the header is read again until it has.
 /// 2. The header names us as the owner, in a request that also checks that none of this has changed.
 /// 3. All clients that have the image open are notified. They answer when they have seen the change, and none of their
 ///    earlier requests is in progress. Clients whose watches have expired, or whose processes have ended, cannot
@@ -29,6 +28,10 @@ package struct Takeover: Sendable {
         /// All clients have acknowledged the takeover.
         case taken
         case refused(by: ImageOwner)
+        /// We may never write again. The value is the present owner.
+        case barred(ImageOwner?)
+        /// Our device has written through a later connection.
+        case superseded
         case failed(errno: Int32)
     }
 
@@ -41,15 +44,10 @@ package struct Takeover: Sendable {
     /// The previous owner, if its clients may still be connected.
     package private(set) var previousOwner: ImageOwner?
 
-    private let ownEntry: ImageOwner
+    private let claimant: Claimant
     private let cookie: UInt64
-    /// The current time, in seconds since 1970.
-    private let now: UInt64
     private let record: OpenerRecord
-    private let hasEnded: @Sendable (String) -> Bool
-    private let isUnreported: @Sendable (ImageOwner) -> Bool
     private var phase = Phase.looking
-    private var owner: Bytes?
     private var blocklistedClients: Set<UInt64> = []
     /// The keys of blocklisted clients whose processes have ended, until the keys are removed from the header.
     private var deadClients: [Bytes] = []
@@ -68,30 +66,13 @@ package struct Takeover: Sendable {
     /// True once clients that seem to have ended were notified. Those that have not replied have really ended.
     private var hasProbedDeadClients = false
 
-    /// `cookie` is our watch cookie. `isUnreported` is true for an owner that we did not know of when the change that
-    /// started this takeover arrived.
-    package init(
-        _ mine: ImageOwner, cookie: UInt64, peers: [String], client: UInt64, now: UInt64,
-        hasEnded: @escaping @Sendable (String) -> Bool,
-        isUnreported: @escaping @Sendable (ImageOwner) -> Bool = { _ in false }
-    ) {
-        self.isUnreported = isUnreported
-        self.ownEntry = mine
-        self.cookie = cookie
-        self.now = now
-        self.hasEnded = hasEnded
-        record = OpenerRecord(client: client, mayHaveWritten: true, peers: peers)
+    /// `cookie` is our client instance, and our watch cookie.
+    package init(_ claimant: Claimant, cookie: UInt64, peers: [String]) {
+        (self.claimant, self.cookie) = (claimant, cookie)
+        record = OpenerRecord(client: cookie, mayHaveWritten: true, peers: peers, attachment: claimant.attachment)
     }
 
-    private var displacedKey: Bytes { ImageNaming.displacedKey(ownEntry.seat) }
-
-    package func begin() -> Step {
-        .request([
-            .assertExists, .compareOmap(key: ImageNaming.removing, expected: nil),
-            .compareOmap(key: ImageNaming.rollingBack, expected: nil),
-            .getOmap(keys: [ImageNaming.owner, displacedKey, ImageNaming.pausedOwner]), .listWatchers,
-        ])
-    }
+    package func begin() -> Step { .request(OwnershipRecords.request(for: claimant.entry.seat)) }
 
     package mutating func answered(errno: Int32, _ outputs: [Bytes]) -> Step {
         do throws(WireError) {
@@ -139,52 +120,25 @@ package struct Takeover: Sendable {
     // MARK: Claiming the image
 
     private mutating func claim(_ outputs: [Bytes]) throws(WireError) -> Step {
-        guard outputs.count == 5 else { throw WireError("an answer is missing") }
-        var reader = ByteReader(outputs[4])
-        let watchers = try reader.readArray(atMost: OperationLimits.watchers) { r throws(WireError) in
-            try Watcher(from: &r)
-        }
-        reader = ByteReader(outputs[3])
-        let entries = try reader.readArray(atMost: 3) { r throws(WireError) in try KeyValue(from: &r) }
-        owner = entries.first { $0.key == ImageNaming.owner }?.value
-        let before = try owner.map { value throws(WireError) in try ImageOwner(decoding: value) }
-        let mark = entries.first { $0.key == displacedKey }?.value
+        let records = try OwnershipRecords(decoding: outputs)
         // This is a retry after a lost reply. A client that shares the image must still record that it may write.
-        if before == ownEntry, !ownEntry.isShared { return find() }
-        let paused = entries.first { $0.key == ImageNaming.pausedOwner }?.value
-        let pausing = try paused.map { value throws(WireError) in try ImageOwner(decoding: value) }
-        let isThere = watchers.contains { $0.client == pausing?.client }
-        let displacer = before ?? (isThere ? pausing : nil)
-        // While we could not reach the cluster, our client may have moved to that owner. A takeover notifies all
-        // reachable clients, so the image was not taken before our change arrived.
-        if let displacer, displacer != ownEntry, isUnreported(displacer) { return .end(.refused(by: displacer)) }
-        if let mark, let displacer, displacer.seat != ownEntry.seat {
-            var reader = ByteReader(mark)
-            if mayReconnect(try reader.readU64()) { return refused(by: displacer) }
+        if records.owner == claimant.entry, !claimant.entry.isShared { return find() }
+        switch records.verdict(on: claimant) {
+        case .admitted: break
+        case .refused(let owner): return .end(.refused(by: owner))
+        case .displaced(let owner): return refused(by: owner)
+        case .barred: return .end(.barred(records.owner))
+        case .superseded: return .end(.superseded)
         }
-        // A Ceph client only releases an image voluntarily. Once it is gone, it is blocklisted like any other.
-        if let before, before.isOfCeph, watchers.contains(where: { $0.client == before.client }) {
-            return requestRelease(before)
+        if let owner = records.owner, owner.isOfCeph {
+            // A Ceph client only releases an image voluntarily. Once it is gone, it is blocklisted like any other.
+            if records.isWatching(owner) { return requestRelease(owner) }
+            // It may renew its watch before it learns that it has lost the image.
+            previousCephOwner = owner.client
         }
-        // The Ceph client may renew its watch before it learns that it has lost the image.
-        if let before, before.isOfCeph { previousCephOwner = before.client }
         phase = .claiming
-        var named = [
-            KeyValue(ImageNaming.owner, ownEntry.encoded), KeyValue(ImageNaming.openerKey(cookie), record.encoded),
-        ]
-        // The previous owner stays barred until it disconnects cleanly, or we do.
-        if let before, !before.seat.isEmpty, before.seat != ownEntry.seat, mayReconnect(before.leftAt) {
-            previousOwner = before
-            named.append(KeyValue(ImageNaming.displacedKey(before.seat), ImageNaming.number(before.leftAt)))
-        }
-        if let request { previousOwner = request.owner }
-        return .request([
-            .tryWhenFull, .assertExists, .compareOmap(key: ImageNaming.removing, expected: nil),
-            .compareOmap(key: ImageNaming.rollingBack, expected: nil),
-            .compareOmap(key: ImageNaming.owner, expected: owner), .compareOmap(key: displacedKey, expected: mark),
-            .compareOmap(key: ImageNaming.pausedOwner, expected: paused),
-            .removeOmap(keys: [ImageNaming.lock, ImageNaming.pausedOwner]), .setOmap(entries: named),
-        ])
+        previousOwner = request?.owner ?? records.displacedOwner(by: claimant)
+        return .request(records.claim(for: claimant, opener: KeyValue(ImageNaming.openerKey(cookie), record.encoded)))
     }
 
     /// Our client was displaced. But if that was a Ceph command, such as `rbd snap create` while our gateway restarted,
@@ -194,11 +148,6 @@ package struct Takeover: Sendable {
         polls += 1
         phase = .waiting
         return .pause(milliseconds: ImageLimits.noticePauseMilliseconds)
-    }
-
-    /// Whether clients that disconnected at `leftAt` (0 if they are connected) are still there, or may come back.
-    private func mayReconnect(_ leftAt: UInt64) -> Bool {
-        leftAt == 0 || now < leftAt + OwnershipLimits.returnSeconds
     }
 
     /// Asks a live Ceph client to release the image.
@@ -249,7 +198,7 @@ package struct Takeover: Sendable {
             let watcher = watchers.first {
                 $0.client == opener.client && ImageNaming.openerKey($0.cookie) == entry.key
             }
-            if let watcher, !hasEnded(watcher.name) {
+            if let watcher, !claimant.hasEnded(watcher.name) {
                 awaitedClientKeys.insert(entry.key)
                 if watcher.isOfCeph { cephClientKeys.insert(entry.key) }
             } else if watcher != nil, !hasProbedDeadClients {

@@ -95,7 +95,12 @@ extension Images {
             // A Ceph client may have opened the image just now. It cannot follow the change.
             if exclusion != .nobody { try await refuseOpeners(of: seen, .cephClients) }
             let silent = try await notifyOpeners(of: seen, for: lease, nil, undone: "image '\(shown(seen.name))'")
-            try await shutOut(silent.filter(\.mayHaveWritten), of: seen, for: lease)
+            let writers = silent.filter(\.mayHaveWritten)
+            if before.mirror == nil {
+                try await interrupt(writers, of: seen, for: lease)
+            } else {
+                try await shutOut(writers, of: seen, for: lease)
+            }
         } catch {
             // A gateway of an earlier release does not answer, and would write on.
             if before.mirror == nil { try? await replace(next, with: nil, before.features) }

@@ -12,7 +12,7 @@ extension PoolMirror {
         var image = try await MirroredImage(name, in: images)
         switch image.mirror.role {
         case .primary:
-            try await images.waitForReconnect(to: image.info)
+            try await images.settleClients(of: image.info)
             let last = newRoundName()
             image = try await image.transition(excluding: .everybody) { ($0.role, $0.base) = (.demoted, last) }
         case .demoted: break

@@ -10,8 +10,11 @@ package struct BackendIdentifier: Hashable, Sendable {
     package var gateways: GatewayList
     /// The export's name when it was mapped: `pool/[namespace/]image[@snap]`.
     package var export: String
+    /// Nil for a device that an earlier release has mapped.
+    package var claim: DeviceClaim?
 
-    package init(identity: String, gateways: GatewayList, export: String) {
+    package init(identity: String, gateways: GatewayList, export: String, claim: DeviceClaim? = nil) {
+        self.claim = claim
         self.identity = identity
         self.gateways = gateways
         self.export = export
@@ -20,8 +23,8 @@ package struct BackendIdentifier: Hashable, Sendable {
     /// The prefix of identifiers in this form. `udev/nacre-device-name` also reads them.
     private static let versionPrefix = "nacre1"
 
-    /// The form that the kernel stores.
-    package var text: String { "\(Self.versionPrefix) \(identity) \(gateways) \(export)" }
+    /// The form that the kernel stores. Earlier releases ignore the claim, as they do the name of a snapshot.
+    package var text: String { "\(Self.versionPrefix) \(identity) \(gateways) \(export)\(claim?.stored ?? "")" }
 
     /// Reads what the kernel shows. Nil for a device of another program.
     package init?(_ text: String) {
@@ -29,7 +32,8 @@ package struct BackendIdentifier: Hashable, Sendable {
         guard parts.count == 4, parts[0] == Self.versionPrefix, !parts[1].isEmpty, !parts[3].isEmpty,
             let gateways = GatewayList(String(parts[2]))
         else { return nil }
-        self.init(identity: String(parts[1]), gateways: gateways, export: String(parts[3]))
+        let (export, claim) = DeviceClaim.split(String(parts[3]))
+        self.init(identity: String(parts[1]), gateways: gateways, export: export, claim: claim)
     }
 
     /// The export name that selects exactly this image, whatever it is called now. It includes `client` if the client

@@ -16,7 +16,10 @@ package struct DeviceMapper {
         package var cluster: String?
         /// The identity that the image must have, whatever its name; nil for any image with the name.
         package var cookie: String?
-
+        /// The number of the attachment under which the device uses the image.
+        package var attachment: UInt64?
+        /// Whether writes wait for space instead of failing.
+        package var waitsForSpace = false
         /// Whether to reuse an existing device of the image instead of mapping another.
         package var reusesExistingDevice = false
 
@@ -33,9 +36,11 @@ package struct DeviceMapper {
     package func map(
         _ export: String, at gateways: GatewayList, _ options: Options
     ) throws(MappingError) -> MappedDevice {
+        let claim = DeviceClaim(
+            device: .random(in: 1...(.max)), attachment: options.attachment, waitsForSpace: options.waitsForSpace)
         // The connection must stay open until the kernel has it.
         let (connection, facts) = try gateways.first { gateway throws(MappingError) in
-            (gateway, try gateway.request(.open, export))
+            (gateway, try gateway.request(.open, [export + claim.forNewConnection()], or: [export]))
         }
         defer { withExtendedLifetime(connection) {} }
         guard let identity = facts.identity else {
@@ -48,10 +53,16 @@ package struct DeviceMapper {
         if let cookie = options.cookie, cookie != identity {
             throw MappingError(ESTALE, "'\(export)' is not the image \(cookie): it is \(identity)")
         }
+        guard facts.takesOptions || claim.attachment == nil && !claim.waitsForSpace else {
+            throw MappingError(ENOTSUP, "\(gateways) knows no attachments and does not wait for space: upgrade it")
+        }
+        if let number = claim.attachment, facts.isDetached {
+            throw MappingError(ESTALE, "attachment \(number) of '\(export)' was removed: see `rbd attachment ls`")
+        }
         let known = options.reusesExistingDevice ? table.devices().first { $0.backend.identity == identity } : nil
         if let known { return known }
         try Self.refuseExistingName(export, identity, by: table.devices())
-        let backend = BackendIdentifier(identity: identity, gateways: gateways, export: export)
+        let backend = BackendIdentifier(identity: identity, gateways: gateways, export: export, claim: claim)
         guard backend.fits else {
             throw MappingError(
                 ENAMETOOLONG, "'\(export)' is too long a name for a device: give the image a shorter one")

@@ -24,7 +24,7 @@ package struct MappedDevice: Hashable, Sendable {
     /// The path of the device node.
     package var path: String { "/dev/nbd\(number)" }
 
-    /// The export name sent to gateways. With several gateways it includes a client id, so that after a failover the
+    /// The export name for a device or a gateway of an earlier release. With several gateways it includes a client id, so that after a failover the
     /// new gateway can take the image over from this device's old connection, and the device can fail back.
     var exactExport: String {
         guard backend.gateways.addresses.count > 1 else { return backend.exactExport() }

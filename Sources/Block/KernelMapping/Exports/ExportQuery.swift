@@ -10,6 +10,10 @@ package struct ExportProperties: Hashable, Sendable {
     package var identity: String?
     /// The export's current name, whichever name was requested; nil if the server does not report it.
     package var name: String?
+    /// True if the server understands a `DeviceClaim`.
+    package var takesOptions = false
+    /// True if the attachment that was presented has been removed.
+    package var isDetached = false
 
     /// NBD_FLAG_READ_ONLY
     package static let readOnly: UInt16 = 1 << 1
@@ -171,6 +175,9 @@ package struct ExportQuery {
                 properties.identity = words.ranges(of: ExportProperties.identityMark).last.map {
                     String(words[$0.upperBound...])
                 }
+                let end = "; takes options\(ExportProperties.identityMark)\(properties.identity ?? "")"
+                properties.takesOptions = words.hasSuffix(end)
+                properties.isDetached = words.hasSuffix("; attachment removed" + end)
             }
         default:
             let words = String(try reader.readRaw(reader.remaining))

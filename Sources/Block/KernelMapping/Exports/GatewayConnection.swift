@@ -54,23 +54,46 @@ package final class GatewayConnection {
     package func request(_ purpose: ExportQuery.Purpose, for device: MappedDevice) throws(MappingError)
         -> ExportProperties
     {
-        let facts: ExportProperties
-        switch try answer(purpose, device.exactExport) {
-        case .success(let found): facts = found
         // Older gateways, and those that export only configured names, do not support requests by identity.
-        case .failure: facts = try request(purpose, device.backend.export)
-        }
+        let claim = purpose == .open ? device.backend.claim?.forNewConnection() : nil
+        let claimed = claim.map { [device.backend.exactExport() + $0, device.backend.export + $0] } ?? []
+        let facts = try request(purpose, claimed, or: [device.exactExport, device.backend.export])
         // A server with a single disk returns it for any name, so check the identity.
         guard facts.identity == device.backend.identity else { throw device.staleImageError }
         return facts
+    }
+
+    /// Requests the first of the names that the server knows. The `plain` ones are opened only at a server that takes no
+    /// options: elsewhere the device would escape the rules for it.
+    package func request(
+        _ purpose: ExportQuery.Purpose, _ claimed: [String], or plain: [String]
+    ) throws(MappingError) -> ExportProperties {
+        var refusals: [ExportRefusal] = []
+        for name in claimed {
+            switch try answer(purpose, name) {
+            case .success(let facts): return facts
+            case .failure(let refusal): refusals.append(refusal)
+            }
+        }
+        for name in plain {
+            if let refusal = refusals.last, case .success(let facts) = try answer(.describe, name), facts.takesOptions {
+                throw Self.failure(refusal)
+            }
+            if name == plain.last { return try request(purpose, name) }
+            if case .success(let facts) = try answer(purpose, name) { return facts }
+        }
+        throw MappingError(EINVAL, "no export was named")
+    }
+
+    private static func failure(_ refusal: ExportRefusal) -> MappingError {
+        if case .unknown = refusal { MappingError(ENOENT, "\(refusal)") } else { MappingError(EBUSY, "\(refusal)") }
     }
 
     /// Requests an export by its name. After `open`, the connection serves it.
     package func request(_ purpose: ExportQuery.Purpose, _ name: String) throws(MappingError) -> ExportProperties {
         switch try answer(purpose, name) {
         case .success(let facts): return facts
-        case .failure(.unknown(let text)): throw MappingError(ENOENT, text)
-        case .failure(let refusal): throw MappingError(EBUSY, "\(refusal)")
+        case .failure(let refusal): throw Self.failure(refusal)
         }
     }
 

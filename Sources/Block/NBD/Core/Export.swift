@@ -42,10 +42,10 @@ public protocol Export: AnyObject, Sendable {
     /// first extent is used.
     func status(of context: ExportContext, offset: UInt64, length: UInt64, isOne: Bool, reply: StatusReply)
 
-    /// A client begins to use the export; `client` is its address, for display. Followed by one `left`.
-    func joined(by client: String)
+    /// A client begins to use the export. Followed by one `left`.
+    func joined(by client: ExportClient)
     /// The client no longer uses the export.
-    func left(by client: String)
+    func left(by client: ExportClient)
     /// A connection sends its first change. Followed by one `writerLeft`, when it has ended.
     func writerJoined()
     func writerLeft()
@@ -58,8 +58,8 @@ public protocol Export: AnyObject, Sendable {
 
 extension Export {
     public var loop: (any EventLoop)? { nil }
-    public func joined(by client: String) {}
-    public func left(by client: String) {}
+    public func joined(by client: ExportClient) {}
+    public func left(by client: ExportClient) {}
     public func writerJoined() {}
     public func writerLeft() {}
 }

@@ -46,7 +46,8 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
     private var livenessCheck: Scheduled<Void>?
     private var checkDelay = PeerLiveness.firstCheckDelay
     private var isInTurn = false
-    private var hasJoined = false
+    /// Set while the export knows of this connection.
+    private var client: ExportClient?
     /// True if the client is not served, and only told why.
     let isRefused: Bool
 
@@ -241,8 +242,11 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
         guard disk.loop == nil || disk.loop === loop else { return moveToExportLoop(negotiated, context) }
         timer?.cancel()
         server.report(.opened(connection, export: disk.description.name, peer: peer))
-        disk.joined(by: peer)
-        hasJoined = true
+        let channel = context.channel
+        let client = ExportClient(
+            name: peer, isSilent: { PeerLiveness.isSilent(on: channel) }, disconnect: { channel.close(promise: nil) })
+        self.client = client
+        disk.joined(by: client)
         // Created once: the closure and its captures serve every turn of the connection.
         let handler = NIOLoopBound(self, eventLoop: loop)
         let turn: @Sendable () -> Void = { handler.value.requestedTurn() }
@@ -412,7 +416,7 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
     private func releaseExport() {
         guard let disk else { return }
         self.disk = nil
-        if hasJoined { disk.left(by: peer) }
+        if let client = client.take() { disk.left(by: client) }
         server.close(disk)
     }
 

@@ -113,6 +113,10 @@ public final class NBDServer<Directory: ExportDirectory>: Sendable {
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
             .childChannelOption(.socketOption(.so_keepalive), value: 1)
+            .childChannelOption(.tcpOption(.init(rawValue: TCP_KEEPIDLE)), value: Limits.keepAliveSeconds.idle)
+            .childChannelOption(.tcpOption(.init(rawValue: TCP_KEEPINTVL)), value: Limits.keepAliveSeconds.interval)
+            // This replaces the system's limits on the numbers of probes and retransmissions.
+            .childChannelOption(.tcpOption(.init(rawValue: TCP_USER_TIMEOUT)), value: Limits.keptSilenceSeconds * 1000)
     }
 
     private static func reason(_ error: any Error, _ address: ListenAddress) -> String {

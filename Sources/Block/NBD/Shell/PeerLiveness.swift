@@ -29,6 +29,23 @@ enum PeerLiveness {
         return count ?? nil
     }
 
+    /// True if the client's machine has left probes or data unanswered for `Limits.silenceSeconds`. The machine of a
+    /// stopped process still answers.
+    static func isSilent(on channel: any Channel) -> Bool {
+        let isSilent = try? channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(
+            of: NIOBSDSocket.Handle.self
+        ) { descriptor -> Bool in
+            var info = tcp_info()
+            var length = socklen_t(MemoryLayout<tcp_info>.size)
+            guard getsockopt(descriptor, Int32(IPPROTO_TCP), TCP_INFO, &info, &length) == 0 else { return false }
+            // A client that does not read is probed only every two minutes, so the time alone says nothing.
+            let isUnanswered = info.tcpi_probes > 1 || info.tcpi_retransmits > 1
+            return isUnanswered
+                && min(info.tcpi_last_ack_recv, info.tcpi_last_data_recv) >= Limits.silenceSeconds * 1000
+        }
+        return isSilent ?? false
+    }
+
     private static func isLocal(_ socket: NIOBSDSocket.Handle) -> Bool {
         var domain: Int32 = 0
         var length = socklen_t(MemoryLayout<Int32>.size)

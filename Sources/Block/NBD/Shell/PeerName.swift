@@ -15,6 +15,20 @@ package enum PeerName {
         return name ?? "unix socket"
     }
 
+    /// The address in a client's name, without the port; nil for a process.
+    package static func address(in name: String) -> String? {
+        guard !name.contains(" "), let colon = name.lastIndex(of: ":") else { return nil }
+        let host = name[..<colon].drop { $0 == "[" }.prefix { $0 != "]" }
+        // A listener for IPv6 shows clients of IPv4 in this form.
+        return String(host.hasPrefix("::ffff:") && host.contains(".") ? host.dropFirst(7) : host)
+    }
+
+    /// True if `text` is the client's name, its address, or the id of its process.
+    package static func matches(_ name: String, _ text: String) -> Bool {
+        name == text || address(in: name) == text
+            || ["process \(text) ", "\(text) ("].contains { (name + " ").hasPrefix($0) }
+    }
+
     /// The process at the other end of a unix socket.
     package static func of(_ socket: CInt) -> String {
         // The PID is the first field of the peer's credentials.

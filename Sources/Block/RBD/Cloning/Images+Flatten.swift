@@ -51,7 +51,7 @@ extension Images {
             let silent = try await notifyOpeners(
                 of: info, for: lease, nil,
                 undone: "image '\(shown(name))' has all its data, but still keeps its parent: repeat the command")
-            try await shutOut(silent, of: info, for: lease)
+            try await interrupt(silent, of: info, for: lease)
             let last = try await removeBlockOwnership(of: reload(info), lease)
             try await end(lease, name, after: [.removeOmap(keys: [ImageNaming.flattened])] + last)
             try await detachFromParent(parents, info.id, name)

@@ -262,7 +262,7 @@ extension ImageGroups {
         for info in infos {
             // The snapshot may have been removed from this image only.
             _ = try images.find(own, info)
-            try await images.waitForReconnect(to: info)
+            try await images.settleClients(of: info)
             try await images.refuseWatchers(info.id, info.name)
         }
         for (index, info) in infos.enumerated() {

@@ -163,6 +163,11 @@ public struct ImageGroups: Sendable {
                 .setOmap(entries: [KeyValue(ImageNaming.group, membership(group))]),
             ]
             guard try await images.performGuarded(steps, on: ImageNaming.header(info.id), image) else { continue }
+            if await images.pool.level.supports(.groupsInTrash) {
+                let mark = KeyValue(ImageNaming.groupedKey(info.id), .empty)
+                try await images.perform(
+                    [.create(exclusive: false), .setOmap(entries: [mark])], on: ImageNaming.trash, name)
+            }
             return try await images.perform(enter(0), on: Self.header(group), name)
         }
         try await images.perform([.removeOmap(keys: [memberKey(info.id)])], on: Self.header(group), name)
@@ -190,6 +195,7 @@ public struct ImageGroups: Sendable {
             $0.key
         }
         guard !groups.contains(key) else { return false }
+        try await removeGroupMark(of: info.id)
         _ = try await images.performGuarded(
             [.assertExists, .compareOmap(key: entry.key, expected: entry.value), .removeOmap(keys: [entry.key])],
             on: header, info.name)
@@ -220,11 +226,18 @@ public struct ImageGroups: Sendable {
         return found.first { $0.entry.key == ImageNaming.group }
     }
 
+    private func removeGroupMark(of id: String) async throws(RBDError) {
+        _ = try await images.performGuarded(
+            [.assertExists, .removeOmap(keys: [ImageNaming.groupedKey(id)])], on: ImageNaming.trash, Name(id))
+    }
+
     func release(_ member: Member, from group: String) async throws(RBDError) {
         let steps: [ObjectOperation] = [
             .compareOmap(key: ImageNaming.group, expected: membership(group)), .removeOmap(keys: [ImageNaming.group]),
         ]
-        _ = try await images.performGuarded(steps, on: ImageNaming.header(member.id), Name(member.id))
+        // An incomplete member may belong to another group, which then needs the mark.
+        let wasMember = try await images.performGuarded(steps, on: ImageNaming.header(member.id), Name(member.id))
+        if wasMember || member.isAttached { try await removeGroupMark(of: member.id) }
         _ = try await images.performGuarded(
             [.assertExists, .removeOmap(keys: [memberKey(member.id)])], on: Self.header(group), Name(member.id))
     }

@@ -40,6 +40,8 @@ extension Images {
             ]
             if changed.contains(.deepFlatten) { bits &= ~ImageFeature.deepFlatten.rawValue }
             if changed.contains(.exclusiveLock) {
+                if isOn { try refuseSeveralWriters(among: info.header.attachments.all, of: name) }
+                steps.append(.compareOmap(key: ImageNaming.attachments, expected: info.header.attachments.stored))
                 bits ^= ImageFeature.withoutLock
                 if isOn {
                     try await blocklistUnresponsiveClients(of: info, lease)
@@ -105,7 +107,7 @@ extension Images {
                 "image '\(shown(info.name))' is written to by \(ImageSpec.shown(owner.name)): close it there first")
         }
         return [
-            isSame, .removeOmap(keys: [ImageNaming.owner, ImageNaming.pausedOwner]),
+            isSame, .removeOmap(keys: [ImageNaming.owner, ImageNaming.pausedOwner, ImageNaming.devices]),
             .removeOmapRange(from: ImageNaming.displacedPrefix, to: ImageNaming.displacedEnd),
         ]
     }

@@ -9,6 +9,8 @@ extension Images {
     static let listingThreshold: UInt64 = 4096
     /// The cost of one full listing request, measured in single-object queries.
     static let listingCost: UInt64 = 128
+    /// The same for the discard of an absent object, which all copies log.
+    static let discardCost: UInt64 = 8
 
     /// The ranges of an image where there are objects, now or at one of `snaps`, in order. This is the whole image if
     /// asking for each possible object is less work than listing the pool, and if the image may have data of a parent.
@@ -53,6 +55,15 @@ extension Images {
         var numbers: [UInt64] = []
         for snap in snaps { numbers += try await images.numbers(of: info, at: snap) }
         return Self.ranges(of: numbers, below: count)
+    }
+
+    /// The numbers of the objects that an image has now; nil if discarding all possible ones is less work than listing them.
+    package func objectsToDiscard(of info: ImageInfo) async throws(RBDError) -> [UInt64]? {
+        guard let header = try await header(of: info.id, info.name) else { return nil }
+        let images = try await usingDataPool(header, info.name)
+        let questions = header.objectCount * Self.discardCost
+        guard try await images.isListingWorthwhile(questions, header.objectPrefix + ".", info.name) else { return nil }
+        return try await images.numbers(of: info, at: .head)
     }
 
     /// The maximum number of objects of an image, now or at any snapshot.

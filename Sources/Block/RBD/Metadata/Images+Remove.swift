@@ -40,7 +40,7 @@ extension Images {
             if !claim.isCreating, !header.isBeingRemoved { try refuseNonPrimary(info) }
             // The snapshots of an incomplete image were never visible.
             if !claim.isCreating { try await refuseSnapshots(of: info, exceptScheduled: true) }
-            if !claim.isCreating { try await waitForReconnect(to: info) }
+            if !claim.isCreating { try await settleClients(of: info) }
             try await markAsRemoving(claim.id, name, ImageNaming.number(header.snapshotSequence))
             do throws(RBDError) {
                 // A snapshot may have been cloned or protected before the mark.
@@ -84,9 +84,10 @@ extension Images {
             "image '\(shown(info.name))' is in a group: take it out with 'group image rm' first")
     }
 
-    /// Waits for a client that has just lost its connection, as happens when its gateway restarts. If it reconnects,
-    /// the next request finds the image in use.
-    package func waitForReconnect(to info: ImageInfo) async throws(RBDError) {
+    /// Settles who uses an image, for a command that needs it to be unused. Dead clients are dropped. A client that has just
+    /// lost its connection, as happens when its gateway restarts, gets time to reconnect.
+    package func settleClients(of info: ImageInfo) async throws(RBDError) {
+        try await dropDeadClients(of: info)
         for _ in 0..<2 * ImageLimits.returnSeconds {
             guard let owner = try await header(of: info.id, info.name)?.owner, owner.leftAt != 0,
                 UInt64(now().seconds) < owner.leftAt + ImageLimits.returnSeconds, try await watchers(of: info).isEmpty
@@ -152,7 +153,8 @@ extension Images {
         throw RBDError(
             errno: Errno.busy,
             "image '\(shown(name))' is in use by \(names)\(more): close it there, or wait "
-                + "\(ImageLimits.watchTimeoutMilliseconds / 1000) seconds if the client has crashed")
+                + "\(ImageLimits.watchTimeoutMilliseconds / 1000) seconds if the client has crashed. 'rbd disconnect' "
+                + "drops a client of a gateway")
     }
 
     /// Removes the name's entry only while it belongs to this id, because a new image may have the name already. True when it did.

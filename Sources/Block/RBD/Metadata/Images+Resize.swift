@@ -64,7 +64,7 @@ extension Images {
             let silent = try await notifyOpeners(
                 of: info, for: lease, nil, undone: "image '\(shown(name))' was not resized")
             // Growing needs no blocklisting, unless an earlier shrink died before it reached this step.
-            if size <= old || info.header.isShrinking { try await shutOut(silent, of: info, for: lease) }
+            if size <= old || info.header.isShrinking { try await interrupt(silent, of: info, for: lease) }
         } catch {
             if size < old {
                 info.header.parent = parent

@@ -6,7 +6,7 @@ import Wire
 /// Snapshots whose content can never change, as backups and mirrors need them.
 ///
 /// An ordinary snapshot leaves unresponsive writers alone. Their late writes would appear in the snapshot after it was
-/// copied, and in no later difference. So these writers are blocklisted. Until then, the snapshot has a temporary name.
+/// copied, and in no later difference. So these writers are interrupted. Until then, the snapshot has a temporary name.
 extension Images {
     /// Changes a snapshot as it gets its name, and returns more steps for the same request on the header.
     package typealias Sealing = (ImageInfo, inout ImageSnapshot) -> [ObjectOperation]
@@ -29,7 +29,7 @@ extension Images {
     private func seal(_ taken: TakenSnapshot, as name: Name, _ sealing: Sealing) async throws(RBDError) -> ImageSnapshot
     {
         let (info, lease) = (taken.info, taken.lease)
-        try await shutOut(taken.silent.filter(\.mayHaveWritten), of: info, for: lease)
+        try await interrupt(taken.silent.filter(\.mayHaveWritten), of: info, for: lease)
         guard try await header(of: info.id, info.name)?.snapshots.contains(where: { $0.name == name }) == false else {
             throw RBDError(
                 errno: Errno.exists, "snapshot '\(shown(info.name))@\(ImageSpec.shown(name))' already exists")

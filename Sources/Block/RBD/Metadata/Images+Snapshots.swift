@@ -282,7 +282,7 @@ extension Images {
     ) async throws(RBDError) -> (before: ByteCount, after: ByteCount) {
         let seen = try await info(name)
         _ = try find(snapshotName, seen)
-        try await waitForReconnect(to: seen)
+        try await settleClients(of: seen)
         let lease = try await takeLease(on: seen)
         do throws(RBDError) {
             let info = try await info(name)
@@ -334,7 +334,10 @@ extension Images {
                     KeyValue(ImageNaming.lastRollback, ImageNaming.number(lease.cookie)),
                     KeyValue(ImageNaming.size, ImageNaming.number(snapshot.size.rawValue)),
                 ]),
-                .removeOmap(keys: [ImageNaming.flattened] + (snapshot.parent == nil ? [ImageNaming.parent] : [])),
+                // A device that is away has cached the content from before, so the rollback displaces it.
+                .removeOmap(
+                    keys: [ImageNaming.flattened, ImageNaming.lastDevice]
+                        + (snapshot.parent == nil ? [ImageNaming.parent] : [])),
                 lease.watchStep,
             ] + (snapshot.parent.map { [.setOmap(entries: [KeyValue(ImageNaming.parent, $0.encoded)])] } ?? [])
         try await performUnwatched(steps, info, but: lease.cookie)

@@ -20,7 +20,7 @@ extension Images {
         let info = try await info(name)
         try await refuseGrouped(info)
         try refuseMoving(info.header, name)
-        try await waitForReconnect(to: info)
+        try await settleClients(of: info)
         // An OSD of an earlier version creates no object when it is full. Then nothing has changed yet.
         try await perform([.create(exclusive: false)], on: ImageNaming.trash, name)
         let lease = try await takeLease(on: info)

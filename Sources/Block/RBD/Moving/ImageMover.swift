@@ -339,6 +339,7 @@ public struct ImageMover: Sendable {
             let steps: [ObjectOperation] = [
                 .assertExists, lease.guardStep, .compareOmap(key: ImageNaming.hold, expected: lease.value),
                 .compareOmap(key: ImageNaming.owner, expected: last.info.header.owner?.encoded),
+                .compareOmap(key: ImageNaming.attachments, expected: last.info.header.attachments.stored),
                 .compareOmap(key: ImageNaming.move, expected: before),
                 .setOmap(entries: [KeyValue(ImageNaming.move, move.encoded)]),
             ]
@@ -354,11 +355,15 @@ public struct ImageMover: Sendable {
         }
     }
 
-    /// Copies the header's other entries: metadata and settings, the owner, and the clients that do not get the image back.
+    /// Copies the header's other entries: metadata and settings, the owner, and who may write.
     private func copyHeader(_ old: Side, to new: Side) async throws(RBDError) {
         var entries: [KeyValue] = []
         let header = ImageNaming.header(old.info.id)
-        for prefix in [ImageNaming.metadataPrefix, ImageNaming.displacedPrefix, FormerName.prefix] {
+        let prefixes = [
+            ImageNaming.metadataPrefix, ImageNaming.displacedPrefix, FormerName.prefix, ImageNaming.devices,
+            ImageNaming.lastDevice,
+        ]
+        for prefix in prefixes {
             entries += try await old.images.entries(
                 of: header, prefix: prefix, "image '\(old.images.shown(old.info.name))'"
             ) {
@@ -366,6 +371,7 @@ public struct ImageMover: Sendable {
             }
         }
         if let owner = old.info.header.owner { entries.append(KeyValue(ImageNaming.owner, owner.encoded)) }
+        entries += Images.entries(of: old.info.header.attachments, features: new.info.header.features)
         if let limit = old.info.header.snapshotLimit {
             entries.append(KeyValue(ImageNaming.snapshotLimit, ImageNaming.number(limit)))
         }
@@ -387,7 +393,8 @@ public struct ImageMover: Sendable {
         let end = Bytes(ImageNaming.metadataPrefix.array.dropLast() + [UInt8(ascii: "`")])
         try await new.images.perform(
             [
-                .assertExists, .removeOmap(keys: [ImageNaming.owner, ImageNaming.snapshotLimit]),
+                .assertExists,
+                .removeOmap(keys: [ImageNaming.owner, ImageNaming.snapshotLimit, ImageNaming.lastDevice]),
                 .removeOmapRange(from: ImageNaming.displacedPrefix, to: ImageNaming.displacedEnd),
                 .removeOmapRange(from: ImageNaming.metadataPrefix, to: end), .setOmap(entries: entries),
             ], on: ImageNaming.header(new.info.id), new.info.name)

@@ -2,12 +2,15 @@ import Protocol
 import RADOS
 import Wire
 
-/// Clients that lost an image to another client, and do not get it back by reconnecting, see `Takeover`.
+/// Clients that lost an image to another client, and do not get it back by reconnecting, see `OwnershipRecords`.
 public struct BarredClients: Hashable, Sendable {
-    /// The host and addresses of the gateway through which the clients use the image.
+    /// The host and addresses of the gateway through which the clients use the image. For clients on another machine, it
+    /// begins with their address and `at`. For a block device, it is `device` and an id.
     public var gateway: String
     /// When the bar ends if they stay disconnected; nil while they are connected.
     public var until: Timestamp?
+    /// True for a block device, which stays barred until it is mapped again.
+    public var isDevice: Bool { Seat.isDevice(gateway) }
 }
 
 extension Images {
@@ -23,11 +26,8 @@ extension Images {
         return marks.compactMap { mark in
             let end = mark.leftAt + OwnershipLimits.returnSeconds
             guard mark.seat != owner.seat, mark.leftAt == 0 || now < end else { return nil }
-            // The second word distinguishes one boot of the machine from the next.
-            var words = mark.seat.split(separator: " ")
-            if words.count > 2 { words.remove(at: 1) }
             return BarredClients(
-                gateway: words.joined(separator: " "),
+                gateway: Seat.shown(mark.seat),
                 until: mark.leftAt == 0 ? nil : Timestamp(seconds: UInt32(clamping: end), nanoseconds: 0))
         }
     }

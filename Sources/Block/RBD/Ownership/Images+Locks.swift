@@ -85,14 +85,15 @@ extension Images {
     }
 
     /// Takes a lock away from its holder. If the holder was changing the image, it cannot do so any more when this
-    /// returns, unless it is unresponsive. Clients that had lost the image to it may take it over again.
+    /// returns, unless it is unresponsive. Clients that had lost the image to it may take it over again,
+    /// except for devices.
     public func removeLock(_ id: Name, of client: UInt64, on name: Name) async throws(RBDError) {
         let info = try await info(name)
         let header = ImageNaming.header(info.id)
         if let owner = info.header.owner, Self.id(of: owner) == id.text, owner.client == client {
             let steps: [ObjectOperation] = [
                 .assertExists, .compareOmap(key: ImageNaming.owner, expected: owner.encoded),
-                .removeOmap(keys: [ImageNaming.owner, ImageNaming.lock]),
+                .removeOmap(keys: [ImageNaming.owner, ImageNaming.lock, ImageNaming.lastDevice]),
                 .removeOmapRange(from: ImageNaming.displacedPrefix, to: ImageNaming.displacedEnd),
             ]
             // A Ceph client would otherwise keep writing.

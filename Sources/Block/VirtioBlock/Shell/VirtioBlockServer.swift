@@ -14,6 +14,7 @@ public final class VirtioBlockServer: Sendable {
         var frontEnd: NIOLoopBound<FrontEnd>?
         /// Fulfilled when the export is closed.
         var closed: EventLoopPromise<Void>?
+        var connection = ConnectionID(0)
         var isStopping = false
     }
 
@@ -78,16 +79,19 @@ public final class VirtioBlockServer: Sendable {
         let path = path
         let disk = try loop.makeFutureWithTask { try await directory.open(export, for: peer) }.wait()
         let loop = disk.loop ?? loop
-        let frontEnd = try loop.submit {
-            disk.joined(by: peer)
+        let (frontEnd, client) = try loop.submit { [self] in
+            let client = ExportClient(name: peer, followsSize: true, disconnect: { [self] in disconnect(connection) })
+            disk.joined(by: client)
             disk.writerJoined()
             let frontEnd = FrontEnd(connection, access(disk), budget, on: loop) {
                 report("\(path), \(peer): \($0)")
             }
-            return NIOLoopBound(frontEnd, eventLoop: loop)
+            return (NIOLoopBound(frontEnd, eventLoop: loop), NIOLoopBound(client, eventLoop: loop))
         }.wait()
         let closed = loop.makePromise(of: Void.self)
-        use.withLock { ($0.frontEnd, $0.closed, $0.socket) = (frontEnd, closed, socket.descriptor) }
+        use.withLock {
+            ($0.frontEnd, $0.closed, $0.socket, $0.connection) = (frontEnd, closed, socket.descriptor, connection)
+        }
         while !use.withLock({ $0.isStopping }), let message = socket.receive() {
             let answered = loop.makePromise(of: FrontEndMessage?.self)
             loop.execute { frontEnd.value.receive(message) { answered.succeed($0) } }
@@ -100,10 +104,15 @@ public final class VirtioBlockServer: Sendable {
         loop.execute {
             frontEnd.value.end {
                 disk.writerLeft()
-                disk.left(by: peer)
+                disk.left(by: client.value)
                 loop.makeFutureWithTask { await directory.close(disk) }.cascade(to: closed)
             }
         }
+    }
+
+    /// Ends a connection, unless a later one has replaced it.
+    private func disconnect(_ connection: ConnectionID) {
+        use.withLock { if $0.socket >= 0, $0.connection == connection { _ = shutdown($0.socket, Int32(SHUT_RDWR)) } }
     }
 
     /// Takes no more requests, completes those that were taken, and disconnects the machine, which then waits for the

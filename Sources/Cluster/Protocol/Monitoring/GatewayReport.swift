@@ -21,6 +21,21 @@ public struct GatewayReport: Hashable, Sendable {
     public var followsCephClients = true
     /// The load on the busiest images.
     public private(set) var loads: [Load] = []
+    /// Clients that have lost an image to something other than a gateway, or were dropped, since the last report.
+    package var events: [Incident] = []
+    /// Clients whose writes have failed in the last minute, because they may not write.
+    package var displaced: [Incident] = []
+    /// Clients whose writes wait for space.
+    package var waiting: [Incident] = []
+
+    /// Something that has happened to the clients of an image.
+    package struct Incident: Hashable, Sendable {
+        package var image: String
+        /// The clients, or a sentence about them.
+        package var text: String
+
+        package init(image: String, text: String) { (self.image, self.text) = (image, text) }
+    }
 
     /// The load on an image over the last seconds.
     public struct Load: Hashable, Sendable {
@@ -115,14 +130,24 @@ public struct GatewayReport: Hashable, Sendable {
                 (load.slowest, load.cause) = (try r.readU32(), try r.readString(atMost: MonitorLimits.word))
                 return load
             }
+            guard version > 3 else { return report }
+            for list in Self.incidents {
+                report[keyPath: list] = try r.readArray(atMost: MonitorLimits.gatewayTakeovers) { r throws(WireError) in
+                    Incident(
+                        image: try r.readString(atMost: MonitorLimits.word),
+                        text: try r.readString(atMost: MonitorLimits.word))
+                }
+            }
             return report
         }
     }
 
+    private static var incidents: [WritableKeyPath<GatewayReport, [Incident]>] { [\.events, \.displaced, \.waiting] }
+
     public var encoded: Bytes {
         .encoding { writer in
             // Monitors that only know version 1 skip the new fields.
-            writer.versioned(followsCephClients ? 3 : 2) { w in
+            writer.versioned(followsCephClients ? 4 : 2) { w in
                 w.writeString(name)
                 w.writeArray(addresses) { $0.writeString($1) }
                 w.writeArray(exports) { w, export in
@@ -143,6 +168,13 @@ public struct GatewayReport: Hashable, Sendable {
                         w.writeU32(value)
                     }
                     w.writeString(load.cause)
+                }
+                guard followsCephClients else { return }
+                for list in Self.incidents {
+                    w.writeArray(self[keyPath: list].prefix(MonitorLimits.gatewayTakeovers)) { w, incident in
+                        w.writeString(incident.image)
+                        w.writeString(incident.text)
+                    }
                 }
             }
         }

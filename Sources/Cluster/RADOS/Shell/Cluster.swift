@@ -261,10 +261,14 @@ public final class RADOSPool: ObjectPool {
         if let end = left ?? nil, Double(end) > Double(time(nil)) + Double(seconds) / 2 { return }
         _ = try await command(["osd", "blocklist", "add"], ["client": name, "expire": "\(seconds)"])
         // A monitor sends the map before its reply, but that map may have been unusable.
-        let isKnown = try? await loop.submit { state.value.map?.isBlocklisted(client) }.get()
-        guard isKnown == true else {
+        guard await isBlocklisted(client) else {
             throw RADOSError(errno: Errno.tryAgain, "the map that blocklists \(name) has not arrived: try again")
         }
+    }
+
+    public func isBlocklisted(_ client: UInt64) async -> Bool {
+        let state = state
+        return (try? await loop.submit { state.value.map?.isBlocklisted(client) }.get()) == true
     }
 
     /// Sends a command about the pool to the monitors.

@@ -17,10 +17,13 @@ enum GatewayCommands {
         guard !report.name.isEmpty, report.name == Text.clean(report.name) else {
             throw CommandFailure(EINVAL, "'\(Text.short(report.name))' is not a name for a gateway")
         }
-        for takeover in report.takeovers {
-            let line =
-                "gateway \(Text.short(report.name)) has taken \(Text.short(takeover.image)) over from "
-                + Text.short(takeover.previousOwner)
+        let gateway = "gateway \(Text.short(report.name))"
+        let lines =
+            report.takeovers.map {
+                "\(gateway) has taken \(Text.short($0.image)) over from \(Text.short($0.previousOwner))"
+            }
+            + report.events.map { "\(gateway), \(Text.short($0.image)): \(Text.clean(String($0.text.prefix(256))))" }
+        for line in lines {
             draft.log(
                 LogLine(seconds: view.wallSeconds, monitor: view.identity.name, level: .info, text: line), in: .cluster)
         }

@@ -89,7 +89,8 @@ extension ClusterMetric {
             ("OSD_CLASSES_DIFFER", .warning), ("PG_FOLDS_STOPPED", .warning), ("POOL_SHARDS_SHARE_HOST", .warning),
             ("BACKUP_IDLE", .warning), ("MIRROR_IDLE", .warning), ("PG_BACKFILL_FULL", .warning),
             ("PG_RECOVERY_FULL", .error),
-            ("PG_NOT_DEEP_SCRUBBED", .warning), ("SPARE_SPACE_LOW", .warning),
+            ("PG_NOT_DEEP_SCRUBBED", .warning), ("SPARE_SPACE_LOW", .warning), ("CLIENT_DISPLACED", .warning),
+            ("CLIENT_AWAITS_SPACE", .warning),
         ] + ServiceReport.Check.allCases.map { ($0.rawValue, $0.severity) }
 
     private static func number(_ severity: HealthReport.Severity) -> Double {

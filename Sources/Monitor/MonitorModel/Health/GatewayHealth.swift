@@ -20,10 +20,29 @@ extension ClusterView {
         add(
             "GATEWAY_DOWN", .warning, "\(silent.count) gateways down: \(names(silent))", silent.count,
             silent.map { "\(place($0)) is silent since \(Text.time($0.record.silentSince))" })
+        checkClients(add)
         let days = records.settings.filter { $0.name == DaemonOption.lifecycleDay.name }
             .filter { $0.value != DaemonOption.lifecycleDay.standard }
         add(
             "S3_SHORT_DAY", .warning, "lifecycle rules remove objects early", days.count,
             days.map { "a day has \($0.value) seconds for \($0.target)" })
+    }
+
+    private func checkClients(_ add: AddCheck) {
+        let reports = gateways.seen.filter { gateways.timeSinceReport(of: $0.key) == nil }.map(\.value.report)
+        func places(_ incidents: (GatewayReport) -> [GatewayReport.Incident]) -> [String] {
+            reports.flatMap { report in
+                incidents(report).map {
+                    "\(Text.short($0.text)) to \(Text.short($0.image)), through gateway \(Text.short(report.name))"
+                }
+            }.sorted()
+        }
+        let (displaced, waiting) = (places(\.displaced), places(\.waiting))
+        add(
+            "CLIENT_DISPLACED", .warning, "\(displaced.count) clients try to write to images that they have lost",
+            displaced.count, displaced.map { "writes fail from \($0)" })
+        add(
+            "CLIENT_AWAITS_SPACE", .warning, "\(waiting.count) clients wait for space", waiting.count,
+            waiting.map { "writes wait from \($0)" })
     }
 }

@@ -55,6 +55,9 @@ package enum HealthAdvice {
             "MON_CLOCK_SKEW":
                 "synchronize the clocks, preferably with NTP: schedules and S3 do not work on a host with a wrong one",
             "S3_SHORT_DAY": "when the trial is over: `nacre config rm global s3_lifecycle_day_seconds`",
+            "CLIENT_DISPLACED":
+                "stop these clients, or unmount and disconnect their disks; `nacre rbd status IMAGE` shows the writer",
+            "CLIENT_AWAITS_SPACE": "remove images or snapshots, raise the quota, or add OSDs; see `nacre df`",
             "GATEWAY_DOWN": "start them; `nacre gateway rm NAME` forgets one that is gone for good",
             "GATEWAY_REFUSED": "give them their new keys: `nacre auth get ENTITY -o KEYRING`",
             "HOST_TURN_SILENT":

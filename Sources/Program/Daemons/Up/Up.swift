@@ -129,6 +129,8 @@ package struct Up: Sendable {
     /// If other hosts have monitors, a quorum may form only after this host has started.
     func startNBD(_ clusterContext: ClusterContext) async throws(CommandError) -> (RunningDaemon, Cluster?) {
         var nbd = nbd
+        // Machines that wait for the service must not get their disks from a process that is about to end.
+        nbd.servesClients = !isSetup
         if clusterContext.isOfSeveral, nbd.hasNoSocket { nbd.listen.append(.unix(path: "\(directory)/\(Self.socket)")) }
         var isRefused = false
         while true {

@@ -95,7 +95,7 @@ final class OwnershipWorld {
         if request.object != headerName, case .write? = request.steps.first { written(by: request.instance, gateway) }
         for step in request.steps where errno == 0 {
             if case .watch(let cookie, _) = step { repeatNotices(to: cookie) }
-            if case .removeOmapRange = step { banned = [] }
+            if step == .removeOmap(keys: [ImageNaming.owner]) { banned = [] }
         }
         request.answer(errno, outputs)
     }
@@ -336,10 +336,8 @@ final class OwnershipGateway: ImageObjects {
     }
 
     func takeOver() {
-        let takeover = Takeover(
-            ImageOwner(client: instance, name: "gateway \(number)", seat: "seat \(number)"), cookie: instance,
-            peers: [],
-            client: instance, now: 1000, hasEnded: { _ in false })
+        let entry = ImageOwner(client: instance, name: "gateway \(number)", seat: "seat \(number)")
+        let takeover = Takeover(Claimant(entry, now: 1000, hasEnded: { _ in false }), cookie: instance, peers: [])
         let first = takeover.begin()
         self.takeover = takeover
         go(first)

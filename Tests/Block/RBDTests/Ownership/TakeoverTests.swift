@@ -13,16 +13,16 @@ import RBD
 
     /// Opens the image as a separate client instance, and takes it over.
     private func take(
-        _ instance: UInt64, seat: String, at now: UInt64 = 1000, hasEnded: Bool = false, isUnreported: Bool = false
+        _ instance: UInt64, seat: String, at now: UInt64 = 1000, hasEnded: Bool = false, isUnreported: Bool = false,
+        attachment: UInt64? = nil, connection: DeviceConnection? = nil
     ) async throws -> Takeover.End {
         try await MemoryPool.$client.withValue(instance) {
             let opener = OpenerRecord(client: instance, mayHaveWritten: false, peers: ["peer"])
             let (info, _) = try await bench.images.watch("x", cookie: instance, as: opener.encoded)
-            let takeover = Takeover(
-                ImageOwner(client: instance, name: "run \(instance)", seat: seat), cookie: instance,
-                peers: ["peer"], client: instance,
-                now: now,
-                hasEnded: { _ in hasEnded }, isUnreported: { _ in isUnreported })
+            let claimant = Claimant(
+                ImageOwner(client: instance, name: "run \(instance)", seat: seat), attachment: attachment,
+                connection: connection, now: now, hasEnded: { _ in hasEnded }, isUnreported: { _ in isUnreported })
+            let takeover = Takeover(claimant, cookie: instance, peers: ["peer"])
             return await bench.images.takeOver(info.id, takeover) { false }
         }
     }
@@ -107,6 +107,82 @@ import RBD
         }
         #expect(try await take(12, seat: "A") == .refused(by: other))
         #expect(try await take(13, seat: "B") == .taken)
+    }
+
+    private func take(_ instance: UInt64, device: UInt64, _ number: UInt64, isUnreported: Bool = false) async throws
+        -> Takeover.End
+    {
+        try await take(
+            instance, seat: Seat.device(device), isUnreported: isUnreported,
+            connection: DeviceConnection(device: device, number: number))
+    }
+
+    /// The image is free, as after a clean close.
+    private func release() async throws {
+        let header = ImageNaming.header(try await bench.images.info("x").id)
+        _ = try await bench.pool.perform([.removeOmap(keys: [ImageNaming.owner])], on: header)
+    }
+
+    @Test func olderConnectionOfDeviceIsSuperseded() async throws {
+        try await bench.images.create("x", size: ByteCount(1 << 20))
+        #expect(try await take(11, device: 7, 2) == .taken)
+        #expect(try await take(12, device: 7, 1) == .superseded)
+        // The device's own earlier connection is no reason to refuse it.
+        #expect(try await take(13, device: 7, 3, isUnreported: true) == .taken)
+        try await release()
+        #expect(try await take(14, device: 7, 2) == .superseded)
+    }
+
+    @Test func displacedDeviceIsBarredEvenFromFreeImage() async throws {
+        try await bench.images.create("x", size: ByteCount(1 << 20))
+        #expect(try await take(11, device: 7, 1) == .taken)
+        #expect(try await take(12, seat: "B") == .taken)
+        try await release()
+        #expect(try await take(13, device: 7, 2) == .barred(nil))
+        #expect(try await take(14, device: 8, 1) == .taken)
+    }
+
+    @Test func rollbackDisplacesDeviceThatIsAway() async throws {
+        try await bench.images.create("x", size: ByteCount(1 << 20))
+        try await bench.images.createSnapshot("s", of: "x")
+        #expect(try await take(11, device: 7, 1) == .taken)
+        let owner = try await bench.images.info("x").header.owner
+        bench.expireWatches()
+        try await bench.images.rollBack("x", to: "s")
+        #expect(try await take(12, device: 7, 2) == .barred(owner))
+    }
+
+    @Test func onlyTheLatestDevicesAreRemembered() throws {
+        var history = DeviceHistory()
+        for device in 0...UInt64(OwnershipLimits.maxDevices) { history.add(device) }
+        let stored = try DeviceHistory(decoding: history.encoded)
+        #expect(!stored.contains(0) && stored.contains(1) && stored.contains(UInt64(OwnershipLimits.maxDevices)))
+    }
+
+    /// The gateway of A was killed, so nobody has recorded when its client left.
+    @Test func markWithoutTimeExpiresAfterImageWasFree() async throws {
+        try await bench.images.create("x", size: ByteCount(1 << 20))
+        #expect(try await take(11, seat: "A") == .taken)
+        #expect(try await take(12, seat: "B") == .taken)
+        try await release()
+        #expect(try await take(13, seat: "B", at: 5000) == .taken)
+        let owner = ImageOwner(client: 13, name: "run 13", seat: "B")
+        #expect(try await take(14, seat: "A", at: 5599) == .refused(by: owner))
+        #expect(try await take(15, seat: "A", at: 5600) == .taken)
+    }
+
+    @Test func onlyListedAttachmentTakesImageOver() async throws {
+        try await bench.images.create("x", size: ByteCount(1 << 20))
+        let reader = try await bench.images.addAttachment(for: "reader", isReadOnly: true, to: "x").number
+        let writer = try await bench.images.addAttachment(for: "writer", to: "x").number
+        for attachment in [nil, reader, writer + 1] {
+            #expect(try await take(11, seat: "A", attachment: attachment) == .barred(nil))
+        }
+        #expect(try await take(12, seat: Seat.attachment(writer), attachment: writer) == .taken)
+        bench.expireWatches()
+        try await bench.images.removeAttachment(writer, of: "x")
+        #expect(await isShutOut(12))
+        #expect(try await take(13, seat: Seat.attachment(writer), attachment: writer) == .barred(nil))
     }
 
     @Test func lockRemovalLetsDisplacedClientReturn() async throws {

@@ -18,6 +18,7 @@ final class ImageWorld: @unchecked Sendable {
 
     private struct Notice {
         var object: ObjectID
+        var payload: Bytes
         var awaited: [Watcher]
         var result = NotifyResult()
         var answer: (Int32, [Bytes]) -> Void
@@ -30,7 +31,12 @@ final class ImageWorld: @unchecked Sendable {
     private var random: SeededGenerator
     private var objects = MemoryObjects()
     private var snapshots = PoolSnapshots()
-    private var blocklist: Set<UInt64> = []
+    private(set) var blocklist: Set<UInt64> = []
+    var level = FormatLevel.oldest
+    /// Seconds that the wall clock has jumped ahead.
+    var skippedSeconds = 0
+    /// Called with each request that has changed an object, or has found nothing to remove.
+    var onChange: (ObjectName, [ObjectOperation]) -> Void = { _, _ in }
     /// When watches were renewed last.
     private var renewals: [WatchKey: Int] = [:]
     /// The owners of watches, by cookie.
@@ -61,7 +67,7 @@ final class ImageWorld: @unchecked Sendable {
     /// No two readings are equal, as with a real clock.
     var timestamp: Timestamp {
         Timestamp(
-            seconds: UInt32(1_000_000 + time.now / 1000),
+            seconds: UInt32(1_000_000 + skippedSeconds + time.now / 1000),
             nanoseconds: UInt32(time.now % 1000 * 1_000_000 + time.nextReading() % 1_000_000))
     }
     /// The names of all objects, sorted.
@@ -119,7 +125,7 @@ final class ImageWorld: @unchecked Sendable {
 
     /// Whether a process is known to have ended. Only processes on the same machine can know.
     func hasEnded(_ name: String, seenFrom host: WorldHost) -> Bool {
-        ended.contains(name) && name.split(separator: "/").first == host.name.split(separator: "/").first
+        ended.contains(name) && name.split(separator: ":").first == host.name.split(separator: ":").first
     }
 
     // MARK: Requests
@@ -187,6 +193,7 @@ final class ImageWorld: @unchecked Sendable {
             steps, on: id, group: (seed, Self.groups), client: instance, name: host.name, at: scope.snap,
             context: scope.context)
         if errno == 0, steps.contains(where: { $0.isWrite }) { noteStray(id.name.description) }
+        if errno == 0 && steps.contains(where: { $0.isWrite }) || steps == [.remove] { onChange(id.name, steps) }
         for step in steps where errno == 0 {
             if case .watch(let cookie, let timeout) = step {
                 watched(WatchKey(object: id, client: instance, cookie: cookie), Int(timeout), from: host)
@@ -248,7 +255,7 @@ final class ImageWorld: @unchecked Sendable {
     {
         guard let object = objects.objects[id] else { return answer(Errno.noEntry, []) }
         let number = nextNumber()
-        notices[number] = Notice(object: id, awaited: object.watchers, answer: answer)
+        notices[number] = Notice(object: id, payload: payload, awaited: object.watchers, answer: answer)
         for watcher in object.watchers { sendNotification(number, watcher.cookie) }
         time.after(timeout) { [self] in settle(number) { _ in true } }
         settle(number) { _ in false }
@@ -256,17 +263,22 @@ final class ImageWorld: @unchecked Sendable {
 
     private func sendNotification(_ number: UInt64, _ cookie: UInt64) {
         // The session may have ended. The next renewal resends the notification.
-        guard !oneIn(8), let object = notices[number]?.object, let (host, instance) = watchers[cookie], !host.isDead
+        guard !oneIn(8), let object = notices[number]?.object, let payload = notices[number]?.payload,
+            let (host, instance) = watchers[cookie], !host.isDead
         else {
             return
         }
         carry(host, 2 * Int(Pool.stableModulo(object.hash, Self.groups)) + 1) { [self] in
-            if let disk = host.disks[cookie], disk.info.headerObject == object.name {
-                return disk.image.headerChanged(notification: number)
-            }
             // A watch without a listener sends an empty acknowledgement.
+            var answer = Bytes.empty
+            if let disk = host.disks[cookie], disk.info.headerObject == object.name {
+                guard let request = ClientRequest(payload), let served = disk.onClientRequest?(request) else {
+                    return disk.image.headerChanged(notification: number)
+                }
+                answer = served.encoded
+            }
             send(
-                [.acknowledge(notification: number, cookie: cookie, payload: .empty)], on: object.name, .head,
+                [.acknowledge(notification: number, cookie: cookie, payload: answer)], on: object.name, .head,
                 from: host,
                 as: instance
             ) { _, _ in }

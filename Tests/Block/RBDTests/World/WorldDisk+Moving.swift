@@ -3,7 +3,7 @@ import RADOS
 import RBD
 import Wire
 
-/// Switches a client to the new image after a move, as `ImageSession` does in a gateway.
+/// Switches a client to the new image after a move or a blocklisting, as `ImageSession` does in a gateway.
 extension WorldDisk {
     /// The move relies on the hold until it is removed from the header.
     func takeBack(_ holder: Bytes) async {
@@ -24,8 +24,30 @@ extension WorldDisk {
 
     func moved(to place: ImagePlace) { world.time.begin { [self] in await follow(to: place) } }
 
+    func reopen() {
+        let (old, new) = (cookie, world.nextNumber())
+        world.time.begin { [self] in
+            while !host.isDead {
+                do throws(RBDError) {
+                    let images = host.images(as: new)
+                    guard var opener = try await images.reopeningRecord(of: old, in: info) else { break }
+                    (opener.client, opener.mayReopen) = (new, false)
+                    var found = try await images.watch(info.name, cookie: new, as: opener.encoded).0
+                    found.header.owner = try await images.replaceInstance(old, by: owner(as: new), in: found)
+                    guard closing == nil, !host.isDead else { return await Self.unwatch(found, new, in: host) }
+                    world.count("an image was reopened")
+                    next = (found, nil, new)
+                    return image.close()
+                } catch {
+                    guard error.errno == Errno.timedOut else { break }
+                }
+            }
+            if !host.isDead { image.failReopening() }
+        }
+    }
+
     private func follow(to place: ImagePlace) async {
-        let opener = OpenerRecord(client: cookie, mayHaveWritten: true, peers: [seat])
+        let opener = OpenerRecord(client: cookie, mayHaveWritten: true, peers: [seat], attachment: user.attachment)
         let images = host.images(as: cookie)
         while !host.isDead {
             do throws(RBDError) {
@@ -40,7 +62,7 @@ extension WorldDisk {
                     continue
                 }
                 world.count("a client went on in an image that was moved")
-                next = (found, snapshot)
+                next = (found, snapshot, cookie)
                 return image.close()
             } catch {
                 guard ![Errno.noEntry, Errno.blocklisted].contains(error.errno) else {

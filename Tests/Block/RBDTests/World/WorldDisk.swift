@@ -15,11 +15,13 @@ final class WorldDisk: ImageObjects, @unchecked Sendable {
     let host: WorldHost
     private(set) var info: ImageInfo
     /// The image that has replaced this one.
-    var next: (info: ImageInfo, snapshot: ImageSnapshot?)?
+    var next: (info: ImageInfo, snapshot: ImageSnapshot?, cookie: UInt64)?
     private var hasEnded = false
-    let cookie: UInt64
-    let seat: String
-    private let isShared: Bool
+    private(set) var cookie: UInt64
+    let user: ImageUser
+    var seat: String { user.seat }
+    var onClientRequest: ((ClientRequest) -> ServedClients)?
+    var onSuperseded: () -> Void = {}
     private(set) var image: Image<WorldDisk, Reply>!
     /// True if no more writes are possible: the client was blocklisted, lost the image or ended, or the image was
     /// removed.
@@ -37,8 +39,15 @@ final class WorldDisk: ImageObjects, @unchecked Sendable {
         _ name: Name, at snapshot: Name? = nil, in host: WorldHost, for seat: String, isShared: Bool = false,
         asks: Bool = true
     ) async throws(RBDError) -> WorldDisk {
+        try await open(
+            name, at: snapshot, in: host, as: ImageUser(rule: isShared ? .shared : .alone, seat: seat), asks: asks)
+    }
+
+    static func open(
+        _ name: Name, at snapshot: Name? = nil, in host: WorldHost, as user: ImageUser, asks: Bool = true
+    ) async throws(RBDError) -> WorldDisk {
         let cookie = host.world.nextNumber()
-        let opener = OpenerRecord(client: cookie, mayHaveWritten: false, peers: [seat])
+        let opener = OpenerRecord(client: cookie, mayHaveWritten: false, peers: [user.seat])
         let images = host.images(as: cookie)
         // During a move, both names resolve to the authoritative image.
         var name = snapshot == nil ? name : try await images.leading(to: name).info.name
@@ -55,20 +64,24 @@ final class WorldDisk: ImageObjects, @unchecked Sendable {
             name = leading.name
             (info, there) = try await images.watch(name, cookie: cookie, as: opener.encoded)
         }
-        let disk = WorldDisk(info, at: there, cookie, in: host, seat, isShared, asks: asks)
+        let disk = WorldDisk(info, at: there, cookie, in: host, user, asks: asks)
         if host.isDead { disk.processEnded() } else { host.disks[cookie] = disk }
         return disk
     }
 
     private init(
-        _ info: ImageInfo, at snapshot: ImageSnapshot?, _ cookie: UInt64, in host: WorldHost, _ seat: String,
-        _ isShared: Bool, asks: Bool
+        _ info: ImageInfo, at snapshot: ImageSnapshot?, _ cookie: UInt64, in host: WorldHost, _ user: ImageUser,
+        asks: Bool
     ) {
-        (self.info, self.cookie, self.host, self.seat, self.isShared) = (info, cookie, host, seat, isShared)
-        self.asks = asks
-        image = Image(info, cookie: cookie, snapshot: snapshot, objects: self)
-        if asks { image.requireOwnership(as: owner) }
+        (self.info, self.cookie, self.host, self.user, self.asks) = (info, cookie, host, user, asks)
+        begin(at: snapshot)
         keepWatch(after: world.draw(ImageLimits.renewalMilliseconds))
+    }
+
+    private func begin(at snapshot: ImageSnapshot?) {
+        image = Image(info, cookie: cookie, snapshot: snapshot, objects: self)
+        if asks { image.requireOwnership(as: owner(as: cookie), attachment: user.attachment) }
+        if user.reopens { image.allowReopening() }
     }
 
     static func unwatch(_ info: ImageInfo, _ cookie: UInt64, in host: WorldHost) async {
@@ -78,8 +91,8 @@ final class WorldDisk: ImageObjects, @unchecked Sendable {
         _ = try? await WorldPool(host, cookie).perform(steps, on: info.headerObject)
     }
 
-    private var owner: ImageOwner {
-        isShared ? .shared : ImageOwner(client: cookie, name: host.name, seat: seat)
+    func owner(as cookie: UInt64) -> ImageOwner {
+        user.rule == .shared ? .shared : ImageOwner(client: cookie, name: host.name, seat: seat)
     }
 
     private func keepWatch(after milliseconds: Int) {
@@ -116,13 +129,13 @@ final class WorldDisk: ImageObjects, @unchecked Sendable {
     }
 
     /// Closes the image. After an unclean close, the user may reconnect.
-    func close(closedCleanly: Bool = true) async {
+    func close(closedCleanly: Bool = true, wasDropped: Bool = false) async {
         guard !host.isDead, !hasEnded else { return }
         precondition(outstanding == 0)
         await withCheckedContinuation { continuation in
             closing = continuation
             leftAt = closedCleanly ? 0 : UInt64(world.timestamp.seconds)
-            image.close(leftAt: leftAt)
+            image.close(leftAt: leftAt, wasDropped: wasDropped)
             world.time.after(Int(ClientLimits.administrativeSeconds) * 1000) { [self] in
                 guard closing != nil else { return }
                 next = nil
@@ -177,10 +190,11 @@ final class WorldDisk: ImageObjects, @unchecked Sendable {
             return
         }
         let old = image!
-        (self.next, info) = (nil, next.info)
-        image = Image(next.info, cookie: cookie, snapshot: next.snapshot, objects: self)
-        if asks { image.requireOwnership(as: owner) }
-        image.resume(for: old, owner: next.info.header.owner)
+        host.disks[cookie] = nil
+        (self.next, info, cookie) = (nil, next.info, next.cookie)
+        host.disks[cookie] = self
+        begin(at: next.snapshot)
+        image.resume(for: old, header: next.info.header)
         image.renew()
         if closing != nil { image.close(leftAt: leftAt) }
     }
@@ -197,13 +211,28 @@ final class WorldDisk: ImageObjects, @unchecked Sendable {
 
     func takeOver() {
         let (world, host, images, id, known) = (world, host, host.images(as: cookie), info.id, image.knownOwner)
-        let takeover = Takeover(
-            owner, cookie: cookie, peers: [seat], client: cookie, now: UInt64(world.timestamp.seconds),
-            hasEnded: { world.hasEnded($0, seenFrom: host) }, isUnreported: { $0.client != known })
-        world.time.begin { [self] in
-            let end = await images.takeOver(id, takeover) { true }
+        let claimant = Claimant(
+            info.header.hasExclusiveLock ? owner(as: cookie) : .shared, attachment: user.attachment,
+            connection: user.connection,
+            now: UInt64(world.timestamp.seconds), hasEnded: { world.hasEnded($0, seenFrom: host) },
+            isUnreported: { [isLocked = info.header.hasExclusiveLock] in isLocked && $0.client != known })
+        let takeover = Takeover(claimant, cookie: cookie, peers: [seat])
+        world.time.begin { [self, cookie] in
+            let end = await images.takeOver(id, takeover) { !host.isDead }
             world.note("\(host.name) takes \(id) as \(cookie): \(end)")
-            if !host.isDead { image.takeoverEnded(end) }
+            guard !host.isDead, cookie == self.cookie else { return }
+            if end == .superseded {
+                world.count("a connection was superseded")
+                onSuperseded()
+            }
+            image.takeoverEnded(end)
+        }
+    }
+
+    func listObjects(_ listing: UInt64) {
+        world.time.begin { [self] in
+            let numbers = try? await host.images(as: cookie).objectsToDiscard(of: info)
+            if let numbers, !host.isDead { image.objectsListed(numbers, by: listing) }
         }
     }
 

@@ -27,7 +27,7 @@ final class WorldHost: @unchecked Sendable {
 
     init(_ machine: String, in world: ImageWorld) {
         self.world = world
-        name = "\(machine)/\(world.nextNumber())"
+        name = "\(machine):\(world.nextNumber())"
         channels = Array(repeating: [], count: 2 * (Int(ImageWorld.groups) + 1))
     }
 
@@ -86,6 +86,8 @@ final class WorldPool: ObjectPool, SitePool, @unchecked Sendable {
 
     func neighbour(_ id: PoolID, namespace: Name) async throws(RADOSError) -> any ObjectPool { self }
     func number(ofPool name: Name) async throws(RADOSError) -> PoolID { id }
+    var level: FormatLevel { get async { world.level } }
+    func isBlocklisted(_ client: UInt64) async -> Bool { world.blocklist.contains(client) }
     func openNetwork() -> any SiteNetwork { host.network! }
     func groupCount() async throws(RADOSError) -> UInt32 { ImageWorld.groups }
     func client() async throws(RADOSError) -> UInt64 { instance }

@@ -1,0 +1,115 @@
+import ArgumentParser
+import CommandSupport
+import Glibc
+import RBD
+import Reports
+import Wire
+
+struct AttachmentCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "attachment", abstract: "List who may write to an image, and end a writer for good.",
+        discussion: """
+            An image with attachments is read-only for clients that present none. A client presents its number with \
+            `rbd device map -o attachment=NUMBER`, or in the export's name, as IMAGE@@attachment=NUMBER.
+            """,
+        subcommands: [List.self, Add.self, Remove.self, Require.self])
+
+    struct List: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "ls", abstract: "Show the attachments of an image.", aliases: ["list"])
+        @OptionGroup var target: ImageOptionsGroup
+        @OptionGroup var clientOptions: ClientOptions
+
+        func run() async throws {
+            let spec = try target.imageSpec
+            try await clientOptions.images(in: spec.place) { images in
+                let rows = try await images.attachments(of: spec.image).all.map(AttachmentRow.init)
+                clientOptions.output.show(rows, as: XMLNames("attachments", "attachment")) { rows in
+                    Layout.table(
+                        [("NUMBER", .right), ("HOLDER", .left), ("ACCESS", .left)],
+                        rows.map { ["\($0.number)", Text.clean($0.holder.text), $0.access] })
+                }
+            }
+        }
+    }
+
+    struct Add: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "add", abstract: "Add an attachment for a holder, such as a host, and print its number.",
+            discussion: "Give the image and the holder's name. The image requires attachments from then on.")
+        @OptionGroup var target: ImageArguments
+        @Flag(help: "The holder may only read.") var readOnly = false
+        @OptionGroup var clientOptions: ClientOptions
+
+        func run() async throws {
+            let (spec, words) = try target.split(["holder"])
+            try await clientOptions.images(in: spec.place) { images in
+                let added = try await images.addAttachment(for: Name(words[0]), isReadOnly: readOnly, to: spec.image)
+                clientOptions.output.show(AttachmentRow(added), as: XMLNames("attachment")) { "\($0.number)" }
+            }
+        }
+    }
+
+    struct Remove: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "rm", abstract: "Remove an attachment. When this returns, its holder writes nothing more.",
+            discussion: "Give the image, and the attachment's number or its holder.", aliases: ["remove"])
+        @OptionGroup var target: ImageArguments
+        @OptionGroup var clientOptions: ClientOptions
+
+        func run() async throws {
+            let (spec, words) = try target.split(["attachment's number or holder"])
+            try await clientOptions.images(in: spec.place) { images in
+                let all = try await images.attachments(of: spec.image).all
+                try await images.removeAttachment(try Self.number(words[0], among: all, of: spec), of: spec.image)
+            }
+        }
+
+        private static func number(
+            _ word: String, among all: [ImageAttachment], of spec: ImageSpec
+        ) throws(CommandError) -> UInt64 {
+            let held = all.first { $0.holder == Name(word) }?.number
+            let isListed = all.contains { $0.number == UInt64(word) }
+            if let held, isListed, held != UInt64(word) {
+                throw CommandError(
+                    errno: EINVAL,
+                    "'\(word)' is a number, and also the holder of attachment \(held): name the other holder, or give \(held)"
+                )
+            }
+            guard let number = held ?? UInt64(word) else {
+                throw CommandError(
+                    errno: ENOENT, "'\(ImageSpec.shown(word))' has no attachment of '\(spec)': see `rbd attachment ls`")
+            }
+            return number
+        }
+    }
+
+    struct Require: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "require", abstract: "Let only clients with an attachment write, even while there is none.")
+        @OptionGroup var target: ImageOptionsGroup
+        @Flag(help: "Let every client write again. The image must have no attachments.") var off = false
+        @OptionGroup var clientOptions: ClientOptions
+
+        func run() async throws {
+            let spec = try target.imageSpec
+            try await clientOptions.images(in: spec.place) { try await $0.requireAttachments(!off, of: spec.image) }
+        }
+    }
+}
+
+/// An attachment, in the output of commands.
+struct AttachmentRow: Report {
+    var number: UInt64
+    var holder: Name
+    var readOnly: Bool
+    /// True if `attachment rm` was interrupted, or is still running.
+    var removing: Bool
+
+    init(_ attachment: ImageAttachment) {
+        (number, holder) = (attachment.number, attachment.holder)
+        (readOnly, removing) = (attachment.isReadOnly, attachment.isBeingRemoved)
+    }
+
+    var access: String { removing ? "being removed" : readOnly ? "read-only" : "read-write" }
+}

@@ -1,0 +1,77 @@
+import Protocol
+import RADOS
+import Storage
+import Wire
+
+/// How an open image continues after a command has blocklisted it, only because it did not answer for a while.
+///
+/// The requests in flight are refused, and wait with all new ones. Then a new client instance opens the image, and
+/// executes them in the order of their arrival. So the image's clients notice only a pause.
+extension Image {
+    /// From now on, a blocklisting leads to `ImageObjects.reopen`.
+    package func allowReopening() { mayReopen = snapshot == nil }
+
+    /// Handles the blocklisting of this client instance. False if it is final.
+    func beginReopening() -> Bool {
+        if follower.isReopening { return true }
+        guard mayReopen, follower.handover == nil, !follower.watch.isClosing, follower.ownership.state != .lost else {
+            return false
+        }
+        follower.beginReopening()
+        startNewGeneration()
+        continueHandover()
+        return true
+    }
+
+    /// Keeps a refused request for the next instance.
+    func keepRefused(_ request: Request, _ reply: Reply) {
+        follower.keep(
+            HeldChange(
+                kind: request.kind, offset: request.offset, length: request.length, reply: reply,
+                beyondEnd: Errno.invalid, since: request.start))
+    }
+
+    /// No other instance may continue: all operations fail from now on.
+    package func failReopening() {
+        mayReopen = false
+        let waiting = follower.cancelReopening()
+        shutOut()
+        for request in waiting { request.reply.finish(.failed(errno: Errno.blocklisted)) }
+    }
+}
+
+extension ImageObjects {
+    /// The default traps. Only images that may be reopened need an implementation.
+    public func reopen() { preconditionFailure("an image that cannot be reopened was blocklisted") }
+}
+
+extension Images {
+    /// The record of a blocklisted session, if it may continue as a new instance.
+    package func reopeningRecord(of cookie: UInt64, in info: ImageInfo) async throws(RBDError) -> OpenerRecord? {
+        let key = ImageNaming.openerKey(cookie)
+        let records = try await entries(of: ImageNaming.header(info.id), prefix: key, "image '\(shown(info.name))'") {
+            entry throws(WireError) in try OpenerRecord(decoding: entry.value)
+        }
+        return records.first { $0.mayReopen }
+    }
+
+    /// Gives a new instance, which has opened the image, the place of the blocklisted one in the header. Returns the
+    /// owner after that. All requests of the old instance must have been answered.
+    package func replaceInstance(
+        _ old: UInt64, by entry: ImageOwner, in info: ImageInfo
+    ) async throws(RBDError) -> ImageOwner? {
+        let header = ImageNaming.header(info.id)
+        if let owner = info.header.owner, owner.client == old {
+            let steps: [ObjectOperation] = [
+                .compareOmap(key: ImageNaming.owner, expected: owner.encoded),
+                .setOmap(entries: [KeyValue(ImageNaming.owner, entry.encoded)]),
+            ]
+            // A session that does not know the owner may not take the image over.
+            if try await performGuarded(steps, on: header, info.name) { try await notifyHeaderChanged(of: info) }
+        }
+        guard let now = try await self.header(of: info.id, info.name) else { throw .notFound(shown(info.name)) }
+        _ = try? await performGuarded(
+            [.assertExists, .removeOmap(keys: [ImageNaming.openerKey(old)])], on: header, info.name)
+        return now.owner
+    }
+}

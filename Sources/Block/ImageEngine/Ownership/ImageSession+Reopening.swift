@@ -1,0 +1,47 @@
+import NIOCore
+import Protocol
+import RADOS
+import Wire
+
+/// How a blocklisted session becomes a new client instance; see `Image.beginReopening`.
+extension ImageSession {
+    public func reopen() {
+        let (old, cookie, loop) = (backing, ClientLimits.randomNumber(), loop)
+        let entry = owner(as: cookie)
+        Task { [weak self] in
+            while self != nil {
+                do throws(RBDError) {
+                    let next = try await Self.reopen(old, as: cookie, entry)
+                    return loop.execute { [weak self] in self?.follow(to: next) }
+                } catch {
+                    guard [Errno.timedOut, Errno.tryAgain].contains(error.errno) else { break }
+                    try? await Task.sleep(for: .milliseconds(ImageLimits.retryMilliseconds))
+                }
+            }
+            loop.execute { [weak self] in self?.image.failReopening() }
+        }
+    }
+
+    private static func reopen(_ old: Backing, as cookie: UInt64, _ entry: ImageOwner) async throws(RBDError) -> Backing
+    {
+        let images = Images(pool: old.connection)
+        let refusal = RBDError(errno: Errno.blocklisted, "image '\(images.shown(old.info.name))' was changed")
+        guard var opener = try await images.reopeningRecord(of: old.cookie, in: old.info),
+            let name = try await images.name(of: old.info.id)
+        else { throw refusal }
+        (opener.client, opener.mayReopen) = (cookie, false)
+        var next = try await find(name, at: nil, in: old.connection, cookie: cookie, as: opener)
+        let own = Images(pool: next.pool)
+        do throws(RBDError) {
+            guard next.info.id == old.info.id, next.info.header.lastRollback == old.info.header.lastRollback else {
+                throw refusal
+            }
+            next.info.header.owner = try await own.replaceInstance(old.cookie, by: entry, in: next.info)
+            return next
+        } catch {
+            // After a timeout, the header may already name the new instance, which tries again.
+            if error.errno != Errno.timedOut { await own.unwatch(next.info, cookie: cookie, atSnapshot: false) }
+            throw error
+        }
+    }
+}

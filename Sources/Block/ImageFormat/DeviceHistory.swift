@@ -1,0 +1,51 @@
+import Wire
+
+/// One connection of a block device. A device uses one connection at a time, and never returns to an earlier one.
+package struct DeviceConnection: Hashable, Sendable {
+    /// A random number that the device got when it was mapped.
+    package var device: UInt64
+    /// Each connection of the device has a higher number than those before it.
+    package var number: UInt64
+
+    package init(device: UInt64, number: UInt64) { (self.device, self.number) = (device, number) }
+
+    package init(decoding bytes: Bytes) throws(WireError) {
+        var reader = ByteReader(bytes)
+        self = try reader.versioned("connection of a device", supported: 1) { r, _ throws(WireError) in
+            DeviceConnection(device: try r.readU64(), number: try r.readU64())
+        }
+    }
+
+    package var encoded: Bytes {
+        .encoding { writer in
+            writer.versioned(1) { w in
+                w.writeU64(device)
+                w.writeU64(number)
+            }
+        }
+    }
+}
+
+/// The latest devices that have written to an image, the oldest first.
+package struct DeviceHistory: Hashable, Sendable {
+    private var devices: [UInt64] = []
+
+    package init() {}
+
+    package func contains(_ device: UInt64) -> Bool { devices.contains(device) }
+
+    package mutating func add(_ device: UInt64) {
+        if !contains(device) { devices = devices.suffix(OwnershipLimits.maxDevices - 1) + [device] }
+    }
+
+    package init(decoding bytes: Bytes) throws(WireError) {
+        var reader = ByteReader(bytes)
+        devices = try reader.versioned("devices of an image", supported: 1) { r, _ throws(WireError) in
+            try r.readArray(atMost: OwnershipLimits.maxDevices) { r throws(WireError) in try r.readU64() }
+        }
+    }
+
+    package var encoded: Bytes {
+        .encoding { writer in writer.versioned(1) { w in w.writeArray(devices) { $0.writeU64($1) } } }
+    }
+}

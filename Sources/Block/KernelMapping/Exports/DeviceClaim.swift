@@ -1,0 +1,40 @@
+import Glibc
+
+/// What a device tells its gateway after the name of the export.
+package struct DeviceClaim: Hashable, Sendable {
+    /// Identifies this mapping. The gateway does not give the image back to a device that was displaced.
+    package var device: UInt64
+    package var attachment: UInt64?
+    package var waitsForSpace: Bool
+
+    private static let separator = "@@"
+
+    package init(device: UInt64, attachment: UInt64? = nil, waitsForSpace: Bool = false) {
+        (self.device, self.attachment, self.waitsForSpace) = (device, attachment, waitsForSpace)
+    }
+
+    /// The form in the kernel's identifier.
+    var stored: String { text(connection: nil) }
+
+    /// The form for a new connection. Its number is the time since the boot, so no process has to count.
+    func forNewConnection() -> String {
+        var time = timespec()
+        clock_gettime(CLOCK_BOOTTIME, &time)
+        return text(connection: UInt64(time.tv_sec) * 1_000_000 + UInt64(time.tv_nsec) / 1000)
+    }
+
+    private func text(connection: UInt64?) -> String {
+        "\(Self.separator)device=\(String(device, radix: 16))" + (connection.map { ".\($0)" } ?? "")
+            + (attachment.map { ",attachment=\($0)" } ?? "") + (waitsForSpace ? ",wait-for-space" : "")
+    }
+
+    /// Separates the stored form from the name before it.
+    static func split(_ text: String) -> (name: String, claim: DeviceClaim?) {
+        guard let range = text.ranges(of: separator + "device=").last else { return (text, nil) }
+        let words = text[range.upperBound...].split(separator: ",")
+        guard let device = words.first.flatMap({ UInt64($0, radix: 16) }) else { return (text, nil) }
+        let attachment = words.first { $0.hasPrefix("attachment=") }.flatMap { UInt64($0.drop { !$0.isNumber }) }
+        let claim = Self(device: device, attachment: attachment, waitsForSpace: words.contains("wait-for-space"))
+        return claim.stored == text[range.lowerBound...] ? (String(text[..<range.lowerBound]), claim) : (text, nil)
+    }
+}

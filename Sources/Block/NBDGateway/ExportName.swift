@@ -1,0 +1,69 @@
+import NBD
+import RBD
+import Wire
+
+/// The name that a client requests: `NAME@@OPTION,OPTION…`. No image spec contains `@@`.
+package struct ExportName: Hashable, Sendable {
+    /// What a client says about itself.
+    package struct Options: Hashable, Sendable {
+        /// `attachment=NUMBER`
+        package var attachment: UInt64?
+        /// `client=NAME`: the client is the same writer at every gateway, and from every address.
+        package var client: String?
+        /// `device=ID.NUMBER`, which `rbd device map` sends: the id of the device in hexadecimal, and the number of this
+        /// connection.
+        package var connection: DeviceConnection?
+        /// `wait-for-space`
+        package var waitsForSpace = false
+
+        package init() {}
+    }
+
+    /// The name without the options.
+    package let base: String
+    package private(set) var options = Options()
+
+    private static let separator = "@@"
+
+    /// A name that has no options, whatever it contains.
+    package init(plain name: String) { base = name }
+
+    /// Throws for an option that is not understood.
+    package init(_ name: String) throws(OpenFailure) {
+        guard let range = name.utf8.firstRange(of: Self.separator.utf8) else {
+            base = name
+            return
+        }
+        base = String(decoding: name.utf8[..<range.lowerBound], as: UTF8.self)
+        for word in String(decoding: name.utf8[range.upperBound...], as: UTF8.self).split(separator: ",") {
+            guard set(word.prefix { $0 != "=" }, word.contains("=") ? word.drop { $0 != "=" }.dropFirst() : nil) else {
+                throw OpenFailure(
+                    .invalid,
+                    "'\(ImageSpec.shown(String(word)))' is not an option of an export: give attachment=NUMBER, "
+                        + "client=NAME without blanks, or wait-for-space")
+            }
+        }
+    }
+
+    private mutating func set(_ option: Substring, _ value: Substring?) -> Bool {
+        switch (option, value) {
+        case ("wait-for-space", nil): options.waitsForSpace = true
+        case ("attachment", let value?):
+            guard let number = UInt64(value), number > 0 else { return false }
+            options.attachment = number
+        case ("client", let value?):
+            guard (1...OwnershipLimits.maxPeerOrSeatBytes).contains(value.utf8.count), !value.contains(" ") else {
+                return false
+            }
+            options.client = String(value)
+        case ("device", let value?):
+            let parts = value.split(separator: ".")
+            guard parts.count == 2, let device = UInt64(parts[0], radix: 16), let number = UInt64(parts[1]) else {
+                return false
+            }
+            options.connection = DeviceConnection(device: device, number: number)
+        default: return false
+        }
+        return true
+    }
+}

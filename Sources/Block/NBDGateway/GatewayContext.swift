@@ -1,0 +1,38 @@
+import RBD
+import Synchronization
+
+/// What the exports of a gateway have in common: whether it is stopping, and where they report.
+final class GatewayContext: Sendable {
+    private let stopping = Atomic(false)
+    private let use: GatewayUse
+    private let log: @Sendable (String) -> Void
+
+    init(_ use: GatewayUse, log: @escaping @Sendable (String) -> Void) { (self.use, self.log) = (use, log) }
+
+    /// True once the server disconnects clients that did not ask for it.
+    var isStopping: Bool { stopping.load(ordering: .relaxed) }
+    func willStop() { stopping.store(true, ordering: .relaxed) }
+
+    /// Writes to the gateway's log, and to the cluster's.
+    func record(_ text: String, about spec: ImageSpec) {
+        log("\(spec): \(text)")
+        use.recordEvent(spec, text)
+    }
+
+    /// Logs what has happened to a writer. The cluster's log gets each displacement once: from the gateway of the new
+    /// owner, or from this one if there is none.
+    func record(_ news: OwnershipEvent, of user: ImageUser, about spec: ImageSpec) {
+        // The device has reconnected.
+        if case .lost(let owner?) = news, owner.seat == user.seat, user.connection != nil { return }
+        log(news.line(about: spec, for: user))
+        let client = ImageSpec.shown(user.peer)
+        switch news {
+        case .taken(let former): use.recordTakeover(spec, from: former)
+        case .lost(nil): use.recordEvent(spec, "\(client) may no longer write")
+        case .lost(let owner?) where owner.seat.isEmpty && !owner.isShared, .refused(let owner):
+            use.recordEvent(spec, "\(client) was displaced by \(ImageSpec.shown(owner.name))")
+        case .shutOut: use.recordEvent(spec, "the session of \(client) was blocklisted")
+        case .lost, .barred: break
+        }
+    }
+}

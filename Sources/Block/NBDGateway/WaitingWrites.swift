@@ -1,0 +1,74 @@
+import NBD
+import NIOCore
+import Protocol
+import RBD
+
+/// Makes the changes of an export wait for space instead of failing; the order is that of `SpaceWait`. The image does not
+/// know of a change while it waits, so commands and takeovers do not wait for it. Confined to the image's event loop.
+final class WaitingWrites {
+    struct Change {
+        let reply: PendingReply
+        let submit: (ExportReply) -> Void
+    }
+
+    private var wait = SpaceWait<Change>()
+    private var timer: Scheduled<Void>?
+    private let image: ImageSession<ExportReply>
+    /// Called before each probe.
+    var onProbe: () -> Void = {}
+
+    private static let probeInterval = TimeAmount.milliseconds(250)
+
+    init(_ image: ImageSession<ExportReply>) { self.image = image }
+
+    var isWaiting: Bool { !wait.isEmpty }
+
+    func begin(_ range: Range<UInt64>, _ reply: PendingReply, _ submit: @escaping (ExportReply) -> Void) {
+        if let entry = wait.begin(Change(reply: reply, submit: submit), on: range) { start(entry) }
+    }
+
+    private func start(_ entry: SpaceWait<Change>.Entry) {
+        entry.change.submit(.waiting(WaitingWrite(entry, of: self)))
+    }
+
+    fileprivate func finish(_ entry: SpaceWait<Change>.Entry, _ outcome: ImageOutcome) {
+        // A write beyond the end of an image that has shrunk fails with the same error.
+        if case .failed(let errno) = outcome, ExportReply.failure(errno) == .noSpace,
+            entry.range.upperBound <= image.size
+        {
+            wait.foundNoSpace(entry)
+            return scheduleProbe()
+        }
+        ExportReply.change(entry.change.reply).finish(outcome)
+        for next in wait.ended(entry) { retry(next) }
+    }
+
+    /// The client of an abandoned change may have repeated it elsewhere.
+    private func retry(_ entry: SpaceWait<Change>.Entry) {
+        entry.change.reply.isAwaited ? start(entry) : finish(entry, .failed(errno: Errno.inputOutput))
+    }
+
+    private func scheduleProbe() {
+        guard timer == nil, isWaiting else { return }
+        timer = image.loop.assumeIsolated().scheduleTask(in: Self.probeInterval) { [self] in
+            timer = nil
+            onProbe()
+            for change in wait.take(where: { !$0.reply.isAwaited }) { change.reply.fail(.noSpace) }
+            if let entry = wait.probe() { retry(entry) }
+            scheduleProbe()
+        }
+    }
+}
+
+/// A change in flight that waits if it finds no space.
+package final class WaitingWrite {
+    private let entry: SpaceWait<WaitingWrites.Change>.Entry
+    private let writes: WaitingWrites
+
+    fileprivate init(_ entry: SpaceWait<WaitingWrites.Change>.Entry, of writes: WaitingWrites) {
+        (self.entry, self.writes) = (entry, writes)
+    }
+
+    var isAwaited: Bool { entry.change.reply.isAwaited }
+    func finish(_ outcome: ImageOutcome) { writes.finish(entry, outcome) }
+}

@@ -1,0 +1,45 @@
+import NBD
+import RBD
+
+/// The connections that count as one writer of an image. They share a session, and displace those of other writers.
+package struct Writer: Hashable, Sendable {
+    /// See `Seat`.
+    package private(set) var seat: String
+    package let attachment: UInt64?
+    /// Each connection of a device is a writer of its own, so that a takeover ends the writes of earlier ones.
+    package private(set) var connection: DeviceConnection?
+    /// The address of a client on another machine.
+    private var machine: String?
+
+    /// The addresses from which clients on the gateway's host connect.
+    private static let ownAddresses = ["127.0.0.1", "::1"]
+
+    /// The writer of a connection from `peer`. `gateway` is the user that stands for the clients on the gateway's host.
+    /// `isShared` is true if the clients do not displace each other, and `numbersConnections` if the header may list devices.
+    package init(
+        _ options: ExportName.Options, from peer: String, at gateway: ImageUser, isShared: Bool,
+        numbersConnections: Bool
+    ) {
+        (seat, attachment) = (gateway.seat, options.attachment)
+        // One session keeps the requests of all clients in order.
+        guard !isShared, gateway.rule == .alone else { return }
+        if let connection = options.connection {
+            seat = Seat.device(connection.device)
+            if numbersConnections { self.connection = connection }
+        } else if let client = options.client {
+            seat = client
+        } else if !gateway.yields, let address = PeerName.address(in: peer), !Self.ownAddresses.contains(address) {
+            // A gateway that refuses takeovers admits one connection, which may come back from another address.
+            machine = address
+            if !seat.isEmpty { seat = Seat.machine(address, at: seat) }
+        }
+    }
+
+    /// The user that opens the image for this writer.
+    package func user(at gateway: ImageUser, peer: String) -> ImageUser {
+        var user = gateway
+        (user.peer, user.seat, user.connection, user.reopens) = (peer, seat, connection, true)
+        user.attachment = attachment
+        return user
+    }
+}
