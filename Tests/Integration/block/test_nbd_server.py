@@ -10,6 +10,7 @@ from pathlib import Path
 
 import nbd
 import pytest
+from harness.certificates import Authority
 from harness.commands import Command
 from harness.disks import assert_same, random_bytes
 from harness.processes import TIMEOUT, wait_until
@@ -124,39 +125,15 @@ def test_clients_use_tls_with_a_preshared_key(run, workspace, unix_socket):
     server.stop()
 
 
-class CertifiedServer:
+class CertifiedServer(Authority):
     """A server that verifies its clients, and the certificate authority of both. `alice` may open `disk`."""
 
     OPTIONS = ("--tls-certificates", "pki", "--tls-verify-peer")
 
     def __init__(self, workspace):
-        self.workspace, self.pki, self.address = workspace, workspace / "pki", workspace.address()
-        self.openssl = Command(workspace, "openssl")
-        self.pki.mkdir()
-        (self.pki / "index.txt").touch()
-        (workspace / "ca.conf").write_text("[ca]\ndefault_ca=test\n[test]\ndatabase=pki/index.txt\ndefault_md=sha256\n")
-        self.ca = self.openssl.extended(
-            "ca", "-config", "ca.conf", "-cert", "pki/ca-cert.pem", "-keyfile", "pki/ca-key.pem"
-        )
-        self._request("ca", "authority", "-x509", "-days", 2, "-out", "pki/ca-cert.pem")
-        self._issue("server", "localhost")
-        self._issue("client", "alice")
+        super().__init__(workspace)
+        self.address = workspace.address()
         self.process = start_server(workspace, "--listen", self.address, *self.OPTIONS, "--allow", "alice=disk")
-
-    def _request(self, role, name, *options):
-        self.openssl(
-            "req", "-newkey", "rsa:2048", "-nodes", "-subj", f"/CN={name}", "-keyout", f"pki/{role}-key.pem", *options
-        )
-
-    def _issue(self, role, name):
-        self._request(role, name, "-out", "request")
-        (self.workspace / "extensions").write_text(
-            f"subjectAltName=DNS:localhost,IP:127.0.0.1\nextendedKeyUsage={role}Auth"
-        )
-        authority = ("-CA", "pki/ca-cert.pem", "-CAkey", "pki/ca-key.pem", "-CAcreateserial", "-days", 2)
-        self.openssl(
-            "x509", "-req", "-in", "request", *authority, "-extfile", "extensions", "-out", f"pki/{role}-cert.pem"
-        )
 
     def uri(self, export="disk", directory="pki"):
         return f"nbds://{self.address}/{export}?tls-certificates={self.workspace / directory}"

@@ -192,8 +192,11 @@ def test_rbd_leaves_groups_alone(tools):
     tools.run("theirs", "snap", "purge", "/gold")
     assert tools.ceph.rbd.json("info", f"{tools.pool}/gold")["group"] == f"{tools.pool}/g"
     tools.refused("theirs", "rm", "/gold")
+    tools.refused("theirs", "trash", "mv", "/gold")
     tools.run("ours", "group", "snap", "rollback", "/g@s")
     tools.check("gold", GOLD)
+    tools.run("ours", "group", "rm", "/g")
+    tools.run("theirs", "trash", "mv", "/gold")
 
 
 def test_rbd_does_not_read_the_unfinished_image_of_a_migration(tools):

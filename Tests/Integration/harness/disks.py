@@ -36,10 +36,11 @@ def qemu_io(workspace):
 class NBDClient:
     """A connection in a process of its own, which reads and writes the first block."""
 
-    def __init__(self, workspace, uri):
+    def __init__(self, workspace, uri, run=()):
+        """`run` are the words before the program: they choose its host."""
         script = Path(__file__).with_name("nbd_client.py")
         pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
-        self.process = workspace.spawn("nbd-client", sys.executable, script, uri, **pipes)
+        self.process = workspace.spawn("nbd-client", *run, sys.executable, script, uri, **pipes)
         assert self.process.child.stdout.readline() == "connected\n"
 
     def _request(self, line):

@@ -1,5 +1,6 @@
 """Child processes, and waiting for conditions."""
 
+import os
 import re
 import signal
 import subprocess
@@ -85,6 +86,11 @@ class Process:
 
     def suspend(self):
         self.child.send_signal(signal.SIGSTOP)
+
+    def freeze(self):
+        """Like `suspend`, but returns only when all threads have stopped."""
+        self.suspend()
+        os.waitid(os.P_PID, self.child.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
     def resume(self):
         self.child.send_signal(signal.SIGCONT)

@@ -15,8 +15,14 @@ from harness.workspace import NACRE, TOP
 
 # The values for the placeholders of the pages.
 PLACEHOLDERS = {"FILE": "file", "OBJECT": "greeting", "BACKUP": "backup", "DIR": "directory"}
-# Lines that need a guest, and the script that runs them on another image.
-TESTED_ELSEWHERE = {"sudo nacre rbd device map vm1": "tools/guest.d/restarts.sh"}
+# Lines that need a guest, their commands, and the tests that run them.
+TESTED_ELSEWHERE = {
+    "sudo nacre rbd device map -o wait-for-space vm1": ("nacre rbd device map", "tools/guest.d/restarts.sh"),
+    "sudo nbd-client -N rbd/vm1 127.0.0.1 10809 /dev/nbd0": (
+        "sudo nbd-client",
+        "Tests/Integration/block/test_nbd_client.py",
+    ),
+}
 
 
 def example_lines(page):
@@ -38,8 +44,8 @@ def test_examples_succeed_in_their_order(workspace, page):
             host.nacre(*re.sub("[A-Z]{2,}", lambda name: PLACEHOLDERS[name[0]], line).split()[1:])
         else:
             assert line in TESTED_ELSEWHERE, "no test runs this line"
-            command, _ = line.removeprefix("sudo ").rsplit(" ", 1)
-            assert command in (TOP / TESTED_ELSEWHERE[line]).read_text()
+            command, test = TESTED_ELSEWHERE[line]
+            assert command in (TOP / test).read_text()
     host.process.stop()
 
 
