@@ -27,12 +27,16 @@ extension OSDCore {
         return environment.store.admits(needed + OSDLimits.headroomBytes + 2 * StoreLimits.unitSize, as: .client)
     }
 
+    /// A shard counts as one write. Rounding each of its chunks up to whole units would give several times its size.
     public func canStore(_ transaction: Transaction, for purpose: ShardPut.Purpose) -> Bool {
-        switch purpose {
-        case .write: !isFull && environment.store.canAccept(transaction)
-        case .reclaim: environment.store.canAccept(transaction, as: .recovery)
-        case .rebuild: mayRecover(transaction.spaceNeeded.bytes, usingReserve: false) && hasSpace(for: transaction)
-        case .move: acceptsBackfill && canStore(transaction, for: .rebuild)
-        }
+        let bytes = transaction.spaceNeeded.bytes
+        let isAdmitted =
+            switch purpose {
+            case .write: !isFull && environment.store.canAccept(bytes)
+            case .reclaim: environment.store.canAccept(bytes, as: .recovery)
+            case .rebuild: mayRecover(bytes, usingReserve: false)
+            case .move: acceptsBackfill && mayRecover(bytes, usingReserve: false)
+            }
+        return isAdmitted && hasSpace(for: transaction)
     }
 }

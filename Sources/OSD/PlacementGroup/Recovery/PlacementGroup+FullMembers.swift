@@ -4,6 +4,9 @@ import Wire
 
 /// Members that have no space for the objects that they lack.
 extension PlacementGroup {
+    /// Bytes for the overlay of one object, and for the shard whose refusal has stopped a rebuild.
+    private static var overlayMargin: Int { 8 << 20 }
+
     /// A member has no space for an object that it lacks. The others get the object; this member is asked again from
     /// time to time.
     func pushRefused(_ key: PushKey) {
@@ -52,10 +55,15 @@ extension PlacementGroup {
     /// True if this replica should be left without new data of the object. It lacks its shard, and has no space for a rebuild.
     /// No fold could free the overlay here, so it would grow until this OSD stops the writes of all its PGs.
     func declinesOverlay(of object: ObjectID) -> Bool {
-        guard isErasureCoded, !host.acceptsBackfill, !isPrimary, acting.count(where: { $0 != me }) >= copiesNeeded,
+        guard isErasureCoded, !isPrimary, isAlmostFull, acting.count(where: { $0 != me }) >= copiesNeeded,
             let position = keepers.firstIndex(of: me), let base = summary(of: object.head)?.base
         else { return false }
         return host.size(of: ShardID(object.head, base, position: position).stored) == nil
+    }
+
+    /// True from a little before rebuilds stop. On a small OSD, they stop only a few MiB before it is full.
+    private var isAlmostFull: Bool {
+        !host.acceptsBackfill || !host.mayRecover(Self.overlayMargin, usingReserve: false)
     }
 
     /// True if too few members have the object, and no other has space for it.
