@@ -3,6 +3,8 @@ import RBD
 import Wire
 
 /// The name that a client requests: `NAME@@OPTION,OPTION…`. No image spec contains `@@`.
+///
+/// `/etc/nbdtab` cannot hold `,` and `=`, so `@@` and `:` may stand for them.
 package struct ExportName: Hashable, Sendable {
     /// What a client says about itself.
     package struct Options: Hashable, Sendable {
@@ -35,8 +37,10 @@ package struct ExportName: Hashable, Sendable {
             return
         }
         base = String(decoding: name.utf8[..<range.lowerBound], as: UTF8.self)
-        for word in String(decoding: name.utf8[range.upperBound...], as: UTF8.self).split(separator: ",") {
-            guard set(word.prefix { $0 != "=" }, word.contains("=") ? word.drop { $0 != "=" }.dropFirst() : nil) else {
+        let list = String(decoding: name.utf8[range.upperBound...], as: UTF8.self)
+        for word in list.split(separator: Self.separator).flatMap({ $0.split(separator: ",") }) {
+            let parts = word.split(maxSplits: 1, omittingEmptySubsequences: false) { $0 == "=" || $0 == ":" }
+            guard set(parts[0], parts.dropFirst().first) else {
                 throw OpenFailure(
                     .invalid,
                     "'\(ImageSpec.shown(String(word)))' is not an option of an export: give attachment=NUMBER, "
@@ -52,9 +56,9 @@ package struct ExportName: Hashable, Sendable {
             guard let number = UInt64(value), number > 0 else { return false }
             options.attachment = number
         case ("client", let value?):
-            guard (1...OwnershipLimits.maxPeerOrSeatBytes).contains(value.utf8.count), !value.contains(" ") else {
-                return false
-            }
+            guard (1...OwnershipLimits.maxPeerOrSeatBytes).contains(value.utf8.count),
+                value.utf8.allSatisfy({ $0 > UInt8(ascii: " ") })
+            else { return false }
             options.client = String(value)
         case ("device", let value?):
             let parts = value.split(separator: ".")

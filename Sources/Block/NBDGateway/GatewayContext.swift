@@ -20,7 +20,7 @@ final class GatewayContext: Sendable {
     }
 
     /// Logs what has happened to a writer. The cluster's log gets each displacement once: from the gateway of the new
-    /// owner, or from this one if there is none.
+    /// owner, or from this one if there is none, or if it takes that owner for the same writer.
     func record(_ news: OwnershipEvent, of user: ImageUser, about spec: ImageSpec) {
         // The device has reconnected.
         if case .lost(let owner?) = news, owner.seat == user.seat, user.connection != nil { return }
@@ -29,7 +29,8 @@ final class GatewayContext: Sendable {
         switch news {
         case .taken(let former): use.recordTakeover(spec, from: former)
         case .lost(nil): use.recordEvent(spec, "\(client) may no longer write")
-        case .lost(let owner?) where owner.seat.isEmpty && !owner.isShared, .refused(let owner):
+        case .lost(let owner?) where (owner.seat.isEmpty || owner.seat == user.seat) && !owner.isShared,
+            .refused(let owner):
             use.recordEvent(spec, "\(client) was displaced by \(ImageSpec.shown(owner.name))")
         case .shutOut: use.recordEvent(spec, "the session of \(client) was blocklisted")
         case .lost, .barred: break

@@ -65,6 +65,9 @@ public final class ImageDirectory: ExportDirectory {
                     throw error
                 }
             }
+            await disk.expect(
+                peer, isDevice: found.options.connection != nil,
+                waitsForSpace: waitsForSpace || found.options.waitsForSpace)
             if found.isFormerName { await disk.image.isUsed(byFormerName: found.spec.image, of: found.requestedPool) }
             return disk
         } catch {
@@ -74,13 +77,12 @@ public final class ImageDirectory: ExportDirectory {
 
     private func key(of found: FoundImage, for peer: String) async -> ImageExport.Key {
         guard !found.isReadOnly, found.snapshot == nil else {
-            return ImageExport.Key(identity: found.identity, writer: nil, waitsForSpace: false)
+            return ImageExport.Key(identity: found.identity, writer: nil)
         }
         let writer = Writer(
             found.options, from: peer, at: user, isShared: !found.info.header.hasExclusiveLock,
             numbersConnections: await found.pool.level.supports(.numberedConnections))
-        return ImageExport.Key(
-            identity: found.identity, writer: writer, waitsForSpace: waitsForSpace || found.options.waitsForSpace)
+        return ImageExport.Key(identity: found.identity, writer: writer)
     }
 
     private func open(

@@ -20,7 +20,6 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
         let identity: ImageIdentity
         /// Nil for connections that only read.
         let writer: Writer?
-        let waitsForSpace: Bool
     }
 
     let spec: ImageSpec
@@ -28,13 +27,15 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
     let image: ImageSession<ExportReply>
     private let isDetached: Bool
     private var connections = ExportClients()
+    /// The clients that are devices of `rbd device map`.
+    private var devices: Set<String> = []
     /// The number of connections that have sent a change.
     private var writers = 0
     /// True if the export accepts only one connection at a time.
     private let isSingleConnection: Bool
     private let limits: ExportLimits
     /// Set if changes wait for space.
-    private let waiting: WaitingWrites?
+    private var waiting: WaitingWrites?
     /// Drops dead clients once another writer has the image.
     private var sweep: RepeatedTask?
     private let gateway: GatewayContext
@@ -54,15 +55,24 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
         (spec, isDetached, limits, use) = (found.spec, found.isDetached, home.limits, home.loop.use)
         (self.key, self.image, self.isSingleConnection) = (key, image, isSingleConnection)
         (self.gateway, self.closed) = (gateway, closed)
-        waiting = key.waitsForSpace ? WaitingWrites(image) : nil
-        // The clients repeat these writes at the next gateway.
-        waiting?.onProbe = { [weak self] in if gateway.isStopping { self?.disconnectAll() } }
         image.takeCommands()
         image.objectLister = { images, info in try? await images.objectsToDiscard(of: info) }
         image.onClientRequest = { [weak self] in self?.answer($0) ?? ServedClients() }
         image.onLoss = { [weak self] in self?.displaced() }
         // If the device uses this connection after all, it reconnects with a higher number.
         image.onSuperseded = { [weak self] in self?.disconnectAll() }
+    }
+
+    /// A connection is about to join. If it waits for space, all connections of the export do from now on.
+    func expect(_ peer: String, isDevice: Bool, waitsForSpace: Bool) async {
+        guard isDevice || waitsForSpace else { return }
+        try? await image.loop.submit { [self] in
+            if isDevice { devices.insert(peer) }
+            guard waitsForSpace, waiting == nil else { return }
+            waiting = WaitingWrites(image)
+            // The clients repeat these writes at the next gateway.
+            waiting?.onProbe = { [weak self, gateway] in if gateway.isStopping { self?.disconnectAll() } }
+        }.get()
     }
 
     /// The addresses of the NBD clients that use the export, one for each connection. Read it on the event loop.
@@ -163,6 +173,7 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
 
     public func left(by client: ExportClient) {
         connections.left(client)
+        if !devices.isEmpty, !clients.contains(client.name) { devices.remove(client.name) }
         use.changed(self)
         image.isUsed(by: clients)
     }
@@ -191,9 +202,8 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
 
     private func answer(_ request: ClientRequest) -> ServedClients {
         let chosen = connections.select(for: request)
-        let followsSize = key.writer.map { Seat.isDevice($0.seat) } ?? false
         let served = ServedClients(
-            chosen.map { .init(name: $0.name, followsSize: followsSize || $0.followsSize) },
+            chosen.map { .init(name: $0.name, followsSize: $0.followsSize || devices.contains($0.name)) },
             isEnding: request != .list && chosen.count == connections.all.count)
         guard request != .list else { return served }
         for client in served.clients {

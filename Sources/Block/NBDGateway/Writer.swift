@@ -26,6 +26,8 @@ package struct Writer: Hashable, Sendable {
         if let connection = options.connection {
             seat = Seat.device(connection.device)
             if numbersConnections { self.connection = connection }
+        } else if attachment != nil {
+            // Its holder is one writer from every address.
         } else if let client = options.client {
             seat = client
         } else if !gateway.yields, let address = PeerName.address(in: peer), !Self.ownAddresses.contains(address) {

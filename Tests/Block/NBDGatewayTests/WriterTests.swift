@@ -36,19 +36,27 @@ import Testing
         #expect(try writer("vm@@client=a", from: "10.0.0.7:1") == writer("vm@@client=a", from: "10.0.0.8:1"))
     }
 
+    @Test func holderOfAttachmentIsTheSameFromEveryAddress() throws {
+        #expect(
+            try writer("vm@@attachment=1", from: "10.0.0.7:1")
+                == writer("vm@@attachment=1,client=a", from: "10.0.0.8:1"))
+    }
+
     @Test func connectionsOfDeviceHaveOneSeatAndSessionsOfTheirOwn() throws {
         let (first, second) = (try writer("vm@@device=a.1", from: ""), try writer("vm@@device=a.2", from: ""))
         #expect(first.seat == second.seat && first != second)
         #expect(try writer("vm@@device=a.1", from: "", isNumbered: false).connection == nil)
     }
 
-    @Test func optionsFollowTheName() throws {
-        let name = try ExportName("rbd/vm@snap@@attachment=3,wait-for-space")
+    @Test(arguments: ["attachment=3,wait-for-space", "attachment:3@@wait-for-space"])
+    func optionsFollowTheName(_ options: String) throws {
+        let name = try ExportName("rbd/vm@snap@@" + options)
         #expect(name.base == "rbd/vm@snap" && name.options.attachment == 3 && name.options.waitsForSpace)
     }
 
     @Test(arguments: [
         "ro", "attachment", "attachment=0", "attachment=x", "client=a b", "client=", "device=a", "wait-for-space=no",
+        "client=a\nb",
     ])
     func unknownOptionIsRefused(_ option: String) {
         #expect(#expect(throws: OpenFailure.self) { try ExportName("vm@@" + option) }?.kind == .invalid)

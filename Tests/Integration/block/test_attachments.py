@@ -6,6 +6,7 @@ import nbd
 import pytest
 from harness.connections import Connection
 from harness.disks import wait_until_closed
+from harness.processes import wait_until
 
 
 @pytest.fixture
@@ -78,6 +79,19 @@ def test_removal_ends_the_writes_of_a_frozen_gateway(own_images, connect, within
     assert old.finish(request) != "ok"
     assert new.read() == 3
     assert other.write(2) == "ok"
+
+
+@pytest.mark.long
+def test_holder_is_one_writer_at_a_gateway(own_images, workspace):
+    images, cluster = own_images, own_images.cluster
+    images.create("disk")
+    name = f"disk@@attachment:{attach(images, 'a')}"
+    first, second = (Connection(workspace, cluster.gateways["nbd"], name, f"127.0.0.{n}") for n in (2, 3))
+    assert [first.write(1), second.write(2), first.write(3)] == ["ok"] * 3
+    cluster.start_gateway("second")
+    third = Connection(workspace, cluster.gateways["second"], name)
+    assert [third.write(4), first.write(5)] == ["ok", "EPERM"]
+    wait_until("the log says so", lambda: "was displaced by" in cluster.nacre("log", "last"))
 
 
 @pytest.mark.long

@@ -71,11 +71,15 @@ def test_lines_of_the_manual(images, system, boot, workspace):
     cluster.start_gateway("tls", "--tls-certificates", authority.pki, "--tls-verify-peer")
     plain, tls = cluster.gateways["plain"], cluster.gateways["tls"]
     shutil.copytree(authority.pki, system.files / "etc/pki/nbd")
-    (system.files / "etc/nbdtab").write_text(manual_line("docs/nbd.md", "nbd0 ", plain) + "\n")
+    (entry,) = re.findall("^nbd0 .*\n", (TOP / "docs/nbd.md").read_text(), re.MULTILINE)
+    (system.files / "etc/nbdtab").write_text(entry)
     disconnect = manual_line("docs/nbd.md", "nbd-client -d", plain)
     guest = boot(
         "guest",
         f"""
+# This nbd-client ignores the port in /etc/nbdtab, so the guest forwards the manual's address.
+ip addr add 10.0.0.2/32 dev lo
+nc -ll -p 10809 -e nc {HOST} {port(plain)} &
 {manual_line("README.md", "sudo nbd-client", plain)}
 mkfs.ext4 -q /dev/nbd0
 {disconnect}
@@ -121,7 +125,7 @@ def test_two_machines_mount_one_file_system_in_turn(images, system, boot, worksp
     cluster = images.cluster
     images.create("start", "1M")
     if client != "nbd-client":
-        system.add_program(NACRE)
+        system.add_program(NACRE, "nacre")
         (system.files / "run").mkdir()
 
     def connect(source):

@@ -38,6 +38,11 @@ def test_writes_continue_when_space_is_freed(images, workspace, gateway_options,
     wait_until("health is quiet", lambda: "CLIENT_AWAITS_SPACE" not in cluster.health_checks())
 
 
+def test_option_does_not_make_another_writer(images, workspace):
+    plain, waiting = (Connection(workspace, images.cluster.gateways["nbd"], f"disk{each}") for each in ("", "@@wait-for-space"))
+    assert [plain.write(1), waiting.write(2), plain.write(3)] == ["ok"] * 3
+
+
 @pytest.mark.long
 def test_waiting_write_fails_when_another_machine_takes_the_image(images, workspace):
     cluster = images.cluster

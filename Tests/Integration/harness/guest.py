@@ -29,11 +29,12 @@ class GuestSystem:
         self.files = workspace / "guest"
         self.files.mkdir()
 
-    def add_program(self, name):
+    def add_program(self, name, called=None):
         """Adds a program of this host, with its libraries. `name` may be a full path. The copy is in /usr/bin."""
         program = Path("/usr/bin") / name
         libraries = re.findall(r"/\S+", Command(self.workspace, "ldd")(program))
-        for path, copy in ((program, f"usr/bin/{program.name}"), *((each, each.lstrip("/")) for each in libraries)):
+        own = (program, f"usr/bin/{called or program.name}")
+        for path, copy in (own, *((each, each.lstrip("/")) for each in libraries)):
             target = self.files / copy
             target.parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(path, target)

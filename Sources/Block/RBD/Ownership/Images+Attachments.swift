@@ -114,6 +114,7 @@ extension Images {
     func refuseSeveralWriters(among attachments: [ImageAttachment], of name: Name) throws(RBDError) {
         let writers = attachments.filter { !$0.isReadOnly }
         guard writers.count > 1 else { return }
+        try refuseOther(than: writers[0], isReadOnly: false, of: name)
         throw RBDError(
             errno: Errno.busy,
             "'\(ImageSpec.shown(writers[0].holder))' may write to image '\(shown(name))', and exclusive-lock allows one "
