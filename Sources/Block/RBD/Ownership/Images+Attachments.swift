@@ -41,7 +41,7 @@ extension Images {
             let user = await describeWatchers([writer], ofHeader: info.id, info.name)
             throw RBDError(
                 errno: Errno.busy,
-                "image '\(shown(info.name))' is in use by \(user), whose writes would fail: close it there first")
+                "image '\(shown(info.name))' is in use by \(user): close it there first")
         }
         try await fence(writers, of: info, by: lease.client)
         attachments.areRequired = areRequired
