@@ -53,6 +53,7 @@ import Testing
         "object-map rebuild": .snapshot(), "persistent-cache flush": .snapshot(),
         "persistent-cache invalidate": .snapshot(), "mirror pool info": .place, "mirror pool status": .place,
         "mirror pool disable": .place, "mirror pool demote": .place, "mirror pool promote": .place,
+        "mirror pool resync": .place,
         "mirror pool enable": .poolWord("image"), "mirror pool witness": .poolWord("F"),
         "mirror pool resume": .poolWord("--site-is-off s"),
         "mirror pool peer bootstrap create": .pool, "mirror pool peer bootstrap import": .poolWord("F"),

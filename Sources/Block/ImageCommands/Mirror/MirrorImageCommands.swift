@@ -124,11 +124,10 @@ struct MirrorImageCommand: AsyncParsableCommand {
         func run() async throws {
             let spec = try target.imageSpec
             try await clientOptions.mirror(in: spec.place) { mirror in
-                if let kept = try await mirror.resync(spec.image) {
-                    clientOptions.output.show(line: "What only this site had is kept as \(spec)@\(kept)")
-                }
+                let result = try await mirror.resync(spec.image)
+                clientOptions.output.show(line: result.text(about: spec.description))
+                if result != .trashed { clientOptions.output.show(line: "Flagged image for resync from primary") }
             }
-            clientOptions.output.show(line: "Flagged image for resync from primary")
         }
     }
 
@@ -183,6 +182,16 @@ struct MirrorImageCommand: AsyncParsableCommand {
                     }
                 }
             }
+        }
+    }
+}
+
+extension PoolMirror.Resync {
+    /// Where the data of this site is now; empty if it had none of its own.
+    func text(about label: String) -> String {
+        switch self {
+        case .follows(let kept): kept.map { "What only this site had is kept as \(label)@\($0)" } ?? ""
+        case .trashed: "The other site has removed \(label), so it is in the trash now"
         }
     }
 }

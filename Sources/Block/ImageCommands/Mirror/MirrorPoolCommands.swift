@@ -14,7 +14,7 @@ struct MirrorPoolCommand: AsyncParsableCommand {
         commandName: "pool", abstract: "Mirror a pool, choose its peer and its witness, and fail over all its images.",
         subcommands: [
             Enable.self, Disable.self, Info.self, Status.self, MirrorPeerCommand.self, Witness.self, Demote.self,
-            Promote.self, Resume.self, MirrorCommand.Unknown.self,
+            Promote.self, Resync.self, Resume.self, MirrorCommand.Unknown.self,
         ], defaultSubcommand: MirrorCommand.Unknown.self)
 
     struct Enable: AsyncParsableCommand {
@@ -92,13 +92,24 @@ struct MirrorPoolCommand: AsyncParsableCommand {
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
-            try await clientOptions.mirror(in: try place.spec) { mirror in
+            let place = try place.spec
+            try await clientOptions.rbd { cluster in
+                clientOptions.output.show(try await report(place, cluster), as: XMLNames("status"), plain: \.text)
+                guard place.namespace.isEmpty, clientOptions.output.format == .plain else { return }
+                for inner in try await cluster.mirroredPlaces(in: place.pool) where inner != place {
+                    clientOptions.output.show(text: "\nNAMESPACE \(inner)\n")
+                    clientOptions.output.show(try await report(inner, cluster), plain: \.text)
+                }
+            }
+        }
+
+        private func report(_ place: PoolSpec, _ cluster: Cluster) async throws -> MirrorPoolReport {
+            try await cluster.withMirror(in: place) { mirror in
                 try await mirror.requireMode()
-                let report = MirrorPoolReport(
+                return MirrorPoolReport(
                     try await mirror.statuses(of: try await mirror.mirroredImages()),
                     services: try await mirror.directory.services(),
                     peer: try await mirror.network.link(.voters)?.peer, isVerbose: verbose)
-                clientOptions.output.show(report, as: XMLNames("status"), plain: \.text)
             }
         }
     }
@@ -154,19 +165,18 @@ struct MirrorPoolCommand: AsyncParsableCommand {
 
     struct Demote: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "demote", abstract: "Demote all primary images of a pool or namespace.")
+            commandName: "demote",
+            abstract: "Demote all primary images of a pool with its namespaces, or of one namespace.")
         @OptionGroup var place: PoolSpecOptions
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
-            try await clientOptions.mirror(in: try place.spec) { mirror in
-                try await mirror.requireMode()
-                let images = try await mirror.mirroredImages().filter { $0.mirror.role == .primary }
-                let failures = await concurrently(images) { image async -> RBDError? in
+            try await change("Demoted", in: try place.spec, clientOptions, where: { $0 == .primary }) {
+                images, mirror in
+                await concurrently(images) { image async -> RBDError? in
                     do throws(RBDError) { try await mirror.demote(image.info.name) } catch { return error }
                     return nil
-                }
-                try report("Demoted", images.count, failures.compactMap(\.self), to: clientOptions.output)
+                }.compactMap(\.self)
             }
         }
     }
@@ -174,25 +184,71 @@ struct MirrorPoolCommand: AsyncParsableCommand {
     struct Promote: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "promote",
-            abstract: "Make this site the primary of all mirrored images of a pool or namespace.")
+            abstract:
+                "Make this site the primary of all mirrored images of a pool with its namespaces, or of one namespace.")
         @OptionGroup var place: PoolSpecOptions
         @OptionGroup var promotion: PromotionOptions
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
-            try await clientOptions.mirror(in: try place.spec) { mirror in
-                try await mirror.requireMode()
-                let images = try await mirror.mirroredImages().filter { $0.mirror.role != .primary }
-                try report(
-                    "Promoted", images.count, try await promotion.promote(images, of: mirror), to: clientOptions.output)
+            try await change("Promoted", in: try place.spec, clientOptions, where: { $0 != .primary }) {
+                [promotion] images, mirror in try await promotion.promote(images, of: mirror)
             }
         }
     }
 
-    /// Prints how many images a command has changed, and each failure. Throws the last one.
-    private static func report(_ verb: String, _ count: Int, _ failures: [RBDError], to output: Output) throws {
-        output.show(line: "\(verb) \(count - failures.count) mirrored images")
-        for failure in failures.dropLast() { Notice.printMessage(failure.description) }
-        if let last = failures.last { throw last }
+    struct Resync: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "resync",
+            abstract: "Resync all images of a pool or namespace that the other site has taken over by force.",
+            discussion:
+                "What only this site has written is kept as snapshots. Images that are gone there go to the trash.")
+        @OptionGroup var place: PoolSpecOptions
+        @OptionGroup var clientOptions: ClientOptions
+
+        func run() async throws {
+            try await change("Resynced", in: try place.spec, clientOptions, where: { $0 == .split }) { images, mirror in
+                var failures: [RBDError] = []
+                for image in images {
+                    do throws(RBDError) {
+                        let text = try await mirror.resync(image.info.name).text(about: "\(image.label)")
+                        if !text.isEmpty { Notice.printMessage(text) }
+                    } catch { failures.append(error) }
+                }
+                return failures
+            }
+        }
+    }
+
+    /// Changes the images with a role. The namespaces of a pool run together, so that their waits overlap. Prints how many
+    /// images have changed, and each failure. Throws the last one.
+    private static func change(
+        _ verb: String, in place: PoolSpec, _ clientOptions: ClientOptions,
+        where isChosen: @escaping @Sendable (ImageMirror.Role) -> Bool,
+        _ body: @escaping @Sendable ([MirroredImage], PoolMirror) async throws -> [RBDError]
+    ) async throws {
+        try await clientOptions.rbd { cluster in
+            _ = try await cluster.withMirror(in: place) { try await $0.requireMode() }
+            let places = place.namespace.isEmpty ? try await cluster.mirroredPlaces(in: place.pool) : [place]
+            let tasks = places.map { place in
+                Task {
+                    try await cluster.withMirror(in: place) { mirror in
+                        let images = try await mirror.mirroredImages().filter { isChosen($0.mirror.role) }
+                        return (images.count, try await body(images, mirror))
+                    }
+                }
+            }
+            var (changed, failures) = (0, [any Error]())
+            for task in tasks {
+                do {
+                    let (count, errors) = try await task.value
+                    changed += count - errors.count
+                    failures += errors
+                } catch { failures.append(error) }
+            }
+            clientOptions.output.show(line: "\(verb) \(changed) mirrored images")
+            for failure in failures.dropLast() { Notice.printMessage("\(failure)") }
+            if let last = failures.last { throw last }
+        }
     }
 }

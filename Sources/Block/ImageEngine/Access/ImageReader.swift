@@ -14,6 +14,7 @@ public final class ImageReader {
         /// The parts of the range that are needed.
         var wanted: [Range<UInt64>]
         var reply: PendingOutcome
+        var start: Double
     }
 
     private let image: any ImageAccess
@@ -24,6 +25,9 @@ public final class ImageReader {
     private var bytes: UInt64 = 0
     private var pieces: [Piece] = []
     private var isScanComplete = false
+    /// Set for a reader at the other end of a link, with a clock in seconds.
+    private var window: ReadWindow?
+    private var now: () -> Double = { 0 }
 
     /// How many bytes and how many requests are read ahead.
     static let bytesAhead: UInt64 = 48 << 20
@@ -37,6 +41,14 @@ public final class ImageReader {
         self.scan = survey
     }
 
+    /// Reads what `scan` finds over a link that may be slow. `now` is a clock in seconds.
+    package convenience init(
+        _ image: any ImageAccess, _ scan: ExtentScan, window: ReadWindow, now: @escaping () -> Double
+    ) {
+        self.init(image, scan)
+        (self.window, self.now) = (window, now)
+    }
+
     /// The next bytes; nil after the last.
     public func next() async throws(RBDError) -> Piece? {
         while pieces.isEmpty {
@@ -45,6 +57,7 @@ public final class ImageReader {
             let request = requests.removeFirst()
             bytes -= request.range.upperBound - request.range.lowerBound
             try collect(await request.reply.outcome, of: request)
+            window?.ended(UInt64(request.range.count), after: now() - request.start)
         }
         return pieces.popLast()
     }
@@ -53,7 +66,7 @@ public final class ImageReader {
     public var position: UInt64 { requests.first?.range.lowerBound ?? scan.position }
 
     private func fill() async throws(RBDError) {
-        while requests.isEmpty || (requests.count < Self.requestsAhead && bytes < Self.bytesAhead) {
+        while requests.isEmpty || (requests.count < Self.requestsAhead && bytes < window?.bytes ?? Self.bytesAhead) {
             while found.isEmpty, !isScanComplete {
                 guard let more = try await scan.next() else {
                     isScanComplete = true
@@ -67,11 +80,14 @@ public final class ImageReader {
     }
 
     private func begin(with first: Range<UInt64>) {
-        let end = (first.lowerBound / image.objectSize + 1) * image.objectSize
+        let objectEnd = (first.lowerBound / image.objectSize + 1) * image.objectSize
+        let end = min(objectEnd, first.lowerBound + (window?.requestBytes ?? image.objectSize))
+        // On a link, the bytes of a gap cost more than another request.
+        let gap = window == nil ? Self.maxGapBytes : 0
         var wanted: [Range<UInt64>] = []
         var next: Range<UInt64>? = first
         while let range = next, range.lowerBound < end,
-            range.lowerBound <= (wanted.last?.upperBound ?? range.lowerBound) + Self.maxGapBytes
+            range.lowerBound <= (wanted.last?.upperBound ?? range.lowerBound) + gap
         {
             wanted.append(range.lowerBound..<min(range.upperBound, end))
             next = range.upperBound > end ? end..<range.upperBound : found.popLast()
@@ -80,7 +96,7 @@ public final class ImageReader {
         let range = wanted[0].lowerBound..<wanted[wanted.count - 1].upperBound
         bytes += range.upperBound - range.lowerBound
         let operation = ImageOperation.read(offset: range.lowerBound, length: Int(range.upperBound - range.lowerBound))
-        requests.append(Request(range: range, wanted: wanted, reply: image.begin(operation)))
+        requests.append(Request(range: range, wanted: wanted, reply: image.begin(operation), start: now()))
     }
 
     private func collect(_ outcome: ImageOutcome, of request: Request) throws(RBDError) {

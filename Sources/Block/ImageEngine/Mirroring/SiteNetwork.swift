@@ -52,8 +52,13 @@ package final class SiteConnections: SiteNetwork {
     /// A connection, or the attempt to make it, for each address.
     private let clusters = Mutex<[SiteAddress: Task<Result<Cluster, RBDError>, Never>]>([:])
 
+    /// What the clients of another site are called.
+    package static let clientKind = "mirror-peer"
+
     /// The other clusters see this process as a client of this kind.
-    package init(_ pool: RADOSPool, as kind: String = "mirror") { (self.pool, name) = (pool, ClientName.own(kind)) }
+    package init(_ pool: RADOSPool, as kind: String = SiteConnections.clientKind) {
+        (self.pool, name) = (pool, ClientName.own(kind))
+    }
 
     package func site() async throws(RBDError) -> UniqueID {
         do { return try await pool.clusterID() } catch { throw RBDError(errno: error.errno, error.description) }

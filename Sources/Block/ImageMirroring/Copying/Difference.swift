@@ -38,7 +38,8 @@ final class DifferenceWriter {
     private let writer: ImageWriter
     /// True if the copy reads as zeros wherever nothing is written.
     private let isEmpty: Bool
-    private let bytesPerSecond: UInt64
+    /// The rate limit; 0 for none.
+    let bytesPerSecond: UInt64
     private let onCheckpoint: (_ offset: UInt64, _ bytes: UInt64) async -> Void
     private var position: UInt64
     /// Times in seconds: of the last checkpoint, and until which the rate limit is used up.
@@ -54,6 +55,9 @@ final class DifferenceWriter {
         (lastCheckpoint, limitedUntil) = (copy.images.now().inSeconds, 0)
     }
 
+    /// The time in seconds.
+    var now: Double { copy.images.now().inSeconds }
+
     /// Writes the next part. Parts must be in the order of the image.
     func write(_ part: ImagePart, at offset: UInt64) async throws(RBDError) {
         switch part {
@@ -67,7 +71,7 @@ final class DifferenceWriter {
         guard !Task.isCancelled else {
             throw RBDError(errno: Errno.canceled, "the copy of '\(copy.label)' was interrupted")
         }
-        if abs(copy.images.now().inSeconds - lastCheckpoint) >= MirrorLimits.checkpointSeconds {
+        if abs(now - lastCheckpoint) >= MirrorLimits.checkpointSeconds {
             try await checkpoint()
         }
     }
@@ -79,7 +83,7 @@ final class DifferenceWriter {
 
     private func pace(_ count: Int) async {
         guard bytesPerSecond > 0 else { return }
-        let (now, cost) = (copy.images.now().inSeconds, Double(count) / Double(bytesPerSecond))
+        let (now, cost) = (now, Double(count) / Double(bytesPerSecond))
         // The upper bound is for a clock that was set back.
         limitedUntil = min(max(limitedUntil, now - 0.1), now + 0.1) + cost
         if limitedUntil - now > 0.02 { await copy.images.pause(.seconds(limitedUntil - now)) }
@@ -91,7 +95,7 @@ final class DifferenceWriter {
             .setOmap(entries: [KeyValue(ImageNaming.mirrorOffset, ImageNaming.number(position))])
         ]) { _ in }
         await onCheckpoint(position, bytes)
-        lastCheckpoint = copy.images.now().inSeconds
+        lastCheckpoint = now
     }
 
     /// Runs `read`, which writes all parts, and waits until they are durable.

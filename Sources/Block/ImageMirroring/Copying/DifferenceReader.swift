@@ -44,7 +44,7 @@ struct DifferenceReader {
     private static func copy(_ image: any ImageAccess, _ scan: ExtentScan, to writer: DifferenceWriter)
         async throws(RBDError)
     {
-        let reader = ImageReader(image, scan)
+        let reader = ImageReader(image, scan, window: ReadWindow(bytesPerSecond: writer.bytesPerSecond)) { writer.now }
         do {
             while let piece = try await reader.next() { try await writer.write(piece.part, at: piece.offset) }
         } catch {

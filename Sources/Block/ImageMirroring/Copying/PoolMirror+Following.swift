@@ -130,12 +130,17 @@ extension PoolMirror {
 
     /// Moves the copy of a removed image to the trash, as an ordinary image in its last complete state.
     func discard(_ seen: MirroredImage) async throws(RBDError) {
-        let copy = try await settle(seen), name = copy.info.name
-        let groups = ImageGroups(images, pool: images.poolID)
-        if let group = try await groups.group(of: copy.info)?.name { try await groups.remove(name, from: group) }
+        let copy = try await settle(seen)
+        try await moveToTrash(copy, as: .worker(copy.mirror.worker))
+    }
+
+    /// A copy that has never been complete is removed instead.
+    func moveToTrash(_ image: MirroredImage, as task: MirrorTask) async throws(RBDError) {
+        let (name, groups) = (image.info.name, ImageGroups(images, pool: images.poolID))
+        if let group = try await groups.group(of: image.info)?.name { try await groups.remove(name, from: group) }
         let until = Timestamp(seconds: images.now().seconds + MirrorLimits.trashSeconds, nanoseconds: 0)
-        try await Images.mirroring(as: .worker(copy.mirror.worker)) { () throws(RBDError) in
-            guard copy.mirror.base == nil, copy.snapshots.isEmpty else {
+        try await Images.mirroring(as: task) { () throws(RBDError) in
+            guard image.mirror.isCopy, image.mirror.base == nil, image.snapshots.isEmpty else {
                 return try await images.moveToTrash(name, keptUntil: until)
             }
             try await images.remove(name)
@@ -148,7 +153,7 @@ extension PoolMirror {
         if let mirror = info.header.mirror {
             guard mirror.globalID == globalID else { return true }
             // A primary in the trash may be restored.
-            guard mirror.isCopy else { return false }
+            guard mirror.isCopy || mirror.role == .split else { return false }
             try await images.storeMirror(nil, of: info)
         }
         try await removeRounds(of: try await images.info(ofID: info.id))

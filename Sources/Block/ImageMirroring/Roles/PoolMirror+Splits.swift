@@ -35,19 +35,30 @@ extension PoolMirror {
         return next
     }
 
-    /// Makes an image a copy of the other site's primary again. Only the difference travels. Returns the snapshot that
-    /// keeps what only this site had, if there is one.
-    package func resync(_ name: Name) async throws(RBDError) -> Name? {
+    /// What `resync` has done.
+    package enum Resync: Equatable, Sendable {
+        /// The value is the snapshot that keeps what only this site had, if there is one.
+        case follows(keeping: Name?)
+        /// The other site has removed the image after its promotion.
+        case trashed
+    }
+
+    /// Makes an image a copy of the other site's primary again. Only the difference travels.
+    package func resync(_ name: Name) async throws(RBDError) -> Resync {
         let peer = try await pairedLink().peer
         var image = try await MirroredImage(name, in: images)
-        let found: MirroredImage?
+        let found: ListedImage
         do {
             found = try await ListedImage(image.mirror.globalID, in: try await sites.remote(at: peer.address).images)
-                .image
         } catch {
             throw error.at(peer.name)
         }
-        guard let source = found, source.isSource, !source.rounds.isEmpty else {
+        if case .removed = found, image.mirror.role == .split {
+            try await moveToTrash(image, as: .control)
+            try await image.announce()
+            return .trashed
+        }
+        guard let source = found.image, source.isSource, !source.rounds.isEmpty else {
             throw .invalid(
                 "image '\(image.label)' is not primary at \(peer.name): promote it at the site whose data counts")
         }
@@ -62,7 +73,7 @@ extension PoolMirror {
         case .secondary: kept = try await resync(copy: image, from: source)
         }
         try await image.announce()
-        return kept
+        return .follows(keeping: kept)
     }
 
     private func resync(split seen: MirroredImage, from source: MirroredImage) async throws(RBDError) -> Name {

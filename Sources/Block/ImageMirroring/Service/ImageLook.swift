@@ -36,6 +36,8 @@ struct ImageLook: Sendable {
     let copies: Bool
     /// True if the last looks have all had conflicts, for longer than a command takes.
     let isConflictOld: Bool
+    /// Called every few seconds while data arrives.
+    let onData: @Sendable () -> Void
 
     private var exchange: ImageExchange { ImageExchange(of: globalID, in: mirror.images) }
 
@@ -47,7 +49,8 @@ struct ImageLook: Sendable {
         outcome.report = report
         do { try await look(&outcome) } catch {
             outcome.isBehind = false
-            outcome.hasConflict = error.errno == Errno.busy || error.errno == Errno.tryAgain
+            // A command at the other site blocklists the reader of an image that it needs.
+            outcome.hasConflict = [Errno.busy, Errno.tryAgain, Errno.blocklisted].contains(error.errno)
             // Programs act on the state `error`, so a conflict that passes is not reported. The wait for a
             // parent (EAGAIN) has a limit of its own.
             let isQuiet = outcome.hasConflict && (!isConflictOld || error.errno == Errno.tryAgain)
@@ -93,10 +96,13 @@ struct ImageLook: Sendable {
             outcome.report = nil
             guard try await mirror.clean(info, of: globalID) else { return }
             // The other site must see the entry before it gives up its copy.
-            let hasCopy = link.peer != nil && (remote == nil || theirs.image?.mirror.role == .secondary)
+            var hasCopy = link.peer != nil && remote == nil
+            if let image = theirs.image {
+                hasCopy = image.isSource ? try await hasFenced(image) : image.mirror.role != .takingOver
+            }
             if !hasCopy { try await mirror.forget(entry, of: globalID) }
         case .unknown:
-            guard let source = theirs.image, source.isSource else {
+            guard let source = theirs.image, source.isSource, try await !hasFenced(source) else {
                 outcome.report = nil
                 return try await exchange.remove()
             }
@@ -118,6 +124,12 @@ struct ImageLook: Sendable {
                 }
             }
         }
+    }
+
+    /// True if this site has taken the image over from that term.
+    private func hasFenced(_ source: MirroredImage) async throws(RBDError) -> Bool {
+        let fence = try await mirror.network.fences(.ask([globalID], by: nil), at: nil).first
+        return fence.map { source.mirror.term < $0.number } ?? false
     }
 
     private func lookAtSource(_ seen: MirroredImage, _ outcome: inout Outcome) async throws(RBDError) {
@@ -184,6 +196,7 @@ struct ImageLook: Sendable {
             (report.percent, report.bytes, report.milliseconds) = (
                 UInt8(clamping: offset / (size / 100 + 1)), bytes, elapsed()
             )
+            onData()
             await publish(report)
         }
         outcome.report?.bytes = bytes

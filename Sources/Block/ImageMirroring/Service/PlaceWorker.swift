@@ -16,8 +16,12 @@ package final class PlaceWorker: Sendable {
         var services: [String] = []
         /// The other site, with its entries, and when they were read.
         var remote: (site: any MirrorSite, entries: [UniqueID: MirrorDirectory.Entry], time: UInt64)?
+        /// When a copy has last received data.
+        var lastData: UInt64 = 0
         var peerProblem = ""
         var witnessProblem = ""
+        /// True while this site must hear from the other one before it writes.
+        var isAbsent = false
         /// The fences of the witness and of the other site.
         var fences: [Bool: [SiteTerm]] = [:]
         var enablingProblems: [String] = []
@@ -79,7 +83,9 @@ package final class PlaceWorker: Sendable {
     private func beat() async {
         let time = images.now()
         try? await directory.beat(name)
-        if (try? await images.isSitePresent()) == true { try? await directory.notePresence(at: time) }
+        let isPresent = try? await images.isSitePresent()
+        state.withLock { $0.isAbsent = isPresent == false }
+        if isPresent == true { try? await directory.notePresence(at: time) }
     }
 
     private func isResponsible(for key: String) -> Bool {
@@ -111,6 +117,12 @@ package final class PlaceWorker: Sendable {
         state.withLock { $0.remote }.flatMap {
             directory.age(of: $0.time) < UInt64(MirrorLimits.heartbeatSeconds) ? $0 : nil
         }
+    }
+
+    /// True if the other site has neither answered nor sent data for a while. On a busy link, answers are late.
+    private var isPeerSilent: Bool {
+        directory.age(of: state.withLock { max($0.remote?.time ?? started, $0.lastData) })
+            >= MirrorLimits.silenceSeconds
     }
 
     private func pollPeer() async {
@@ -184,7 +196,8 @@ package final class PlaceWorker: Sendable {
                 ImageLook(
                     mirror: PoolMirror(sites), globalID: $0.image, link: link, remote: remote?.site,
                     fence: fences[$0.image],
-                    copies: $0.copies, isConflictOld: $0.isConflictOld)
+                    copies: $0.copies, isConflictOld: $0.isConflictOld,
+                    onData: { self.state.withLock { [now = self.now] in $0.lastData = now } })
             }
         } catch { return [] }
     }
@@ -195,7 +208,7 @@ package final class PlaceWorker: Sendable {
             tasks.addTask { await look.run() }
             if look.copies {
                 tasks.addTask {
-                    while !Task.isCancelled, self.remote != nil, self.isResponsible(for: look.globalID.description) {
+                    while !Task.isCancelled, !self.isPeerSilent, self.isResponsible(for: look.globalID.description) {
                         await self.images.pause(.seconds(MirrorLimits.pollSeconds))
                     }
                     return nil
@@ -230,12 +243,19 @@ package final class PlaceWorker: Sendable {
         var problems = state.enablingProblems.map { ServiceReport.Problem(.mirrorFailed, $0) }
         var (samples, isWaiting): ([ServiceReport.Sample], Bool) = ([], false)
         if let link = state.link, let peer = link.peer {
-            if directory.age(of: state.remote?.time ?? started) >= MirrorLimits.silenceSeconds {
+            if isPeerSilent {
                 let reason = state.peerProblem.isEmpty ? "" : ": \(state.peerProblem)"
                 problems.append(.init(.mirrorPeerAway, "\(place): \(peer.name) does not answer\(reason)"))
-                if !state.witnessProblem.isEmpty, !link.isResumed {
+                let hasWitness = link.witness.token != nil
+                if !link.isResumed, hasWitness ? !state.witnessProblem.isEmpty : state.isAbsent {
+                    let reason = hasWitness ? "the witness gives no vote either" : "this site was away"
+                    let command =
+                        "nacre rbd mirror pool resume \(place.text.prefix { $0 != "/" }) --site-is-off \(peer.name)"
                     problems.append(
-                        .init(.mirrorPeerAway, "\(place): writes wait, because the witness gives no vote either"))
+                        .init(
+                            .mirrorPeerAway,
+                            "\(place): writes wait, because \(reason). If \(peer.name) does not write, run `\(command)`"
+                        ))
                 }
             }
             if link.witness.token == nil, images.namespace.isEmpty {

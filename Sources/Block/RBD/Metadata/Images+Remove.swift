@@ -88,12 +88,28 @@ extension Images {
     /// lost its connection, as happens when its gateway restarts, gets time to reconnect.
     package func settleClients(of info: ImageInfo) async throws(RBDError) {
         try await dropDeadClients(of: info)
+        if info.header.mirror != nil { _ = await endRounds(among: try await watchers(of: info)) }
         for _ in 0..<2 * ImageLimits.returnSeconds {
             guard let owner = try await header(of: info.id, info.name)?.owner, owner.leftAt != 0,
                 UInt64(now().seconds) < owner.leftAt + ImageLimits.returnSeconds, try await watchers(of: info).isEmpty
             else { return }
             await pause(.milliseconds(500))
         }
+    }
+
+    /// Blocklists the sessions with which another site copies an image, and returns the other watchers. That site
+    /// continues later where it has stopped.
+    private func endRounds(among watchers: [Watcher]) async -> [Watcher] {
+        var others: [Watcher] = []
+        for watcher in watchers {
+            let isOfPeer = watcher.name.hasPrefix(SiteConnections.clientKind + "@")
+            if isOfPeer, (try? await pool.blocklist(watcher.client, seconds: ImageLimits.endedExclusionSeconds)) != nil
+            {
+                continue
+            }
+            others.append(watcher)
+        }
+        return others
     }
 
     /// Step 1.
@@ -146,7 +162,7 @@ extension Images {
 
     func refuseWatchers(_ id: String, _ name: Name, but own: UInt64? = nil) async throws(RBDError) {
         let all = try await watchers(ofHeader: id, name).filter { $0.cookie != own }
-        let watchers = try await liveWatchers(all, ofHeader: id, name)
+        let watchers = try await liveWatchers(await endRounds(among: all), ofHeader: id, name)
         guard !watchers.isEmpty else { return }
         let names = await describeWatchers(Array(watchers.prefix(4)), ofHeader: id, name)
         let more = watchers.count > 4 ? " and \(watchers.count - 4) more" : ""

@@ -200,7 +200,8 @@ final class MirrorStory: @unchecked Sendable {
         case (.primary, 5...6): try await mirror.images.createSnapshot(Name("s\(world.draw(3))"), of: name)
         case (.primary, _): try await mirror.images.removeSnapshot(Name("s\(world.draw(3))"), of: name)
         case (.split, 0...5), (.secondary, 0):
-            return try await mirror.resync(name) == nil ? "a copy was resynced" : "resynced after a split"
+            return try await mirror.resync(name) == .follows(keeping: nil)
+                ? "a copy was resynced" : "resynced after a split"
         case (.demoted, 0...4): break
         default:
             let isForced = role != .demoted && (role != .secondary || world.oneIn(2))

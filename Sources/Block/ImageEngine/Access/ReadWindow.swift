@@ -1,0 +1,33 @@
+/// How far a reader may read ahead over a link of unknown speed. No I/O.
+///
+/// Other requests to the same OSDs wait behind these reads. So the window grows while reads end soon, and shrinks when they
+/// queue up. The link stays busy, and its queue stays below a second.
+package struct ReadWindow {
+    package private(set) var bytes: UInt64
+    private let limit: UInt64
+    /// The least time that a read has taken, in seconds. Other readers may have inflated it, so it has a bound.
+    private var baseDelay = 1.0
+
+    private static let smallest: UInt64 = 128 << 10
+    /// The window aims at a queue between these times, in seconds.
+    private static let (shortQueue, longQueue) = (0.3, 0.6)
+
+    /// With a rate limit, the window holds at most half a second of it, so that the limit also holds on the wire.
+    package init(bytesPerSecond: UInt64) {
+        limit = max(Self.smallest, min(ImageReader.bytesAhead, bytesPerSecond == 0 ? .max : bytesPerSecond / 2))
+        bytes = min(limit, 2 * Self.smallest)
+    }
+
+    /// The size of one read: whole blocks, and so small that the window has several.
+    package var requestBytes: UInt64 { (bytes / 4) & ~4095 }
+
+    /// A read of `count` bytes has ended. Within one window, the size at most doubles or halves.
+    package mutating func ended(_ count: UInt64, after seconds: Double) {
+        baseDelay = min(baseDelay, max(0, seconds))
+        if seconds < baseDelay + Self.shortQueue {
+            bytes = min(limit, bytes + count)
+        } else if seconds > baseDelay + Self.longQueue {
+            bytes = max(Self.smallest, bytes - min(bytes, count / 2))
+        }
+    }
+}
